@@ -7,8 +7,8 @@ encoded row with placeholders for ages. The columns of each kind are defined in 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass, field, replace
-from functools import cache, lru_cache
+from dataclasses import dataclass, replace
+from functools import cache, cached_property, lru_cache
 from typing import Any, Literal
 
 import orjson
@@ -53,19 +53,19 @@ def _get_no_conditions(_: JsonObject) -> Sequence[JsonObject]:
     return ()
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(frozen=True, eq=False)
 class Columns:
     """A kind's column definitions, with functions that compute an object's cells and row conditions."""
 
     definitions: tuple[ColumnDefinition, ...]
     cells: Callable[[JsonObject], Sequence[Cell]]
     conditions: Callable[[JsonObject], Sequence[JsonObject]] = _get_no_conditions
-    encoded: bytes = field(init=False, repr=False)
 
-    def __post_init__(self) -> None:
+    @cached_property
+    def encoded(self) -> bytes:
+        """The JSON of a Table's `columnDefinitions`."""
         keys = ("name", "type", "format", "description", "priority")
-        columns = [{key: getattr(definition, key) for key in keys} for definition in self.definitions]
-        object.__setattr__(self, "encoded", orjson.dumps(columns))
+        return orjson.dumps([{key: getattr(definition, key) for key in keys} for definition in self.definitions])
 
 
 @lru_cache(maxsize=64)

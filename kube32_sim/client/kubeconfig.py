@@ -104,7 +104,8 @@ def write_kubeconfig(path: Path, access: Access) -> Path:
     old_server = read_server_url(path)
     if old_server not in ("", access.server):
         log.warning("overwriting %s, which pointed to %s; it now points to %s", path, old_server, access.server)
-    text = yaml.safe_dump(build_kubeconfig(access), sort_keys=False)
+    dumper = getattr(yaml, "CSafeDumper", yaml.SafeDumper)  # libyaml is optional, and several times as fast.
+    text = yaml.dump(build_kubeconfig(access), Dumper=dumper, sort_keys=False)
     try:
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         # Write a temporary file (mode 0600) and rename it, so that readers never see a partial kubeconfig.

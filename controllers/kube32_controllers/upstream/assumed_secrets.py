@@ -102,9 +102,10 @@ class AssumedSecretsController(Controller):
                 for pod in lister.select(PODS, namespace)
                 if pod.summarize(_get_account_name) in accounts
             )
-        bindings = (*lister.list(ROLE_BINDINGS, namespace), *lister.list(CLUSTER_ROLE_BINDINGS))
-        if accounts := set(_iter_secret_creators(lister, namespace, bindings)):
-            for job in lister.list(JOBS, namespace):
+        if jobs := lister.list(JOBS, namespace):
+            bindings = (*lister.list(ROLE_BINDINGS, namespace), *lister.list(CLUSTER_ROLE_BINDINGS))
+            accounts = set(_iter_secret_creators(lister, namespace, bindings))
+            for job in jobs:
                 if _get_account_name(job["spec"]["template"]) in accounts:
                     pods += lister.list_owned(PODS, job["metadata"]["uid"])
         return pods

@@ -73,7 +73,10 @@ class DynamicAdmission:
 
     @property
     def is_active(self) -> bool:
-        return any(dispatcher.is_active for dispatcher in self._dispatchers)
+        for dispatcher in self._dispatchers:  # noqa: SIM110 - every heartbeat asks, and a generator is slower
+            if dispatcher.is_active:
+                return True
+        return False
 
     def handles(self, resource_type: ResourceType, subresource: str, operation: str) -> bool:
         """Return whether any policy or webhook could match a write."""

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import argparse
 import errno
+import gc
 import os
 import socket
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 
 from kube32_sim.cli.arguments.serve import build_serve_options
 from kube32_sim.options import KUBECONFIG, CommandError, OptionError, ServeOptions
+from kube32_sim.storage.gc_pause import pause_gc
 
 BIND_ERRNOS = (errno.EADDRINUSE, errno.EADDRNOTAVAIL, errno.EACCES, errno.EPERM)
 PORT_HINT = "; choose another port with --port N, or a free one with --port 0"
@@ -28,8 +32,9 @@ def run_server(options: ServeOptions) -> None:
     from kube32_sim.cli.process import run_until_stopped
 
     async def serve_or_fail() -> None:
-        from kube32_sim.cli.server import serve
-        from kube32_sim.storage.interface import StoreError, StoreUnavailableError
+        with _collect_imports_once():
+            from kube32_sim.cli.server import serve
+            from kube32_sim.storage.interface import StoreError, StoreUnavailableError
 
         try:
             await serve(options)
@@ -43,6 +48,15 @@ def run_server(options: ServeOptions) -> None:
             raise OSError(f"cannot listen on {options.host}:{options.port}: {reason}{hint}") from error
 
     run_until_stopped(serve_or_fail)
+
+
+@contextmanager
+def _collect_imports_once() -> Iterator[None]:
+    """Let the garbage collector scan the imported modules only once, because they live as long as the process."""
+    with pause_gc():
+        yield
+        gc.collect()
+        gc.freeze()
 
 
 def _check_host_resolves(host: str) -> None:
