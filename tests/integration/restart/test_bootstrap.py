@@ -120,13 +120,13 @@ async def test_unreachable_webhook_does_not_block_startup(tmp_path: Path, caplog
             "sideEffects": "None",
             "admissionReviewVersions": ["v1"],
         }
-        await client.delete(API_SERVICES, "", "v1.batch")
+        await client.delete(Resource("flowcontrol.apiserver.k8s.io", "v1", "flowschemas"), "", "catch-all")
         await client.create(VALIDATING, "", {"metadata": {"name": "all"}, "webhooks": [hook]})
         caplog.set_level(logging.WARNING)
         cluster = await server.restart(port=server.cluster.port)
         warnings = [record.getMessage() for record in caplog.records if "failed to bootstrap" in record.getMessage()]
         assert len(warnings) == 1, warnings
-        assert "apiservices v1.batch" in warnings[0]
+        assert "flowschemas catch-all" in warnings[0]
         assert (await cluster.client.get(SERVICES, "default", "kubernetes"))["spec"]["ports"]
 
 
