@@ -22,7 +22,7 @@ from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.virtual_resources import authorize_read
 from kube32_sim.features.boards.hints import collect_hints
-from kube32_sim.features.why import objects
+from kube32_sim.features.why import claims, objects
 from kube32_sim.features.why.causal_chain import EVENT, OBJECT, CausalLink, build_causal_chain
 from kube32_sim.features.why.journal import CREATED, PODS, Journal
 from kube32_sim.features.why.journal_index import RESOURCE_BY_KIND, JournalIndex
@@ -208,7 +208,7 @@ class ExplanationResource:
         status["problems"] = list(objects.describe_conditions(target.kind, stored.get_object()))
         if self._may_list(user, "pods", target.namespace):
             pods = objects.list_pods(store, target.kind, stored)
-            status["problems"] += objects.describe_pods(pods)
+            status["problems"] += objects.describe_pods(pods) + self._describe_claims(user, target.namespace, pods)
             if self._may_list(user, "nodes"):
                 status["hints"] = collect_hints(store, pods, self._profile)
         else:
@@ -232,6 +232,8 @@ class ExplanationResource:
         pod_ref, stored = self._find_pod(request.user, target, index)
         pod = stored.get_object() if stored is not None else None
         links, notices = self._build_links(pod_ref, pod, index)
+        if pod is not None:
+            notices += self._describe_claims(request.user, target.namespace, [pod])
         may_list = self._may_list(request.user, "nodes")
         nodes, omitted = self._evaluate_nodes(pod) if pod is not None and may_list else ([], 0)
         status: JsonObject = {
@@ -292,9 +294,9 @@ class ExplanationResource:
             if not pod_ref.uid or event.get_field_value("involvedObject.uid") in ("", pod_ref.uid)
         ]
 
-    def _may_list(self, user: User, plural: str, namespace: str = "") -> bool:
+    def _may_list(self, user: User, plural: str, namespace: str = "", group: str = "") -> bool:
         return self._registry.authorizer.decide(
-            user, AuthorizationAttributes("list", "", "v1", plural, "", namespace)
+            user, AuthorizationAttributes("list", group, "v1", plural, "", namespace)
         ).allowed
 
     def _build_not_found_error(self, user: User, target: ObjectRef, index: JournalIndex) -> errors.ApiError:
@@ -369,6 +371,17 @@ class ExplanationResource:
             f"the pod is waiting for its {_AWAITED[event['reason']]}: {event.get('message', '')}"
             for event in failures[-1:]
         ]
+
+    def _describe_claims(self, user: User, namespace: str, pods: Sequence[JsonObject]) -> list[str]:
+        """Describe the claims that the pods without a node wait for, as far as the user may see them."""
+        store = self._registry.store
+        waiting = [pod for pod in pods if not pod["spec"].get("nodeName")]
+        lines = []
+        if self._may_list(user, "events", namespace):
+            lines += claims.describe_unbound_claims(store, namespace, waiting)
+        if all(self._may_list(user, plural, group=group) for group, plural in claims.DEVICE_RESOURCES):
+            lines += claims.describe_unallocated_claims(store, namespace, waiting)
+        return lines
 
     def _is_pending(self, pod: JsonObject) -> bool:
         """Return whether the pod is waiting for the built-in scheduler."""

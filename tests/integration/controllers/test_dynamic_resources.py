@@ -152,6 +152,15 @@ def test_why_explains_missing_claim(cluster: BlockingCluster) -> None:
     assert explanation["status"]["nodes"][0]["reason"] == 'could not find ResourceClaim "default/gpu"'
 
 
+def test_why_compares_an_unallocated_claim_with_the_devices(cluster: BlockingCluster) -> None:
+    cluster.apply([build_slice(1), build("ResourceClaim", "gpu", devices=exactly(count=2))])
+    start_pod(cluster, "p")
+    assert cluster.client.create(EXPLANATIONS, "", {"spec": {"pod": {"name": "p"}}})["status"]["notes"] == [
+        "ResourceClaim gpu needs 2 devices of class gpu",
+        "the ResourceSlices list 1 device of all classes, and claims hold 0",
+    ]
+
+
 def test_failing_selector_is_a_scheduler_error(cluster: BlockingCluster) -> None:
     cluster.apply([build_slice(1), build("ResourceClaim", "gpu", devices=exactly(f"{GPU}.unknown"))])
     scheduled = condition(start_pod(cluster, "p"))
