@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -76,6 +76,17 @@ def is_simulated(provisioner: str, configured: Collection[str]) -> bool:
     if not driver or driver.startswith("kubernetes.io/"):
         return False
     return "*" in configured or driver in map(get_driver_name, configured)
+
+
+def describe_ignored_input(claim_spec: JsonObject, find_attributes_class: Callable[[str], JsonObject | None]) -> str:
+    """Return what a simulated provisioner ignores in a claim although a real one might fail on it, or ""."""
+    if source := claim_spec.get("dataSourceRef") or claim_spec.get("dataSource"):
+        ignored = f"{source.get('kind')} {source.get('name')}"
+        return f"kube32-sim ignores the data source {ignored}, and provisions a volume even if that does not exist"
+    name = claim_spec.get("volumeAttributesClassName")
+    if name and find_attributes_class(name) is None:
+        return f"the VolumeAttributesClass {name} does not exist; unlike a real driver, kube32-sim does not wait for it"
+    return ""
 
 
 def format_provisioner_remedy(provisioner: str) -> str:

@@ -19,11 +19,11 @@ from kube32_sim.client.runtime.controller import Controller, Lister, Patch, Reco
 
 CLAIMS = Resource("", "v1", "persistentvolumeclaims")
 VOLUMES = Resource("", "v1", "persistentvolumes")
-CLASSES = Resource("storage.k8s.io", "v1", "volumeattributesclasses")
+ATTRIBUTES_CLASSES = Resource("storage.k8s.io", "v1", "volumeattributesclasses")
 _FINALIZERS = {
     CLAIMS: "kubernetes.io/pvc-protection",
     VOLUMES: "kubernetes.io/pv-protection",
-    CLASSES: "kubernetes.io/vac-protection",
+    ATTRIBUTES_CLASSES: "kubernetes.io/vac-protection",
 }
 
 
@@ -128,11 +128,11 @@ def reconcile_attributes_class(volume_class: JsonObject | None, users: Iterable[
 
     `users` holds the claims and volumes that may refer to the class.
     """
-    if volume_class is None or not _is_deletion_candidate(CLASSES, volume_class):
+    if volume_class is None or not _is_deletion_candidate(ATTRIBUTES_CLASSES, volume_class):
         return ReconcileResult()
     name = volume_class["metadata"]["name"]
     used = any(name in list_attributes_class_names(user) for user in users)
-    return ReconcileResult() if used else _plan_finalizer_removal(CLASSES, volume_class)
+    return ReconcileResult() if used else _plan_finalizer_removal(ATTRIBUTES_CLASSES, volume_class)
 
 
 class ClaimProtectionController(Controller):
@@ -176,13 +176,13 @@ class VolumeProtectionController(Controller):
 class AttributesClassProtectionController(Controller):
     """Lets a terminating VolumeAttributesClass be deleted once no claim or volume refers to it."""
 
-    watches = (CLAIMS, VOLUMES, CLASSES)
+    watches = (CLAIMS, VOLUMES, ATTRIBUTES_CLASSES)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        return (obj["metadata"]["name"],) if resource == CLASSES else list_attributes_class_names(obj)
+        return (obj["metadata"]["name"],) if resource == ATTRIBUTES_CLASSES else list_attributes_class_names(obj)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        volume_class = lister.get(CLASSES, "", key)
-        if not _is_deletion_candidate(CLASSES, volume_class):
+        volume_class = lister.get(ATTRIBUTES_CLASSES, "", key)
+        if not _is_deletion_candidate(ATTRIBUTES_CLASSES, volume_class):
             return ReconcileResult()
         return reconcile_attributes_class(volume_class, (*lister.list(CLAIMS), *lister.list(VOLUMES)))

@@ -100,6 +100,7 @@ async def test_why_names_the_volume_step_that_a_pod_waits_for(sim):
     assert "notes" not in await explain("a")
     assert "Multi-Attach error" in (await explain("b"))["notes"][0]
     assert (await explain("c"))["nodes"][0]["reason"].endswith("PersistentVolumeClaims to be bound: unbound")
+    assert "--storage-provisioner disk.example.com" in (await explain("c"))["notes"][0]
 
 
 async def test_pod_that_bypasses_the_scheduler_cannot_mount_the_volume_of_another_node(sim):
@@ -289,7 +290,10 @@ def test_ignored_data_source_and_attributes_class_change_get_warnings(caplog):
         cluster.apply(storage_class(volumeBindingMode="Immediate"))
         cluster.apply(claim_manifest("data", storageClassName="disk", dataSource=source))
         assert "ignores the data source PersistentVolumeClaim missing" in caplog.text
+        cluster.apply(claim_manifest("tuned", storageClassName="disk", volumeAttributesClassName="missing"))
+        assert "VolumeAttributesClass missing does not exist" in caplog.text
         cluster.advance(1)
+        assert [event["reason"] for event in cluster.list("events")].count("NotSimulated") == 2
         cluster.patch("pvc/data", {"spec": {"volumeAttributesClassName": "fast"}})
         assert "does not modify volumes" in caplog.text
 

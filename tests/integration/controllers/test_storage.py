@@ -1,7 +1,7 @@
 """Test the binding, provisioning and reclaiming of volumes."""
 
 import pytest
-from kube32_controllers.common.volume_protection import CLAIMS, CLASSES, VOLUMES
+from kube32_controllers.common.volume_protection import ATTRIBUTES_CLASSES, CLAIMS, VOLUMES
 from kube32_controllers.upstream.volume.binder import STORAGE_CLASSES
 
 from kube32_sim import Cluster
@@ -140,9 +140,11 @@ async def test_claim_protects_its_current_target_and_requested_attributes_classe
     status = {"currentVolumeAttributesClassName": "current", "modifyVolumeStatus": modification}
     await sim.client.patch(CLAIMS, "default", "files", {"status": status}, subresource="status")
     for name in ("current", "target", "requested", "unused"):
-        await sim.client.create(CLASSES, "", {"metadata": {"name": name}, "driverName": "d", "parameters": {"a": "b"}})
-        await sim.client.delete(CLASSES, "", name)
+        await sim.client.create(
+            ATTRIBUTES_CLASSES, "", {"metadata": {"name": name}, "driverName": "d", "parameters": {"a": "b"}}
+        )
+        await sim.client.delete(ATTRIBUTES_CLASSES, "", name)
     await sim.advance(1)
-    assert set(await sim.read(CLASSES)) == {"current", "target", "requested"}
+    assert set(await sim.read(ATTRIBUTES_CLASSES)) == {"current", "target", "requested"}
     await sim.delete(CLAIMS, "files")
-    assert await sim.read(CLASSES) == {}
+    assert await sim.read(ATTRIBUTES_CLASSES) == {}

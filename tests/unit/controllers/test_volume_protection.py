@@ -2,8 +2,8 @@
 
 import pytest
 from kube32_controllers.common.volume_protection import (
+    ATTRIBUTES_CLASSES,
     CLAIMS,
-    CLASSES,
     VOLUMES,
     AttributesClassProtectionController,
     ClaimProtectionController,
@@ -101,10 +101,13 @@ def test_attributes_class_keeps_finalizer_while_referenced():
     user = claim(deleting=False, volumeAttributesClassName="fast")
     controller = AttributesClassProtectionController()
     assert list(controller.map_to_keys(CLAIMS, user, FakeLister({}))) == ["fast"]
-    assert controller.reconcile("fast", FakeLister({CLASSES: [attributes_class], CLAIMS: [user]}), NOW).actions == ()
-    assert controller.reconcile("fast", FakeLister({CLASSES: [attributes_class]}), NOW).actions == release_actions(
-        CLASSES, attributes_class
+    assert (
+        controller.reconcile("fast", FakeLister({ATTRIBUTES_CLASSES: [attributes_class], CLAIMS: [user]}), NOW).actions
+        == ()
     )
+    assert controller.reconcile(
+        "fast", FakeLister({ATTRIBUTES_CLASSES: [attributes_class]}), NOW
+    ).actions == release_actions(ATTRIBUTES_CLASSES, attributes_class)
 
 
 @pytest.mark.parametrize(("grace_period", "is_released"), [(30, False), (0, True)])

@@ -5,7 +5,7 @@ from __future__ import annotations
 from kube32_sim.apimachinery.quantity import parse
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.csi import NO_PROVISIONER, format_provisioner_remedy, is_simulated
+from kube32_sim.apis.csi import NO_PROVISIONER, describe_ignored_input, format_provisioner_remedy, is_simulated
 from kube32_sim.apis.default_classes import (
     BETA_STORAGE_CLASS_ANNOTATION,
     DEFAULT_INGRESS_CLASS_KEYS,
@@ -63,6 +63,7 @@ def set_default_ingress_class(
 
 
 _STORAGE_CLASSES = ("storage.k8s.io", "storageclasses")
+_ATTRIBUTES_CLASSES = ("storage.k8s.io", "volumeattributesclasses")
 _RESIZE_FORBIDDEN = (
     "only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize"
 )
@@ -95,10 +96,8 @@ def collect_claim_warnings(
     provisioner = storage_class["provisioner"]
     if not is_simulated(provisioner, config.storage_provisioners):
         return [f"the claim stays Pending until a volume is created for it: {format_provisioner_remedy(provisioner)}"]
-    if source := spec.get("dataSourceRef") or spec.get("dataSource"):
-        ignored = f"{source.get('kind')} {source.get('name')}"
-        return [f"kube32-sim ignores the data source {ignored}, and provisions a volume even if that does not exist"]
-    return []
+    ignored = describe_ignored_input(spec, lambda name: context.cluster.get(_ATTRIBUTES_CLASSES, "", name))
+    return [ignored] if ignored else []
 
 
 def _get_requested_storage(claim: JsonObject) -> int:
