@@ -112,6 +112,13 @@ def get_annotations(obj: JsonObject) -> JsonObject:
     return obj["metadata"].get("annotations") or {}
 
 
+def has_controller(obj: JsonObject, uid: str) -> bool:
+    """Return whether the object with this UID is the controlling owner of `obj`."""
+    return any(
+        owner.get("controller") and owner.get("uid") == uid for owner in obj["metadata"].get("ownerReferences") or ()
+    )
+
+
 def strip_managed_fields(obj: JsonObject) -> JsonObject:
     """Return a shallow copy of an object, with a new metadata dict that has no managedFields."""
     metadata = obj["metadata"].copy()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.meta import get_annotations, get_name, get_nested
+from kube32_sim.apimachinery.meta import get_annotations, get_name, get_nested, has_controller
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.token_volume import TOKEN_VOLUME_PREFIX
 from kube32_sim.apis.resource.pod_claims import is_reserved_for, list_claim_references
@@ -131,8 +131,7 @@ async def _check_claim(client: Client, pod: JsonObject, name: str, *, ephemeral:
         return f"failed to fetch PVC from API server: {error.message}"
     if "deletionTimestamp" in claim["metadata"]:
         return "PVC is being deleted"
-    owners = claim["metadata"].get("ownerReferences") or ()
-    if ephemeral and not any(owner.get("controller") and owner["uid"] == pod["metadata"]["uid"] for owner in owners):
+    if ephemeral and not has_controller(claim, pod["metadata"]["uid"]):
         return f"PVC {namespace}/{name} was not created for pod {namespace}/{get_name(pod)} (pod is not owner)"
     return "" if (claim.get("status") or {}).get("phase") == "Bound" else "PVC is not bound"
 

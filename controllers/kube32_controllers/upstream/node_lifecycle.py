@@ -80,8 +80,12 @@ def _get_taints(node: JsonObject) -> Sequence[JsonObject]:
     return (node.get("spec") or {}).get("taints") or ()
 
 
-def _is_ready(node: JsonObject) -> bool:
+def is_node_ready(node: JsonObject) -> bool:
     return get_ready_condition(node).get("status") == "True"
+
+
+def has_out_of_service_taint(node: JsonObject) -> bool:
+    return any(taint["key"] == OUT_OF_SERVICE for taint in _get_taints(node))
 
 
 def _get_heartbeat_time(node: JsonObject) -> str | None:
@@ -115,7 +119,7 @@ class NodeMonitor(NodeMonitorBase):
         return self._timeouts.not_ready
 
     def _is_down(self, node: JsonObject) -> bool:
-        return not _is_ready(node)
+        return not is_node_ready(node)
 
     def _reconcile_node(self, observed: NodeObservation, now: float) -> ReconcileResult:
         node = observed.node
@@ -132,7 +136,7 @@ class NodeMonitor(NodeMonitorBase):
             actions.append(
                 build_unknown_status_update(replace(observed, expires=expires), now, _KUBELET_CONDITIONS, never)
             )
-            if _is_ready(node):
+            if is_node_ready(node):
                 actions.append(build_status_event(node, "NodeNotReady"))
             actions += _mark_pods_not_ready(observed.pods, lost_at=now, now=now)
         elif is_marked_unknown(node):
@@ -174,7 +178,7 @@ class NodeTaintController(Controller):
         name = get_name(obj)
         any_ready = self._zones.has_ready_node
         node = lister.get(NODES, "", name)
-        self._zones.observe(name, node, ready=_is_ready(node or {}))
+        self._zones.observe(name, node, ready=is_node_ready(node or {}))
         if any_ready == self._zones.has_ready_node:
             return (name,)
         # The last ready node failed or the first one recovered, which changes the taints of all nodes.
@@ -248,7 +252,7 @@ class TaintEvictionController(Controller):
             for taint in taints
         }
         self._first_seen[key] = seen
-        out_of_service = not _is_ready(node) and any(taint["key"] == OUT_OF_SERVICE for taint in _get_taints(node))
+        out_of_service = not is_node_ready(node) and has_out_of_service_taint(node)
         actions: list[Action] = []
         requeue_at = inf
         for pod in lister.list_by_field(PODS, "spec.nodeName", key):

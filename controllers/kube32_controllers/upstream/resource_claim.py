@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 
 from kube32_controllers.common.util.ownership import build_controller_reference, get_controller_of
 from kube32_controllers.common.util.resource_claims import RESOURCE_CLAIMS, build_deallocation
-from kube32_sim.apimachinery.meta import get_annotations, get_name
+from kube32_sim.apimachinery.meta import get_annotations, get_name, has_controller
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
@@ -20,7 +20,6 @@ from kube32_sim.apis.resource.pod_claims import (
     build_consumer,
     get_allocation,
     get_consumers,
-    is_generated_for,
     is_reserved_for,
     list_claim_references,
 )
@@ -151,7 +150,7 @@ def _generate_claims(pod: JsonObject, lister: Lister) -> Iterator[Action]:
     """Create a pod's missing claims. The next reconciliation finds their generated names and reports them."""
     namespace = pod["metadata"]["namespace"]
     uid = pod["metadata"]["uid"]
-    owned = [claim for claim in lister.list_owned(RESOURCE_CLAIMS, uid) if is_generated_for(claim, uid)]
+    owned = [claim for claim in lister.list_owned(RESOURCE_CLAIMS, uid) if has_controller(claim, uid)]
     unreported = {get_annotations(claim).get(POD_CLAIM_NAME): get_name(claim) for claim in owned}
     found = {}
     for reference in list_claim_references(pod):
@@ -213,7 +212,7 @@ def _reserve_for_bound_pod(pod: JsonObject, lister: Lister) -> Iterator[Action]:
     uid = pod["metadata"]["uid"]
     for name, template in {reference.claim: reference.template for reference in list_claim_references(pod)}.items():
         claim = lister.get(RESOURCE_CLAIMS, namespace, name)
-        if claim is None or get_allocation(claim) is None or (template and not is_generated_for(claim, uid)):
+        if claim is None or get_allocation(claim) is None or (template and not has_controller(claim, uid)):
             continue
         if not is_reserved_for(claim, uid) and len(get_consumers(claim)) < MAX_CONSUMERS:
             status = {**claim["status"], "reservedFor": [*get_consumers(claim), build_consumer(pod)]}

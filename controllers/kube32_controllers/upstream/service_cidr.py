@@ -8,6 +8,7 @@ from kube32_sim.apimachinery.meta import get_conditions, get_labels, get_name, s
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
+from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.ip_validation import Network, parse_cidr_sloppy, parse_ip
 from kube32_sim.apis.networking import SERVICE_CIDR_FINALIZER
 from kube32_sim.client import Resource
@@ -35,7 +36,7 @@ class ServiceCIDRController(Controller):
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         # A released address, or a new range that covers the addresses, can complete another range's deletion.
-        keys = [get_name(cidr) for cidr in lister.list(SERVICE_CIDRS) if _is_deleted(cidr)]
+        keys = [get_name(cidr) for cidr in lister.list(SERVICE_CIDRS) if is_terminating(cidr)]
         return [*keys, get_name(obj)] if resource == SERVICE_CIDRS else keys
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
@@ -43,7 +44,7 @@ class ServiceCIDRController(Controller):
         if cidr is None:
             return ReconcileResult()
         finalizers = cidr["metadata"].get("finalizers") or []
-        if not _is_deleted(cidr):
+        if not is_terminating(cidr):
             if SERVICE_CIDR_FINALIZER not in finalizers:
                 protected = [*finalizers, SERVICE_CIDR_FINALIZER]
                 return ReconcileResult((_set_finalizers(cidr, protected, "Services may use the range"),))
@@ -59,10 +60,6 @@ class ServiceCIDRController(Controller):
         return ReconcileResult((_set_finalizers(cidr, remaining, "no Service needs the range"),))
 
 
-def _is_deleted(cidr: JsonObject) -> bool:
-    return "deletionTimestamp" in cidr["metadata"]
-
-
 def _list_networks(cidr: JsonObject) -> list[Network]:
     return [network for text in cidr["spec"].get("cidrs") or () if (network := parse_cidr_sloppy(text))]
 
@@ -71,7 +68,10 @@ def _is_needed(cidr: JsonObject, lister: Lister) -> bool:
     """Return whether a Service has an address in a deleted range that no remaining range contains."""
     own = _list_networks(cidr)
     others = [
-        network for other in lister.list(SERVICE_CIDRS) if not _is_deleted(other) for network in _list_networks(other)
+        network
+        for other in lister.list(SERVICE_CIDRS)
+        if not is_terminating(other)
+        for network in _list_networks(other)
     ]
     for obj in lister.list(IP_ADDRESSES):
         address = parse_ip(get_name(obj))

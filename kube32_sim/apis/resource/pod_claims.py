@@ -51,11 +51,6 @@ def is_reserved_for(claim: JsonObject, pod_uid: str) -> bool:
     return any(consumer["uid"] == pod_uid for consumer in get_consumers(claim))
 
 
-def is_generated_for(claim: JsonObject, pod_uid: str) -> bool:
-    owners = claim["metadata"].get("ownerReferences") or ()
-    return any(owner.get("controller") and owner["uid"] == pod_uid for owner in owners)
-
-
 def build_consumer(pod: JsonObject) -> JsonObject:
     """Build a pod's entry in `status.reservedFor`."""
     return {"resource": "pods", "name": pod["metadata"]["name"], "uid": pod["metadata"]["uid"]}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name
+from kube32_sim.apimachinery.meta import get_annotations, get_labels
 from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.default_classes import get_storage_class
@@ -60,9 +60,9 @@ def is_fully_bound(claim: JsonObject) -> bool:
 
 
 def is_accessible(volume: JsonObject, node: JsonObject) -> bool:
-    """Return whether a Node satisfies a volume's node affinity."""
+    """Return whether a Node satisfies a volume's node affinity. Like upstream, ignore `matchFields`."""
     terms = parse_node_selector(volume["spec"].get("nodeAffinity", {}).get("required"))
-    return terms is None or any(term.matches(get_name(node), get_labels(node)) for term in terms)
+    return terms is None or any(term.labels.matches(get_labels(node)) for term in terms)
 
 
 def build_topology_terms(storage_class: JsonObject) -> list[JsonObject]:

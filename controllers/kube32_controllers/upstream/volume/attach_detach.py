@@ -14,9 +14,9 @@ from dataclasses import dataclass, field
 
 from kube32_controllers.common.util.status import build_status_patch
 from kube32_controllers.common.volume_protection import CLAIMS, VOLUMES, PodsByClaim, iter_pod_claim_names
-from kube32_controllers.upstream.node_lifecycle import OUT_OF_SERVICE
+from kube32_controllers.upstream.node_lifecycle import has_out_of_service_taint, is_node_ready
 from kube32_controllers.upstream.volume.provisioner import plan_sidecar_finalizer_removal
-from kube32_sim.apimachinery.meta import get_conditions, get_name, get_nested
+from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import parse_time
@@ -248,8 +248,8 @@ class AttachDetachController(Controller):
         if any(map(is_this_volume, get_nested(node, "status.volumesInUse") or ())):
             reason = "ForceDetach"
             deadline = state.unwanted_since + MAX_UNMOUNT_WAIT
-            if not _is_out_of_service(node):
-                if _is_ready(node):
+            if not has_out_of_service_taint(node):
+                if is_node_ready(node):
                     return
                 if now < deadline:
                     plan.deadlines.append(deadline)
@@ -285,14 +285,6 @@ def _has_stopped(pod: JsonObject) -> bool:
     fields = ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses")
     states = [status.get("state", {}) for name in fields for status in pod["status"].get(name, ())]
     return all("waiting" in state or "terminated" in state for state in states)
-
-
-def _is_ready(node: JsonObject) -> bool:
-    return any(item["type"] == "Ready" and item["status"] == "True" for item in get_conditions(node))
-
-
-def _is_out_of_service(node: JsonObject) -> bool:
-    return any(taint["key"] == OUT_OF_SERVICE for taint in get_nested(node, "spec.taints") or ())
 
 
 def _build_node_patch(node: JsonObject, attached: list[JsonObject], cause: Cause) -> Patch:

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import numpy as np
 
+from kube32_sim.apimachinery.meta import has_controller
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.resource.pod_claims import (
     MAX_CONSUMERS,
     get_allocation,
     get_consumers,
-    is_generated_for,
     is_reserved_for,
     list_alternatives,
 )
@@ -63,7 +63,7 @@ class DynamicResources:
                 return f'could not find ResourceClaim "{namespace}/{name}"'
             if "deletionTimestamp" in claim["metadata"]:
                 return f'resourceclaim "{name}" is being deleted'
-            if template and not is_generated_for(claim, self._pod_uid):
+            if template and not has_controller(claim, self._pod_uid):
                 pod = f"{namespace}/{self._pod_name}"
                 return f"ResourceClaim {namespace}/{name} was not created for pod {pod} (pod is not owner)"
             self._claims[name] = claim

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
 
 import orjson
 
+from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_nested, has_controller
 from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.csi import NO_PROVISIONER
@@ -53,11 +53,11 @@ def _iter_claim_errors(cycle: SchedulingCycle) -> Iterator[str]:
     for name, ephemeral in cycle.pod.claims.items():
         if (claim := existing.get(name)) is None:
             yield f'waiting for ephemeral volume controller to create the persistentvolumeclaim "{name}"'
-        elif _get_nested_field(claim, "status", "phase") == "Lost":
+        elif get_nested(claim, "status.phase") == "Lost":
             yield f'persistentvolumeclaim "{name}" bound to non-existent persistentvolume "{_get_volume_name(claim)}"'
-        elif _get_nested_field(claim, "metadata", "deletionTimestamp"):
+        elif get_nested(claim, "metadata.deletionTimestamp"):
             yield f'persistentvolumeclaim "{name}" is being deleted'
-        elif ephemeral and cycle.pod.identity and not _is_controlled_by(claim, cycle.pod.identity[1]):
+        elif ephemeral and cycle.pod.identity and not has_controller(claim, cycle.pod.identity[1]):
             pod_key = f"{cycle.pod.namespace}/{cycle.pod.identity[0]}"
             yield f"PVC {cycle.pod.namespace}/{name} was not created for pod {pod_key} (pod is not owner)"
     if not all(is_fully_bound(claim) or _waits_for_first_consumer(cycle, claim) for claim in _get_claims(cycle)):
@@ -65,11 +65,6 @@ def _iter_claim_errors(cycle: SchedulingCycle) -> Iterator[str]:
     for name in filter(None, map(_get_volume_name, _get_claims(cycle))):
         if name not in cycle.snapshot.cache.get_objects("PersistentVolume"):
             yield f'persistentvolume "{name}" not found'
-
-
-def _is_controlled_by(claim: JsonObject, uid: str) -> bool:
-    owners = claim["metadata"].get("ownerReferences") or ()
-    return any(owner.get("controller") and owner.get("uid") == uid for owner in owners)
 
 
 def filter_disk_conflicts(cycle: SchedulingCycle) -> Iterator[Rejection]:
@@ -100,7 +95,7 @@ def filter_exclusive_claims(cycle: SchedulingCycle) -> Iterator[Rejection]:
     """Reject all nodes while another pod uses one of the pod's ReadWriteOncePod claims."""
     conflicts = 0
     for claim in _get_claims(cycle):
-        if "ReadWriteOncePod" in (_get_nested_field(claim, "spec", "accessModes") or ()):
+        if "ReadWriteOncePod" in (get_nested(claim, "spec.accessModes") or ()):
             args = cycle.pod.namespace, claim["metadata"]["name"]
             # kube-scheduler counts a claim once, however many pods use it, but then subtracts every victim.
             conflicts += bool(cycle.snapshot.sum_pods(_uses_claim, *args).any())
@@ -160,7 +155,7 @@ def _iter_binding_options(cycle: SchedulingCycle) -> Iterator[tuple[JsonObject, 
     for claim in _get_claims(cycle):
         if is_fully_bound(claim):
             continue
-        if selected := _get_nested_field(claim, "metadata", "annotations", SELECTED_NODE):
+        if selected := get_annotations(claim).get(SELECTED_NODE):
             yield claim, {"": cycle.snapshot.select_nodes(_has_name, selected)}
         else:
             unmatched.append(claim)
@@ -192,7 +187,7 @@ def _select_nodes_with_capacity(cycle: SchedulingCycle, claim: JsonObject) -> Ma
     """Return the nodes for which a CSIStorageCapacity has room for the claim, or all if the driver reports none."""
     cache = cycle.snapshot.cache
     driver = cache.get_objects("CSIDriver").get(_find_storage_class(cycle, claim).get("provisioner", ""))
-    if not _get_nested_field(driver, "spec", "storageCapacity"):
+    if not get_nested(driver, "spec.storageCapacity"):
         return cycle.snapshot.select_all_nodes()
     nodes = ~cycle.snapshot.select_all_nodes()
     for capacity in cache.list_objects("CSIStorageCapacity"):
@@ -211,7 +206,7 @@ def _matches_selector(node: KubernetesNode, selector: bytes) -> bool:
 
 
 def _select_reachable_nodes(cycle: SchedulingCycle, volume: JsonObject) -> Mask:
-    terms = parse_node_selector(_get_nested_field(volume, "spec", "nodeAffinity", "required"))
+    terms = parse_node_selector(get_nested(volume, "spec.nodeAffinity.required"))
     return cycle.snapshot.select_nodes(_matches_labels, terms)
 
 
@@ -225,11 +220,7 @@ def _has_name(node: KubernetesNode, name: str) -> bool:
 
 def filter_volume_zone(cycle: SchedulingCycle) -> Iterator[Rejection]:
     """Reject nodes whose zone or region labels do not match those of the pod's bound volumes."""
-    labels = [
-        item
-        for volume in _list_bound_volumes(cycle)
-        for item in (_get_nested_field(volume, "metadata", "labels") or {}).items()
-    ]
+    labels = [item for volume in _list_bound_volumes(cycle) for item in get_labels(volume).items()]
     if zones := tuple((key, value) for key, value in labels if key in ZONE_LABELS and value):
         yield Rejection(~cycle.snapshot.select_nodes(_is_in_zones, zones), "node(s) had no available volume zone")
 
@@ -264,10 +255,4 @@ def _find_storage_class(cycle: SchedulingCycle, claim: JsonObject) -> JsonObject
 
 
 def _get_volume_name(claim: JsonObject) -> str:
-    return _get_nested_field(claim, "spec", "volumeName") or ""
-
-
-def _get_nested_field(value: Any, *path: str) -> Any:
-    for key in path:
-        value = (value or {}).get(key)
-    return value
+    return get_nested(claim, "spec.volumeName") or ""
