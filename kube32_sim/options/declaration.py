@@ -96,7 +96,9 @@ class OptionSet:
     def __post_init__(self) -> None:
         options_class: type = type(self)
         for name, option in get_options(options_class).items():
-            object.__setattr__(self, name, option.resolve(getattr(self, name)))
+            value = getattr(self, name)
+            if value is not option.default:  # Every fixture and fork copies its options several times.
+                object.__setattr__(self, name, option.resolve(value))
         self._check_combinations()
 
     def _check_combinations(self) -> None:

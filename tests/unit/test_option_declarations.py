@@ -44,6 +44,12 @@ def test_flags_and_keywords_have_the_same_defaults() -> None:
     assert parse_flags() == ServeOptions()
 
 
+def test_defaults_are_valid_and_need_no_conversion() -> None:
+    for case in ALL_OPTIONS:
+        _, name, option = case.values
+        assert repr(option.resolve(option.default)) == repr(option.default), name
+
+
 def test_flags_and_keywords_select_the_same_values() -> None:
     flags = "--strict --seed 3 --faults f.yaml --allowed-host a --allowed-host b --leader-elect=false --max-watches 4"
     assert parse_flags(*flags.split()) == ServeOptions(
