@@ -38,16 +38,13 @@ async def load_module(client: Client, pod: JsonObject, node: str, chip: Chip) ->
     if source.kind == "inline":
         blob_names = [source.name]
     elif source.kind == "card":
-        if not chip.sd:
-            return _fail_pull(f"image {image}: node {node} has no microSD card")
         file = await _get_blob(client, node_files.format_file_name(node, source.name))
-        if file is not None:
-            limit = modules.MAX_CARD_IMAGE_BYTES_WITH_PSRAM if chip.psram else modules.MAX_CARD_IMAGE_BYTES
-            if (size := file["status"].get("size", 0)) > limit:
-                return _fail_pull(f"image {image}: the file has {size} bytes, but this board loads at most {limit}")
-            blob_names = node_files.list_part_names(node, file["status"])
+        if error := modules.find_card_error(image, source, file, has_card=bool(chip.sd), has_psram=bool(chip.psram)):
+            return _fail_pull(error)
+        assert file is not None
+        blob_names = node_files.list_part_names(node, file["status"])
     parts = [await _get_blob(client, name) for name in blob_names]
-    if not parts or None in parts:
+    if source.kind == "missing" or None in parts:
         return _fail_pull(modules.explain_missing_module(image, source))
     module = b"".join(b64decode(part.get("data", "")) for part in parts if part is not None)
     return LoadResult(start_error=modules.find_load_error(module, has_psram=bool(chip.psram)))

@@ -85,6 +85,19 @@ def explain_missing_module(image: str, source: ModuleSource) -> str:
     return f"image {image}: not found, because {reason}"
 
 
+def find_card_error(
+    image: str, source: ModuleSource, file: JsonObject | None, *, has_card: bool, has_psram: bool
+) -> str:
+    """Return why a board cannot read a module from its card, or "". `file` is the Blob that describes the file."""
+    if not has_card:
+        return f"image {image}: the node has no microSD card; select a board that has one, such as a cardputer"
+    if file is None:
+        return explain_missing_module(image, source)
+    size = file["status"].get("size", 0)
+    limit = MAX_CARD_IMAGE_BYTES_WITH_PSRAM if has_psram else MAX_CARD_IMAGE_BYTES
+    return f"image {image}: the file has {size} bytes, but this board loads at most {limit}" if size > limit else ""
+
+
 def find_load_error(module: bytes, *, has_psram: bool) -> str:
     """Return why a board cannot start a module, or "" if its header, imports and exports are acceptable."""
     try:

@@ -10,6 +10,7 @@ from hashlib import sha256
 
 from kube32_sim.apimachinery.types import JsonObject
 
+CARD_RESOURCE = "hardware.kube32.io/sd"
 FILE_PREFIX = "file-"
 PART_BYTES = 32 << 10
 

@@ -90,7 +90,7 @@ def _read_imports(section: _Reader) -> tuple[str, ...]:
     for _ in range(section.read_count()):
         name = f"{section.read_name()}.{section.read_name()}"
         if section.read_byte() != _FUNCTION:
-            raise WasmError(f"import {name} is not a function, and boards provide only functions")
+            raise WasmError(f"import {name!r} is not a function, and boards provide only functions")
         section.read_integer()  # the type index
         names.append(name)
     return tuple(names)

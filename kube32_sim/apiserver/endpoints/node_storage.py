@@ -27,7 +27,6 @@ FLASH_BYTES = 0x380000  # the storage partition, which a board without a card us
 MAX_TOTAL_BYTES = 64 << 20
 MAX_TOTAL_FILES = 4096
 
-_CARD_RESOURCE = "hardware.kube32.io/sd"
 _PATH_COMPONENT = re.compile(r"[A-Za-z0-9._-]+")
 
 Files = dict[str, JsonObject]
@@ -107,7 +106,7 @@ class NodeStorageHandler:
         if size > MAX_FILE_BYTES:
             raise errors.request_entity_too_large(f"a board accepts files of at most {MAX_FILE_BYTES} bytes")
         growth = size - files.get(path, {}).get("size", 0)
-        has_card = _CARD_RESOURCE in (node["status"].get("capacity") or {})
+        has_card = node_files.CARD_RESOURCE in (node["status"].get("capacity") or {})
         if not has_card and sum(status.get("size", 0) for status in files.values()) + growth > FLASH_BYTES:
             raise _build_full_error(f"the flash of a board without a card holds {FLASH_BYTES} bytes")
         statuses = self._list_statuses(node_files.FILE_PREFIX)

@@ -3,18 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import islice
 
-from kube32_sim.apimachinery.meta import get_annotations, get_nested
+from kube32_sim.apimachinery.meta import get_annotations, get_name, get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.node_state import has_simulated_kubelet, reports_free_resources
 from kube32_sim.apis.kube32 import WASM_SHA256, modules, node_files
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 from kube32_sim.apiserver.registry.kinds.inline_images import BLOBS, BlobStore
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.features.boards.hints import NODES, explain_oversized_pod
+from kube32_sim.kubelet.node_types import PSRAM
 from kube32_sim.storage.interface import Store
 
 PODS = ("", "pods")
+WORKLOAD_APIS = ("apps/v1", "batch/v1")
+MAX_CHECKED_BOARDS = 16  # bounds the work of one write in a large cluster
 
 
 class PodWarningHook(KindHook):
@@ -33,8 +38,10 @@ class PodWarningHook(KindHook):
 
     async def commit(self, write: Write) -> None:
         resource = write.request.resource_type.group_resource
-        if write.request.subresource or write.obj["metadata"].get("ownerReferences"):
-            return  # The owner's author has already been warned.
+        if write.request.subresource:
+            return
+        if any(owner["apiVersion"] in WORKLOAD_APIS for owner in write.obj["metadata"].get("ownerReferences") or ()):
+            return  # The workload's author has already been warned. An operator's author has not.
         if resource == PODS:
             if write.old is not None:
                 return
@@ -66,27 +73,48 @@ class PodWarningHook(KindHook):
     def _check_module(self, pod: JsonObject, write: Write) -> str:
         image = modules.get_image(pod)
         source = modules.find_module_source(pod)
-        module: bytes | None = None
+        if source.kind == "card":
+            problems = (self._check_card(image, source, node) for node in self._list_eligible_boards(pod["spec"]))
+            return next(filter(None, problems), "")
         if source.kind == "inline":
             module = write.modules.get(source.name) or self._blobs.read(source.name)
             if not module:
                 return ""  # The warning about the digest annotation covers this.
-        elif source.kind == "embedded" or not image.startswith("wasm://"):
-            return ""  # Container images are the usual placeholders in tests, so they get no warning.
-        elif source.kind == "card":
-            module = self._read_card_file(pod, source.name)
-        elif WASM_SHA256 in get_annotations(pod):
+            boards = self._list_eligible_boards(pod["spec"])
+            has_psram = not boards or any(_has_resource(node, PSRAM) for node in boards)
+            error = modules.find_load_error(module, has_psram=has_psram)
+            return f"a board fails this pod with StartError: {error}" if error else ""
+        # Container images are the usual placeholders in tests, so only `why` mentions that boards cannot pull them.
+        if source.kind == "embedded" or not image.startswith("wasm://") or WASM_SHA256 in get_annotations(pod):
             return ""
-        if module is None:
-            return f"a board fails this pod with ErrImagePull: {modules.explain_missing_module(image, source)}"
-        error = modules.find_load_error(module, has_psram=True)
-        return f"a board fails this pod with StartError: {error}" if error else ""
+        return f"a board fails this pod with ErrImagePull: {modules.explain_missing_module(image, source)}"
 
-    def _read_card_file(self, pod: JsonObject, path: str) -> bytes | None:
-        """Return a file from the node that a pod names, or else from any node. Return None if there is none."""
-        spec = pod["spec"]
-        named = spec.get("nodeName") or (spec.get("nodeSelector") or {}).get("kubernetes.io/hostname")
-        for node in [named] if named else [stored.name for stored in self._store.list(NODES)]:
-            if (file := self._store.get(BLOBS, node_files.format_file_name(node, path))) is not None:
-                return b"".join(map(self._blobs.read, node_files.list_part_names(node, file.get_object()["status"])))
-        return None
+    def _check_card(self, image: str, source: modules.ModuleSource, node: JsonObject) -> str:
+        """Return why a board cannot run a module from its card. The scheduler does not avoid such a board."""
+        if not has_simulated_kubelet(node):
+            return ""  # Its files are unknown.
+        name = get_name(node)
+        has_card = _has_resource(node, node_files.CARD_RESOURCE)
+        has_psram = _has_resource(node, PSRAM)
+        stored = self._store.get(BLOBS, node_files.format_file_name(name, source.name))
+        file = None if stored is None else stored.get_object()
+        if error := modules.find_card_error(image, source, file, has_card=has_card, has_psram=has_psram):
+            return f"on node {name}, this pod fails with ErrImagePull: {error}"
+        assert file is not None
+        module = b"".join(map(self._blobs.read, node_files.list_part_names(name, file["status"])))
+        error = modules.find_load_error(module, has_psram=has_psram)
+        return f"on node {name}, this pod fails with StartError: {error}" if error else ""
+
+    def _list_eligible_boards(self, spec: JsonObject) -> list[JsonObject]:
+        """Return the first few boards that a pod's nodeName or nodeSelector allows."""
+        if name := spec.get("nodeName"):
+            named = self._store.get(NODES, name)
+            nodes = [] if named is None else [named.get_object()]
+            return list(filter(reports_free_resources, nodes))
+        selector = (spec.get("nodeSelector") or {}).items()
+        selected = (stored.get_object() for stored in self._store.list(NODES) if selector <= stored.labels.items())
+        return list(islice(filter(reports_free_resources, selected), MAX_CHECKED_BOARDS))
+
+
+def _has_resource(node: JsonObject, name: str) -> bool:
+    return name in (get_nested(node, "status.capacity") or {})
