@@ -66,7 +66,6 @@ from kube32_sim.cluster.wiring import (
     load_faults,
     register_virtual_resources,
 )
-from kube32_sim.features.boards.overcommit import OvercommitDetector
 from kube32_sim.features.replay.buffer import RecordingBuffer
 from kube32_sim.kubelet.runtime.exec import ContainerExecutor
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
@@ -153,7 +152,6 @@ class Cluster:
             broadcasters={self.broadcaster, http_broadcaster},
             pod_binding=self._build_pod_binding(scheduler),
             has_scheduler=scheduler is not None,
-            extra_hooks=self._build_overcommit_detector(scheduler),
         )
         self._stop_stack.append(self.registry.dynamic_admission)
         self.logs = self.registry.logs
@@ -211,12 +209,6 @@ class Cluster:
 
     async def _create_scheduler(self) -> Scheduler | None:
         return await create_scheduler(self.options, self.profile, self.store)
-
-    def _build_overcommit_detector(self, scheduler: Scheduler | None) -> list[OvercommitDetector]:
-        if scheduler is None or not self.profile.api.warn_about_boards:
-            return []
-        # The recorder is created after the registry, so look it up when an Event occurs.
-        return [OvercommitDetector(self.store, lambda event: self.recorder.record(event))]  # noqa: PLW0108
 
     def _build_pod_binding(self, scheduler: Scheduler | None) -> PodBindingHook | None:
         if scheduler is None or scheduler.algorithm.event_driven:
@@ -303,6 +295,7 @@ class Cluster:
             cluster_metrics=self._metrics,
             faults=self.faults,
             recording_buffer=self._recording_buffer,
+            record_event=self.recorder.record,
             is_ready=lambda: self._ready,
             is_leader=self._is_leader,
         )

@@ -27,10 +27,12 @@ from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED_RESOURCES
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
 from kube32_sim.apiserver.server.handler import ApiHandler, Middleware, RequestFilter
+from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.cluster.dependencies import ClusterDependencies
 from kube32_sim.cluster.profile import Profile
 from kube32_sim.cluster.wiring import RecordingSink, wrap_with_faults
 from kube32_sim.features.boards.external_faults import wrap_with_node_faults
+from kube32_sim.features.boards.overcommit import OvercommitDetector
 from kube32_sim.features.faults.resource import FaultScenarioResource
 from kube32_sim.features.replay.buffer import RecordingBuffer
 from kube32_sim.features.strict.warnings import wrap_with_warnings
@@ -49,6 +51,7 @@ def build_handlers(
     cluster_metrics: ClusterMetrics,
     faults: FaultScenarioResource,
     recording_buffer: RecordingBuffer,
+    record_event: Callable[[Emit], None],
     is_ready: Callable[[], bool],
     is_leader: Callable[[], bool | None],
 ) -> tuple[ApiHandler, NonResourceHandler]:
@@ -80,9 +83,12 @@ def build_handlers(
         liveness_error=lambda: deps.store.connection_error,
         has_crashed=lambda: deps.clock.crashes.has_crashed,
     )
-    middleware: list[Middleware] = [partial(wrap_with_faults, faults), partial(wrap_with_node_faults, deps.store)]
+    middleware: list[Middleware] = [partial(wrap_with_faults, faults)]
+    inner_middleware: list[Middleware] = [partial(wrap_with_node_faults, deps.store)]
     if profile.api.warn_about_boards:
         middleware.append(partial(wrap_with_warnings, registry.blobs))
+        if "scheduler" in profile.controllers:
+            inner_middleware.append(OvercommitDetector(deps.store, record_event).wrap)
     handler = ApiHandler(
         registry=registry,
         broadcaster=broadcaster,
@@ -94,6 +100,7 @@ def build_handlers(
         inflight=inflight,
         commands=commands,
         middleware=middleware,
+        inner_middleware=inner_middleware,
         request_filter=_build_strict_filter(registry, non_resource_handler) if profile.api.strict else None,
         audit=RecordingSink(recording_buffer, registry),
     )

@@ -77,10 +77,7 @@ def log_internal_error(log: logging.Logger, request: web.BaseRequest) -> None:
 log = logging.getLogger(__name__)
 
 Middleware = Callable[[HandlerFunc, Endpoint, RequestTarget], HandlerFunc]
-"""Wraps the handler of one endpoint, or returns it unchanged if it has nothing to do there.
-
-The result handles authorized requests, before the in-flight limits and the request timeout apply.
-"""
+"""Wraps the handler of one endpoint, or returns it unchanged. It sees only authorized requests."""
 
 
 class AuditSink(Protocol):
@@ -135,10 +132,11 @@ def _parse_request_line(line: str) -> tuple[str, Query, RequestInfo, Authorizati
     return path, query, info, build_attributes(info, query)
 
 
-def build_body_too_large_error(maximum: int) -> ApiError:
-    """Build upstream's 413 for an oversized body, naming the option if the limit is not the default."""
+def build_body_too_large_error(maximum: int, path: str) -> ApiError:
+    """Build upstream's 413 for an oversized body. Name the option if it was set, or if a board would take the file."""
     option = format_flag_name("max_request_body_bytes")
-    suffix = "" if maximum == DEFAULT_LIMITS.max_request_body_bytes else f" ({option})"
+    is_upstream_limit = maximum == DEFAULT_LIMITS.max_request_body_bytes and "/proxy/storage/" not in path
+    suffix = "" if is_upstream_limit else f" ({option})"
     return errors.request_entity_too_large(f"Request entity too large: limit is {maximum}{suffix}", option)
 
 
@@ -158,10 +156,14 @@ class ApiHandler:
         *,
         commands: RemoteCommands,
         middleware: Sequence[Middleware] = (),
+        inner_middleware: Sequence[Middleware] = (),
         audit: AuditSink | None = None,
         request_filter: RequestFilter | None = None,
     ) -> None:
-        """Build the handler chain. The first item of `middleware` is the outermost."""
+        """Build the handler chain. The first item of each list of middleware is the outermost.
+
+        The in-flight limits and the request timeout apply to `inner_middleware`, so it may wait for a request's body.
+        """
         self._registry = registry
         self._authenticator = authenticator
         self._non_resource_handler = non_resource_handler
@@ -175,7 +177,7 @@ class ApiHandler:
         self.observer: RequestObserver | None = None
         self._max_body_bytes = limits.max_request_body_bytes
         self._filter = request_filter
-        self._middleware = middleware
+        self._middleware = [*middleware, self.inflight.wrap, *inner_middleware]
         self._router = Router(registry.table, self._build_handler)
 
     def _build_handler(self, endpoint: Endpoint, target: RequestTarget) -> HandlerFunc:
@@ -186,7 +188,6 @@ class ApiHandler:
         handler: HandlerFunc = partial(self._handle_resource, verb_handler, idle_waiter)
         if self._filter is not None:
             handler = partial(self._filter.handle, handler)
-        handler = self.inflight.wrap(handler, endpoint, target)
         for wrap in reversed(self._middleware):
             handler = wrap(handler, endpoint, target)
         return handler
@@ -208,7 +209,8 @@ class ApiHandler:
                     raise
                 response = self._build_error_response(error, accept)
             except web.HTTPRequestEntityTooLarge:
-                response = self._build_error_response(build_body_too_large_error(self._max_body_bytes), accept)
+                too_large = build_body_too_large_error(self._max_body_bytes, request.path)
+                response = self._build_error_response(too_large, accept)
             if type(response) is web.Response:  # Subclasses are streamed or already encoded.
                 if hdrs.WARNING in response.headers:
                     board_requests.limit_warnings(request, response)

@@ -22,6 +22,7 @@ from kube32_sim.storage.interface import Store
 
 NODES = ("", "nodes")
 PODS = ("", "pods")
+LEASES = ("coordination.k8s.io", "leases")
 _FAULT_KEY = FAULT.encode()
 
 SenderFinder = Callable[[Store, RequestContext], Awaitable[str]]
@@ -47,7 +48,7 @@ class UnsupportedFaultHook(KindHook):
 
 def wrap_with_node_faults(store: Store, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget) -> HandlerFunc:
     """Wrap a request handler so that it returns 503 to the external kubelet of a stopped or partitioned node."""
-    find_sender = _SENDER_FINDERS.get(target.resource_type.group_resource)
+    find_sender = _SENDER_FINDERS.get((target.resource_type.group, target.resource_type.plural))
     if find_sender is None:
         return handler
 
@@ -71,7 +72,7 @@ def _is_from_kubelet(context: RequestContext) -> bool:
     return user_agent.startswith("kubelet/") or context.user.name.startswith("system:node:")
 
 
-async def _read_field(context: RequestContext, path: str) -> object:
+async def read_field(context: RequestContext, path: str) -> object:
     """Return a field of a JSON request body, or None."""
     try:
         return get_nested(orjson.loads(await read_body(context.request)), path)
@@ -79,24 +80,25 @@ async def _read_field(context: RequestContext, path: str) -> object:
         return None
 
 
-async def _get_object_name(context: RequestContext) -> str:
+async def get_object_name(context: RequestContext) -> str:
+    """Return the name in a request's path or, for a create, in its body."""
     if context.info.name or context.info.verb != "create":
         return context.info.name
-    return str(await _read_field(context, "metadata.name") or "")
+    return str(await read_field(context, "metadata.name") or "")
 
 
 async def _find_lease_sender(store: Store, context: RequestContext) -> str:
     is_renewal = context.info.namespace == LEASE_NAMESPACE and context.info.verb in ("create", "update", "patch")
-    return await _get_object_name(context) if is_renewal else ""
+    return await get_object_name(context) if is_renewal else ""
 
 
 async def _find_node_sender(store: Store, context: RequestContext) -> str:
     info = context.info
     if _is_from_kubelet(context):
-        return await _get_object_name(context)
+        return await get_object_name(context)
     if info.subresource == "status":
         return "" if info.verb in READ_VERBS else info.name
-    is_heartbeat = info.verb == "patch" and not info.subresource and await _read_field(context, "status")
+    is_heartbeat = info.verb == "patch" and not info.subresource and await read_field(context, "status")
     return info.name if is_heartbeat else ""
 
 
@@ -115,7 +117,7 @@ async def _find_pod_sender(store: Store, context: RequestContext) -> str:
 async def _find_event_sender(store: Store, context: RequestContext) -> str:
     if context.info.verb != "create" or not _is_from_kubelet(context):
         return ""
-    return str(await _read_field(context, "source.host") or "")
+    return str(await read_field(context, "source.host") or "")
 
 
 async def _find_metrics_sender(store: Store, context: RequestContext) -> str:
@@ -126,6 +128,6 @@ _SENDER_FINDERS: dict[tuple[str, str], SenderFinder] = {
     NODES: _find_node_sender,
     PODS: _find_pod_sender,
     ("", "events"): _find_event_sender,
-    ("coordination.k8s.io", "leases"): _find_lease_sender,
+    LEASES: _find_lease_sender,
     ("metrics.k8s.io", "nodes"): _find_metrics_sender,
 }

@@ -9,21 +9,26 @@ import logging
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from kube32_sim.apimachinery.meta import get_nested
-from kube32_sim.apimachinery.resources import ResourceType
+from aiohttp import web
+
+from kube32_sim.apimachinery.meta import get_conditions, get_nested
+from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import has_simulated_kubelet, reports_free_resources
-from kube32_sim.apiserver.registry.write import KindHook, Write
+from kube32_sim.apis.core.pod.state import is_finished
+from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
+from kube32_sim.apiserver.endpoints.responses import build_warning_header
+from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.client.runtime.controller import Emit
+from kube32_sim.features.boards.external_faults import LEASES, NODES, PODS, get_object_name, read_field
+from kube32_sim.kubelet.node_object import LEASE_NAMESPACE
 from kube32_sim.scheduler.kube32.model import compute_pod_request, index_amounts_by_name, parse_amount
 from kube32_sim.storage.interface import Store
-from kube32_sim.storage.objects import Event
 
 log = logging.getLogger(__name__)
 
-NODES = ("", "nodes")
-PODS = ("", "pods")
 REASON = "ConstantAllocatable"
+STALE_RENEWALS = 3  # A kubelet may renew its Lease before it reports the status that accounts for a new pod.
 
 
 @dataclass(slots=True)
@@ -31,66 +36,88 @@ class _Report:
     """The allocatable memory that a board reports, and what its pods requested when it first reported that value."""
 
     uid: str
-    allocatable: int
+    allocatable: str
     requested: int
+    stale_heartbeats: int = 0
     is_recorded: bool = False
 
 
-class OvercommitDetector(KindHook):
-    """Hook that adds a warning to the status reports of a board whose pods grow while its allocatable stays equal."""
+class OvercommitDetector:
+    """Middleware that warns a board whose pods grow while its allocatable memory stays equal."""
 
     def __init__(self, store: Store, record_event: Callable[[Emit], None]) -> None:
         self._store = store
         self._record_event = record_event
         self._reports: dict[str, _Report] = {}
-        store.subscribe(self._forget_deleted_node, [NODES])
 
-    def applies_to(self, resource_type: ResourceType) -> bool:
-        return resource_type.group_resource == NODES
+    def wrap(self, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget) -> HandlerFunc:
+        """Wrap the handler of writes to Nodes and Leases. A simple script renews its Lease and reports nothing else."""
+        resource = target.resource_type.group_resource
+        if resource not in (NODES, LEASES) or endpoint.verb in READ_VERBS or endpoint.subresource == "proxy":
+            return handler
 
-    async def commit(self, write: Write) -> None:
-        node = write.obj
-        request = write.request
-        is_report = write.old is None or request.subresource == "status" or request.with_status
-        if not is_report or request.dry_run or has_simulated_kubelet(node) or not reports_free_resources(node):
-            return
-        name = node["metadata"]["name"]
-        uid = node["metadata"].get("uid", "")
-        memory = get_nested(node, "status.allocatable.memory") or get_nested(node, "status.capacity.memory")
-        allocatable = parse_amount(memory)
-        requested = self._sum_running_requests(name)
+        async def handle(context: RequestContext, accept: str) -> web.StreamResponse:
+            response = await handler(context, accept)
+            is_about_node = resource == NODES or context.info.namespace == LEASE_NAMESPACE
+            if is_about_node and (message := await self._check_heartbeat(context, is_renewal=resource == LEASES)):
+                response.headers.add(*build_warning_header(message))
+            return response
+
+        return handle
+
+    async def _check_heartbeat(self, context: RequestContext, *, is_renewal: bool) -> str:
+        """Return the warning for a completed write, or ""."""
+        name = await get_object_name(context)
+        node = self._store.get(NODES, name)
+        allocatable = "" if node is None else node.summarize(_get_reported_memory)
+        if node is None or not allocatable:
+            self._reports.pop(name, None)
+            return ""
         report = self._reports.get(name)
-        if report is None or report.uid != uid or report.allocatable != allocatable:
-            self._reports[name] = _Report(uid, allocatable, requested)
-        elif allocatable and requested > report.requested and self._is_from_kubelet(write):
-            message = (
-                f"node {name} still reports {memory} of allocatable memory, although its running pods now request "
-                f"{requested // 1024}Ki, so the scheduler can overcommit it; a board must report what is currently free"
-            )
-            write.warnings.append(message)
-            if not report.is_recorded:  # Scripts ignore Warning headers, so also log it and record an Event.
-                report.is_recorded = True
-                log.warning("%s", message)
-                reference = {"kind": "Node", "name": name, "uid": uid}
-                self._record_event(Emit(reference, "Warning", REASON, message, "kube32-sim"))
+        if report is None or report.uid != node.uid or report.allocatable != allocatable:
+            # A kubelet may subtract a pod before it reports the pod as running.
+            self._reports[name] = _Report(node.uid, allocatable, self._sum_requests(name, _get_unfinished_request))
+            return ""
+        if not is_renewal and not await _is_status_report(context, node.get_object()):
+            return ""
 
-    @staticmethod
-    def _is_from_kubelet(write: Write) -> bool:
-        """Return False for the node controller, which marks a silent board Unknown without changing its resources."""
-        conditions = write.obj["status"].get("conditions") or ()
-        return not any(condition.get("status") == "Unknown" for condition in conditions)
-
-    def _sum_running_requests(self, node: str) -> int:
-        return sum(
-            pod.summarize(_get_running_request) for pod in self._store.list_by_field(PODS, "spec.nodeName", node)
+        requested = self._sum_requests(name, _get_running_request)
+        report.stale_heartbeats = report.stale_heartbeats + 1 if requested > report.requested else 0
+        if report.stale_heartbeats < (STALE_RENEWALS if is_renewal else 1):
+            return ""
+        message = (
+            f"node {name} still reports {allocatable} of allocatable memory, although its running pods now request "
+            f"{requested // 1024}Ki, so the scheduler can overcommit it; a board must report what is currently free"
         )
+        if not report.is_recorded:  # Scripts ignore Warning headers, so also log it and record an Event.
+            report.is_recorded = True
+            log.warning("%s", message)
+            reference = {"kind": "Node", "name": name, "uid": node.uid}
+            self._record_event(Emit(reference, "Warning", REASON, message, "kube32-sim"))
+        return message
 
-    def _forget_deleted_node(self, event: Event) -> None:
-        if event.type == "DELETED":
-            self._reports.pop(event.stored.name, None)
+    def _sum_requests(self, node: str, get_request: Callable[[JsonObject], int]) -> int:
+        return sum(pod.summarize(get_request) for pod in self._store.list_by_field(PODS, "spec.nodeName", node))
+
+
+async def _is_status_report(context: RequestContext, node: JsonObject) -> bool:
+    """Return whether a write to a Node came from its kubelet, as opposed to a user or the node controller."""
+    if any(condition.get("status") == "Unknown" for condition in get_conditions(node)):
+        return False
+    return context.info.subresource == "status" or bool(await read_field(context, "status"))
+
+
+def _get_reported_memory(node: JsonObject) -> str:
+    """Return the allocatable memory of an external board, or "" if the node is not one or has none."""
+    if has_simulated_kubelet(node) or not reports_free_resources(node):
+        return ""
+    memory = get_nested(node, "status.allocatable.memory") or get_nested(node, "status.capacity.memory")
+    return str(memory) if parse_amount(memory) else ""
+
+
+def _get_unfinished_request(pod: JsonObject) -> int:
+    return 0 if is_finished(pod) else index_amounts_by_name(compute_pod_request(pod["spec"]).amounts)["memory"]
 
 
 def _get_running_request(pod: JsonObject) -> int:
-    if get_nested(pod, "status.phase") != "Running":
-        return 0
-    return index_amounts_by_name(compute_pod_request(pod["spec"]).amounts)["memory"]
+    return _get_unfinished_request(pod) if get_nested(pod, "status.phase") == "Running" else 0
