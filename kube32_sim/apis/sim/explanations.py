@@ -71,7 +71,8 @@ def _build_status_schema() -> JsonObject:
             "object": describe_sim_ref("ExplainedObject", "The workload or node that is explained."),
             "summary": describe_string("One-sentence summary of the current state."),
             "problems": describe_string_array(
-                "For a workload or node: its unhealthy conditions, unready pods by reason, and warning Events."
+                "Pods on unreachable nodes. For a workload or node, also its unhealthy conditions, unready pods by "
+                "reason, and warning Events."
             ),
             "hints": describe_string_array("Remedies, such as for a pod that is larger than any board."),
             "causes": describe_sim_ref_array("ExplainedCause", "The chain of causes, in chronological order."),

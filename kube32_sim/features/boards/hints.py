@@ -41,7 +41,7 @@ def explain_oversized_pod(nodes: Store | Sequence[JsonObject], spec: JsonObject,
     name, most = next(iter(largest.items()))
     field = "request" if requests[name] > most else "limit"
     amount = requests[name] if field == "request" else limit
-    remedy = "use --profile kubernetes for Linux nodes"
+    remedy = "for Linux nodes, start the simulator with --profile kubernetes"
     if profile == "kubernetes" or _uses_hardware(spec):
         remedy = "ask for less, or add a larger board with --nodes or --board-file"
     return (

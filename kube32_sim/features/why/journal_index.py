@@ -157,7 +157,10 @@ class JournalIndex:
     def _find_node_failure(self, write: IndexedEntry, cause: Cause) -> IndexedEntry | None:
         history = self.list_by_uid(write.entry.uid)
         if cause.reason == "Tainted":
-            return self._find_last(history, write.position, lambda item: _get_cause_reason(item) == "LeaseExpired")
+            # If a node never became Ready again, its next outage has no LeaseExpired entry of its own.
+            reasons = ("LeaseExpired", "LeaseRenewed")
+            last = self._find_last(history, write.position, lambda item: _get_cause_reason(item) in reasons)
+            return last if last is not None and _get_cause_reason(last.entry) == "LeaseExpired" else None
         if cause.reason != "LeaseExpired":
             return None
         fault = self._find_last(history, write.position, _is_fault_change)

@@ -7,13 +7,17 @@ from collections.abc import Iterable, Iterator, Sequence
 from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names, pluralize
-from kube32_sim.apis.core.node_state import get_node_type_name
+from kube32_sim.apis.core.node_state import get_node_type_name, has_simulated_kubelet, reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished, is_ready
-from kube32_sim.apis.sim.annotations import FAULT
+from kube32_sim.apis.kube32 import modules
+from kube32_sim.apis.printers.helpers import get_condition_status
+from kube32_sim.apis.sim.annotations import FAULT, parse_fault
 from kube32_sim.features.why.journal import PODS
+from kube32_sim.kubelet.admission import is_wasm_container
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
+NODES = ("", "nodes")
 KINDS = ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "Node")
 MAX_PROBLEMS = 10  # of each sort
 _HEALTHY_WHEN_TRUE = ("Ready", "Available", "Progressing")
@@ -43,7 +47,7 @@ def summarize(kind: str, obj: JsonObject) -> str:
         parts = ["Ready" if conditions.get("Ready") == "True" else "NotReady"]
         if spec.get("unschedulable"):
             parts.append("cordoned")
-        if fault := get_annotations(obj).get(FAULT):
+        if parse_fault(fault := get_annotations(obj).get(FAULT, "")) is not None:
             parts.append(f"injected fault {fault}")
         if node_type := get_node_type_name(obj):
             parts.append(f"type {node_type}")
@@ -81,6 +85,15 @@ def describe_conditions(kind: str, obj: JsonObject) -> Iterator[str]:
             yield f"tainted {taint.get('key')}:{taint.get('effect')}"
 
 
+def describe_missing_heartbeat(node: JsonObject) -> list[str]:
+    """Return a hint if a board stays Unknown although it renews its Lease, which has removed its taints."""
+    taints = (node.get("spec") or {}).get("taints") or ()
+    is_tainted = any(taint.get("key") == "node.kubernetes.io/unreachable" for taint in taints)
+    if is_tainted or not _is_unreachable(node) or not reports_free_resources(node):
+        return []
+    return ["renewing the Lease does not make a node Ready again; its kubelet must also report Ready=True"]
+
+
 def describe_pods(pods: Iterable[JsonObject]) -> list[str]:
     """Return a line for each reason why pods are not ready, with the most common reason first."""
     names_by_reason: dict[str, list[str]] = {}
@@ -94,12 +107,52 @@ def describe_pods(pods: Iterable[JsonObject]) -> list[str]:
     return lines
 
 
+def describe_unreachable_pods(store: Store, pods: Iterable[JsonObject]) -> list[str]:
+    """Return a line for each unreachable node that has unfinished pods. In kube32, such pods still count as ready."""
+    names_by_node: dict[str, list[str]] = {}
+    for pod in pods:
+        if not is_finished(pod):
+            names_by_node.setdefault(pod["spec"].get("nodeName", ""), []).append(get_name(pod))
+    lines = []
+    for node, names in names_by_node.items():
+        stored = store.get(NODES, node)
+        if stored is not None and _is_unreachable(stored.get_object()):
+            lines.append(f"{format_noun_and_names('pod', names)}: the status is stale, because {node} is unreachable")
+    return lines[:MAX_PROBLEMS]
+
+
+def describe_container_images(store: Store, pods: Iterable[JsonObject]) -> list[str]:
+    """Return a hint for each container image that a simulated board runs, although a real one could not pull it."""
+    images = set()
+    for pod in pods:
+        has_started = pod["status"].get("phase") in ("Running", "Succeeded")
+        if not has_started or is_wasm_container(pod, pod["spec"]["containers"][0]):
+            continue
+        node = store.get(NODES, pod["spec"].get("nodeName", ""))
+        is_on_board = node is not None and node.summarize(_is_simulated_board)
+        if is_on_board and modules.find_module_source(pod).kind == "missing":
+            images.add(modules.get_image(pod))
+    return [
+        f"real boards run only WebAssembly, and fail the image {image} with ErrImagePull, as `serve --strict` does"
+        for image in sorted(images)[:MAX_PROBLEMS]
+    ]
+
+
 def describe_events(events: Sequence[JsonObject]) -> list[str]:
     """Return a line for each of the latest warning Events."""
-    warnings = [event for event in events if event.get("type") == "Warning"]
+    # NodeNotReady repeats the Ready condition, and would remain a problem after the node has recovered.
+    warnings = [event for event in events if event.get("type") == "Warning" and event.get("reason") != "NodeNotReady"]
     warnings.sort(key=lambda event: event.get("lastTimestamp") or event["metadata"].get("creationTimestamp") or "")
     lines = (_join(f"Event {event.get('reason', '')}", event.get("message")) for event in warnings)
     return list(dict.fromkeys(lines))[-MAX_PROBLEMS:]
+
+
+def _is_unreachable(node: JsonObject) -> bool:
+    return get_condition_status(get_conditions(node), "Ready") == "Unknown"
+
+
+def _is_simulated_board(node: JsonObject) -> bool:
+    return has_simulated_kubelet(node) and reports_free_resources(node)
 
 
 def _describe_unready_pod(pod: JsonObject) -> str:

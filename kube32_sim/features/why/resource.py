@@ -206,11 +206,12 @@ class ExplanationResource:
         """Add what is wrong with an object, using only the pods, Events and nodes that the user may list."""
         store = self._registry.store
         status["problems"] = list(objects.describe_conditions(target.kind, stored.get_object()))
+        status["hints"] = objects.describe_missing_heartbeat(stored.get_object()) if target.kind == "Node" else []
         if self._may_list(user, "pods", target.namespace):
             pods = objects.list_pods(store, target.kind, stored)
             status["problems"] += objects.describe_pods(pods) + self._describe_claims(user, target.namespace, pods)
             if self._may_list(user, "nodes"):
-                status["hints"] = collect_hints(store, pods, self._profile)
+                self._add_node_findings(status, pods)
         else:
             status["notes"].append("the state of the pods requires permission to list pods")
         namespace = target.namespace or "default"
@@ -223,6 +224,13 @@ class ExplanationResource:
                 if event.get_field_value("involvedObject.uid") in uids or _is_event_about(event, target.kind, stored)
             ]
             status["problems"] += objects.describe_events(events)
+
+    def _add_node_findings(self, status: JsonObject, pods: Sequence[JsonObject]) -> None:
+        """Add what the nodes reveal about some pods. The user must be allowed to list nodes."""
+        store = self._registry.store
+        status["problems"] += objects.describe_unreachable_pods(store, pods)
+        status["hints"] += collect_hints(store, pods, self._profile)
+        status["hints"] += objects.describe_container_images(store, pods)
 
     def _explain_pod(self, request: WriteRequest, target: ObjectRef) -> JsonObject:
         """Return the status fields for a pod."""
@@ -247,16 +255,17 @@ class ExplanationResource:
             status["nodesLeftOut"] = omitted
         if pod is not None and (containers := self._explain_containers(pod)):
             status["containers"] = containers
-        if pod is not None and may_list and (hints := collect_hints(self._registry.store, [pod], self._profile)):
-            status["hints"] = hints
         notices += self._build_notices(pod)
         if pod is not None and pod["spec"].get("nodeName") and get_nested(pod, "status.phase") == "Pending":
             notices += self._describe_setup_failure(pod_ref, pod)
         if not may_list and pod is not None and self._is_pending(pod):
             notices.append("per-node results require permission to list nodes")
-        if notices:
-            status["notes"] = notices
-        return status
+        status["notes"] = notices
+        status["problems"] = []
+        status["hints"] = []
+        if pod is not None and may_list:
+            self._add_node_findings(status, [pod])
+        return {name: value for name, value in status.items() if value or name == "causes"}
 
     def _explain_containers(self, pod: JsonObject) -> list[JsonObject]:
         """Explain a pod's containers, unless something other than a simulated kubelet reports on them."""
@@ -318,6 +327,8 @@ class ExplanationResource:
             error.message += f" (UID {target.uid})"
         elif namespaces:
             error.message += f"; a pod with this name exists in namespace {namespaces[0]}"
+        elif self._may_list(user, "nodes") and self._registry.store.get(NODES, target.name):
+            error.message += f"; did you mean node/{target.name}?"
         elif similar:
             error.message += f"; did you mean {' or '.join(similar[:MAX_SUGGESTIONS])}?"
         return error

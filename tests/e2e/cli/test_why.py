@@ -49,7 +49,8 @@ def why(
 def test_why_command_prints_causal_chain(server: Server, why: Callable[..., CommandResult]) -> None:
     code, out, err = why("pod/one", "--server", server.url)
     assert (code, err) == (0, "")
-    head, _, created, creator, scheduled, binding, _, container = out.splitlines()
+    head, _, created, creator, scheduled, binding, _, container, hint = out.splitlines()
+    assert hint.startswith("Hint: real boards run only WebAssembly")
     assert container.startswith("Container c: its command is not run: the image's entrypoint is unknown")
     assert head.startswith("pod/one in default: ")
     assert created.startswith("  1  2026-01-01T00:00:00Z (0s ago)  Created: this pod, by system:admin, revision ")

@@ -3,9 +3,10 @@
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.client import EVENTS
+from kube32_sim.client import EVENTS, EXPLANATIONS
 from tests.integration.kube32_api.helpers import set_fault, wasm_pod
 from tests.support import objects
+from tests.support.wire import connected
 
 NODE = "/api/v1/nodes/desk"
 LEASE = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/desk"
@@ -24,6 +25,7 @@ async def board(api):
 async def send_kubelet_requests(api, free="256Ki"):
     return [
         await api("PUT", LEASE, {"metadata": {"name": "desk"}, "spec": {"leaseDurationSeconds": 15}}),
+        await api("POST", "/apis/metrics.k8s.io/v1beta1/nodes/desk", {"node": "desk"}),
         await api("GET", OWN_PODS, User_Agent="kubelet/v1.33.0"),
         await api("PATCH", f"{POD_PATH}/p/status", {"status": {"phase": "Running"}}),
         await api("PATCH", NODE, {"status": {"conditions": READY, "allocatable": {"memory": free}}}),
@@ -33,11 +35,11 @@ async def send_kubelet_requests(api, free="256Ki"):
 @pytest.mark.parametrize("fault", ["stopped", "partitioned"])
 async def test_fault_fails_only_the_requests_of_the_kubelet(cluster, api, fault):
     await set_fault(cluster, "desk", fault)
-    assert [response.status for response in await send_kubelet_requests(api)] == [503] * 4
+    assert [response.status for response in await send_kubelet_requests(api)] == [503] * 5
     assert (await api("GET", OWN_PODS)).status == 200
     healed = await api("PATCH", NODE, {"metadata": {"annotations": {"sim.kube32.io/fault": None}}})
     assert healed.status == 200
-    assert [response.status for response in await send_kubelet_requests(api)] == [200] * 4
+    assert [response.status for response in await send_kubelet_requests(api)] == [200] * 5
 
 
 @pytest.mark.parametrize("fault", ["slow", "brownout:30s"])
@@ -54,3 +56,38 @@ async def test_constant_allocatable_gets_a_warning_and_one_event(cluster, api, f
     await cluster.settle()
     events = (await cluster.client.list(EVENTS, field_selector="reason=ConstantAllocatable")).items
     assert [event["count"] for event in events] == [1] * is_warned
+
+
+async def test_script_that_only_renews_its_lease_is_warned(api):
+    await api("PATCH", f"{POD_PATH}/p/status", {"status": {"phase": "Running"}})
+    assert not (await api("PATCH", NODE, {"metadata": {"labels": {"a": "b"}}})).header("Warning")
+    renewals = [await api("PUT", LEASE, {"metadata": {"name": "desk"}}) for _ in range(3)]
+    assert ["overcommit" in renewal.header("Warning") for renewal in renewals] == [False, False, True]
+
+
+async def test_board_may_subtract_a_pod_before_it_reports_the_pod_as_running(api):
+    await api("PATCH", NODE, {"status": {"allocatable": {"memory": "240Ki"}}})
+    assert not (await send_kubelet_requests(api, "240Ki"))[-1].header("Warning")
+
+
+async def test_stalled_heartbeat_is_subject_to_the_request_timeout(cluster):
+    async with connected(cluster.port) as stalled:
+        head = f"PATCH {NODE}?timeout=10ms HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\n"
+        await stalled.send(head.encode())
+        assert (await stalled.read_response()).status == 504
+
+
+async def test_why_explains_a_board_that_renews_its_lease_without_reporting_ready(cluster, api):
+    async def explain():
+        body = {"spec": {"object": {"kind": "Node", "name": "desk"}}}
+        return (await cluster.client.create(EXPLANATIONS, "", body))["status"]
+
+    await cluster.advance(20)
+    assert "hints" not in await explain()
+    await api("PUT", LEASE, {"metadata": {"name": "desk"}})
+    await cluster.advance(1)
+    assert "report Ready=True" in (await explain())["hints"][0]
+    await cluster.advance(20)
+    second_outage = (await explain())["causes"][-1]
+    assert second_outage["reason"] == "Tainted"
+    assert "because" not in second_outage

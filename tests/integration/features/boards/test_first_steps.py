@@ -3,13 +3,16 @@
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.client import EXPLANATIONS, NODES
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.client import DEPLOYMENTS, EXPLANATIONS, NODES, PODS
 from kube32_sim.testing.report import describe_cluster
 from tests.integration.kube32_api.helpers import WORKER, set_fault, wasm_pod
 from tests.support import objects
 
 POD_PATH = "/api/v1/namespaces/default/pods"
-HINT = "128Mi is more than any board has (largest: 1540Ki); use --profile kubernetes for Linux nodes"
+HINT = (
+    "128Mi is more than any board has (largest: 1540Ki); for Linux nodes, start the simulator with --profile kubernetes"
+)
 
 
 async def explain(cluster, kind, name):
@@ -54,6 +57,35 @@ async def test_no_hint_if_the_pod_fits_an_empty_board_or_a_linux_node_exists(clu
         await cluster.advance(1)
     await cluster.client.create(NODES, "", objects.node("big", capacity={"memory": "1Gi"}))
     assert not (await api("POST", POD_PATH, wasm_pod(requests={"memory": "128Mi"}))).header("Warning")
+
+
+async def test_pod_of_an_operator_gets_the_hint(api):
+    pod = wasm_pod(requests={"memory": "128Mi"})
+    pod["metadata"]["ownerReferences"] = [{"apiVersion": "example.com/v1", "kind": "Widget", "name": "w", "uid": "1"}]
+    assert HINT in (await api("POST", POD_PATH, pod)).header("Warning")
+
+
+async def test_why_reveals_container_images_and_unreachable_nodes(cluster):
+    deployment = objects.deployment("web")
+    spec = deployment["spec"]["template"]["spec"]
+    spec["nodeSelector"] = {"kubernetes.io/hostname": WORKER}
+    spec["containers"][0]["image"] = "nginx"
+    await cluster.client.create(DEPLOYMENTS, "default", deployment)
+    await cluster.advance(2)
+    await set_fault(cluster, WORKER, "stopped")
+    await cluster.advance(20)
+    (pod,) = (await cluster.client.list(PODS)).items
+    name = pod["metadata"]["name"]
+    for status in (await explain(cluster, "Deployment", "web"), await explain(cluster, "Pod", name)):
+        assert status["problems"] == [f"pod {name}: the status is stale, because {WORKER} is unreachable"]
+        assert "fail the image nginx with ErrImagePull" in status["hints"][0]
+
+    await set_fault(cluster, WORKER, None)
+    await cluster.advance(20)
+    assert "problems" not in await explain(cluster, "Node", WORKER)
+    with pytest.raises(ApiError) as raised:
+        await explain(cluster, "Pod", WORKER)
+    assert f"did you mean node/{WORKER}" in raised.value.message
 
 
 async def test_unknown_node_name_gets_a_warning(api):
