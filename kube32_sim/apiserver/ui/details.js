@@ -148,7 +148,7 @@ export class Details {
       const health = this.state.nodes.get(this.ref.name)?.health;
       return { tone: health?.state ?? "done", text: health?.text ?? "" };
     }
-    if (this.ref.kind !== "Pod") return rolloutProgress(this.ref.kind, object);
+    if (this.ref.kind !== "Pod") return rolloutProgress(this.ref.kind, object, this.state.countUnreachablePods().get(this.selected));
     const pod = podRecord(object);
     const node = this.state.nodes.get(pod.node);
     // Nothing updates the status of a pod whose kubelet is silent.

@@ -25,7 +25,7 @@ const state = new State(onChange);
 const page = new PageLocation(onNavigate);
 const nodes = new Nodes(state, api, page);
 const detailView = new Details(state, api, page);
-const workloads = new Workloads(api);
+const workloads = new Workloads(state, api);
 const panels = new Panels(state, clock);
 const hints = new Hints(api);
 new Preview(api);

@@ -1,8 +1,11 @@
 // The progress of a workload, by the rules of `kubectl rollout status`.
 // This module has no side effects, so tests can run it in Node.js.
 
-/** Return {done, total, tone, text}. The tone is "bad", "waiting", "good" or, for a finished Job, "done". */
-export function rolloutProgress(kind, workload) {
+/**
+ * Return {done, total, tone, text}. The tone is "bad", "waiting", "good" or, for a finished Job, "done".
+ * `unreachable` is the number of pods that still count as available although their node is unreachable.
+ */
+export function rolloutProgress(kind, workload, unreachable = 0) {
   if (kind === "Job") return jobProgress(workload);
   const { metadata, spec = {}, status = {} } = workload;
   const { total, expected, updated, available, old } = countPods(kind, spec, status);
@@ -19,6 +22,7 @@ export function rolloutProgress(kind, workload) {
   if (updated < expected && old) return result("waiting", `Rolling out: ${updated} of ${expected} updated`);
   if (old && expected === total) return result("waiting", `Rolling out: ${old} old ${old === 1 ? "pod" : "pods"} left`);
   if (available < total) return result("waiting", `Waiting for ${total - available} to be available`);
+  if (unreachable) return result("waiting", `Available, but ${unreachable} on ${unreachable === 1 ? "an unreachable node" : "unreachable nodes"}`);
   return result("good", total ? "Available" : "No pods desired");
 }
 

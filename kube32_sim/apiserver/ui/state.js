@@ -1,6 +1,7 @@
 // Cache of nodes, pods and events, with change notification.
 
 import { nodeHealth } from "./health.js";
+import { formatRef } from "./kinds.js";
 import { freeResources, nodeRecord, podRecord, eventRecord } from "./objects.js";
 
 const MAX_EVENTS = 200;
@@ -27,6 +28,18 @@ export class State {
 
   podsOnNode(name) {
     return this.onNode.get(name) ?? NO_PODS;
+  }
+
+  /** Count the ready pods on unreachable nodes, by the reference of their workload. kube32 leaves such pods ready. */
+  countUnreachablePods() {
+    const counts = new Map();
+    const unreachable = [...this.nodes.values()].filter((node) => node.ready === "Unknown");
+    for (const pod of unreachable.flatMap((node) => [...this.podsOnNode(node.name).values()])) {
+      if (!pod.owner || pod.tone !== "good") continue;
+      const key = formatRef(pod.owner);
+      counts.set(key, (counts.get(key) ?? 0) + 1);
+    }
+    return counts;
   }
 
   // Nodes

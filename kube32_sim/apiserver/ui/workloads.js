@@ -16,7 +16,8 @@ const MAX_LOADED = 500; // per kind
 const MAX_SHOWN = 6;
 
 export class Workloads {
-  constructor(api) {
+  constructor(state, api) {
+    this.state = state;
     this.api = api;
     this.records = [];
     this.expanded = false;
@@ -32,11 +33,12 @@ export class Workloads {
     const records = [];
     const forbidden = [];
     const notes = [];
+    const unreachable = this.state.countUnreachablePods();
     for (const kind of WORKLOAD_KINDS) {
       const { api, plural } = KINDS.get(kind);
       try {
         const list = await this.api.request("GET", `${api}/${plural}`, { query: { limit: MAX_LOADED }, signal });
-        records.push(...list.items.map((item) => workloadRecord(kind, item)));
+        records.push(...list.items.map((item) => workloadRecord(kind, item, unreachable)));
         if (list.metadata.continue) notes.push(`Only the first ${MAX_LOADED} ${plural} are listed.`);
       } catch (error) {
         if (error instanceof ApiError && [401, 403].includes(error.code)) forbidden.push(plural);
@@ -61,9 +63,10 @@ export class Workloads {
   }
 }
 
-function workloadRecord(kind, workload) {
+function workloadRecord(kind, workload, unreachable) {
   const ref = { kind, namespace: workload.metadata.namespace, name: workload.metadata.name };
-  return { ...ref, key: formatRef(ref), progress: rolloutProgress(kind, workload) };
+  const key = formatRef(ref);
+  return { ...ref, key, progress: rolloutProgress(kind, workload, unreachable.get(key)) };
 }
 
 function createItem(record) {

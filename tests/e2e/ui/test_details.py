@@ -72,6 +72,21 @@ def test_workload_shows_rollout_progress_and_its_pods(page: Browser, api: Http) 
         api("DELETE", f"{DEPLOYMENTS}/web")
 
 
+def test_workload_mentions_its_pods_on_unreachable_nodes(browser: Browser, tmp_path: Path) -> None:
+    with running_server(tmp_path, "--clock", "virtual") as server:
+        api = server.http()
+        spec = {"selector": {"matchLabels": {"app": "agent"}}, "template": pod_template("agent")}
+        api.post("/apis/apps/v1/namespaces/default/daemonsets", {"metadata": {"name": "agent"}, "spec": spec})
+        advance(api, "5s")
+        api("PATCH", "/api/v1/nodes/esp32-node-02", {"metadata": {"annotations": {"sim.kube32.io/fault": "stopped"}}})
+        advance(api, "20s")
+        open_page(browser, server.url)
+        wait_for_text(browser, "#workloads", "Available, but 1 on an unreachable node")
+        browser.click("#workloads a")
+        wait_for_text(browser, "#details-state", "Available, but 1 on an unreachable node")
+        api.close()
+
+
 def test_pod_larger_than_any_board_gets_hint(browser: Browser, tmp_path: Path) -> None:
     with running_server(tmp_path, "--clock", "virtual") as server:
         api = server.http()
