@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 from collections import Counter
 from pathlib import Path
@@ -33,6 +34,13 @@ def format_banner(options: ServeOptions, url: str, port: int, kubeconfig: Path) 
     if is_wildcard_address(options.host):
         lines.append(_format_remote_access_hint(options, scheme, port))
     lines.append(_format_profile(options))
+    lease = options.heartbeat.lease_seconds
+    timeout = options.not_ready_timeout
+    if options.profile != "kubernetes" and options.boards and timeout is not None and math.ceil(timeout) != lease:
+        lines.append(
+            f"Simulated nodes ignore --not-ready-timeout, because their Lease of {lease}s takes precedence. "
+            "To change that, set --node-lease-duration-seconds."
+        )
     if options.clock != "real":
         program = os.environ.get(PROGRAM_ENV_VAR) or "kube32-sim"
         lines.append(f"The clock is {options.clock}. To advance it, run:  {program} clock advance 10s")

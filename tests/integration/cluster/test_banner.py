@@ -41,6 +41,11 @@ def test_banner_explains_that_kubectl_needs_tls_for_tokens(tmp_path: Path) -> No
     assert banner_lines(token_file=tokens, tls_self_signed=True)[1].endswith("kubectl get nodes")
 
 
+def test_banner_says_when_a_lease_option_overrides_the_not_ready_timeout() -> None:
+    assert "ignore --not-ready-timeout" in banner_lines(not_ready_timeout="3s", lease_interval="1s")[-1]
+    assert banner_lines(not_ready_timeout="3s") == banner_lines()
+
+
 def test_loopback_banner_shows_url_kubeconfig_and_ui() -> None:
     first = "kube32-sim is serving on http://127.0.0.1:1"
     kubectl_line = "kubectl: export KUBECONFIG=/k && kubectl get nodes"
