@@ -82,7 +82,7 @@ export function comparePods(a, b) {
 function drawNotes(list, node) {
   const titles = new Map([
     ...abnormalConditions(node).map(({ type, value, reason, message }) => [`${type}=${value}`, `${reason}: ${message}`]),
-    ...node.taints.map((taint) => [taint, "taint"]),
+    ...node.taints.map((taint) => [taint.replace(/^node\.kubernetes\.io\//, ""), `taint ${taint}`]),
   ]);
   sync(list, [...titles.keys()], (text) => h("li", {}, text), (item, text) => set(item, "title", titles.get(text)));
 }
