@@ -23,11 +23,11 @@ LARGE_OPTIONS = ("--profile", "kubernetes", "--nodes", "500", "--clock", "virtua
 PREVIEW_MANIFEST = """\
 apiVersion: v1
 kind: Pod
-metadata: {name: camera}
+metadata: {name: echo}
 spec:
   containers:
-  - name: camera
-    image: wasm://sd/camera
+  - name: echo
+    image: wasm://embedded/echo
     resources:
       requests: {memory: 64Ki, esp32.io/psram: 1Mi}
 """
