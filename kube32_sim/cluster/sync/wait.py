@@ -395,8 +395,8 @@ class ConditionWaiter:
 
     async def _format_timeout_message(self, objects: list[JsonObject], seconds: float) -> str:
         clock = self._cluster.clock
-        virtual = isinstance(clock, VirtualClock)
-        time = f"virtual time, now {format_rfc3339(clock.now())}" if virtual else "real time"
+        simulated = isinstance(clock, VirtualClock)  # which includes the ticking clock
+        time = f"simulated time, now {format_rfc3339(clock.now())}" if simulated else "real time"
         lines = [
             f"{self._target.display_name}: {self._condition.text} was not met "
             f"within {format_duration(seconds)} ({time})",

@@ -222,7 +222,7 @@ def test_failure_output_shows_actual_state_and_cause(suite: Suite) -> None:
         "E           actual:   missing; found: led",
         "E       assert Pod led == matching(...)",
         'E           expected: "esp32-node-10"',
-        "TimeoutError: pod/led in default: condition=Ready was not met within 1m0s (virtual time, ",
+        "TimeoutError: pod/led in default: condition=Ready was not met within 1m0s (simulated time, ",
         "kube32: unknown option node; did you mean nodes?",
         "kube32: kubeconfig cannot be set: the fixture writes its own file",
         'invalid value "-1" for --nodes: must be between 0 and 32768',
