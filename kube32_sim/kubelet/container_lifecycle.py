@@ -18,9 +18,19 @@ from kube32_sim.kubelet.pod_state import (
     Stop,
     TerminatedState,
     Waiting,
+    format_pod,
 )
 from kube32_sim.kubelet.restarts import build_backoff_event, compute_next_backoff, should_restart
-from kube32_sim.kubelet.runtime.interface import Attempt, ContainerKind, ProbeRequest, RunPlan, RuntimeView, get_hook
+from kube32_sim.kubelet.runtime.container import START_ERROR
+from kube32_sim.kubelet.runtime.interface import (
+    Attempt,
+    ContainerKind,
+    ProbeRequest,
+    RunPlan,
+    RuntimeView,
+    get_hook,
+    get_security_setting,
+)
 
 DEFAULT_GRACE_SECONDS = 30
 MIN_GRACE_SECONDS = 2.0  # time from SIGTERM to SIGKILL if nothing is left of the grace period
@@ -99,12 +109,13 @@ class ContainerLifecycle:
             image_wait = ensure_image(self.spec, container, pull, now, self.record)
             if image_wait is not None:
                 return container if image_wait is waiting else container._replace(waiting=image_wait)
-        if not self.config_error:
+        config_error = self.config_error or _check_non_root(self.pod, self.spec)
+        if not config_error:
             return self._start(container, now)
-        config_wait = Waiting(CONFIG_ERROR, self.config_error, image)
+        config_wait = Waiting(CONFIG_ERROR, config_error, image)
         if config_wait == waiting:
             return container
-        self.record("Warning", "Failed", f"Error: {self.config_error}")
+        self.record("Warning", "Failed", f"Error: {config_error}")
         return container._replace(waiting=config_wait)
 
     def _start(self, container: ContainerState, now: float) -> ContainerState:
@@ -142,6 +153,8 @@ class ContainerLifecycle:
         exits_at, code, reason = _compute_exit(attempt, container.stop, plan)
         if exits_at <= now:
             message = self.runtime.get_termination_message(attempt, code)
+            if reason == START_ERROR:
+                self.record("Warning", "Failed", f"Error: {message}")
             terminated = TerminatedState(code, attempt.started_at, now, message, reason, attempt.container_id)
             return self._exit(container, terminated) if may_restart else container.end_attempt(terminated)
         if container.stop is None and self.kind != "init" and container.image != self.spec.get("image", ""):
@@ -278,6 +291,13 @@ def get_grace_period(pod: JsonObject) -> float:
     if grace is None:
         grace = pod["spec"].get("terminationGracePeriodSeconds")
     return float(DEFAULT_GRACE_SECONDS if grace is None else grace)
+
+
+def _check_non_root(pod: JsonObject, spec: JsonObject) -> str:
+    """Return why `runAsNonRoot` keeps a container from starting, or "". The image's own user is unknown."""
+    if get_security_setting(pod, spec, "runAsNonRoot") and get_security_setting(pod, spec, "runAsUser") == 0:
+        return f"""container's runAsUser breaks non-root policy (pod: "{format_pod(pod)}", container: {spec["name"]})"""
+    return ""
 
 
 def _compute_exit(attempt: Attempt, stop: Stop | None, plan: RunPlan) -> tuple[float, int, str]:

@@ -17,6 +17,8 @@ if TYPE_CHECKING:
 
 HookKind = Literal["postStart", "preStop"]
 
+START_ERROR = "StartError"  # the termination reason of a command that cannot be executed
+
 
 class HookResult(NamedTuple):
     """Whether a lifecycle hook has succeeded, and the Unix time at which it ended."""
@@ -43,10 +45,11 @@ class ProbeResult(NamedTuple):
 
 
 class ScriptExit(NamedTuple):
-    """The exit code of a container's script, and the Unix time at which it exited."""
+    """The exit code of a container's script, the Unix time at which it exited, and any special reason."""
 
     code: int
     time: float
+    reason: str = ""
 
 
 class PodHandle(Protocol):
@@ -145,10 +148,10 @@ class Container:
         """Log the script's output. `time` defaults to the current time."""
         self.owner.write_log(self, data, stream, time)
 
-    def exit(self, code: int, time: float, termination_message: str = "") -> None:
+    def exit(self, code: int, time: float, termination_message: str = "", reason: str = "") -> None:
         """Report that the script has exited. Do nothing if the attempt has already ended."""
         if self.running and self.script_exit is None:
-            self.script_exit = ScriptExit(code, time)
+            self.script_exit = ScriptExit(code, time, reason)
             self.termination_message = termination_message
             self.owner.wake()
 

@@ -86,6 +86,14 @@ def get_hook(container: JsonObject, kind: HookKind) -> JsonObject:
     return (container.get("lifecycle") or {}).get(kind) or {}
 
 
+def get_security_setting(pod: JsonObject, container: JsonObject, name: str) -> int | None:
+    """Return a field such as `runAsUser` from the container's security context, or else from the pod's."""
+    for context in (container.get("securityContext"), pod["spec"].get("securityContext")):
+        if context and context.get(name) is not None:
+            return int(context[name])
+    return None
+
+
 def find_container(pod: JsonObject, name: str) -> tuple[JsonObject, ContainerKind]:
     """Return the spec and kind of a pod's container. Raise KeyError if there is none with that name."""
     for spec in pod["spec"]["containers"]:

@@ -395,8 +395,8 @@ class PodRuntime:
 
 
 def _get_script_outcome(container: Container) -> sources.ScriptOutcome:
-    if container.script_exit is not None:
-        return sources.ScriptOutcome(container.script_exit.time - container.started_at, container.script_exit.code)
+    if (ended := container.script_exit) is not None:
+        return sources.ScriptOutcome(ended.time - container.started_at, ended.code, ended.reason)
     if container.runs_script or container.fallback_reason in ("", IMPORTED_REASON):
         return sources.UNTIL_STOPPED
     if container.fell_back_at is None:

@@ -52,6 +52,7 @@ class ScriptOutcome(NamedTuple):
 
     duration: float | None = None
     exit_code: int | None = None
+    reason: str = ""
     ran_for: float = 0.0
     stop_after: float = 0.0
 
@@ -86,12 +87,13 @@ def resolve_plan(
     duration = _first(annotated.duration, run.duration, script.duration)
     if duration is None:
         duration = max(get_default_duration(pod, spec, kind), script.ran_for)
-    # A reason such as OOMKilled belongs to the behavior's exit code.
+    # A reason such as OOMKilled belongs to the exit code of its source.
     overrides_exit_code = annotated.exit_code not in (None, run.exit_code)
+    reason = run.reason or (script.reason if run.exit_code is None else "")
     return RunPlan(
         duration=duration,
         exit_code=_first(annotated.exit_code, run.exit_code, script.exit_code) or 0,
-        reason="" if overrides_exit_code else run.reason,
+        reason="" if overrides_exit_code else reason,
         ready_after=_first(annotated.ready_after, behavior.ready_after if behavior else None) or 0.0,
         stop_after=_first(behavior.stop_after if behavior else None, script.stop_after) or 0.0,
     )

@@ -249,3 +249,11 @@ async def test_script_reads_a_valid_service_account_token_that_is_renewed(pods: 
     review = await pods.client.create(reviews, "", {"spec": {"token": token}})
     assert review["status"]["user"]["username"] == "system:serviceaccount:default:default"
     assert review["status"]["user"]["extra"]["authentication.kubernetes.io/pod-name"] == ["p"]
+
+
+async def test_command_line_in_one_word_fails_to_start(pods: PodCluster) -> None:
+    await pods.create(container(command=["echo hi"]), restartPolicy="Never")
+    assert await pods.get_state() == "StartError:128"
+    message = (await pods.get_container())["state"]["terminated"]["message"]
+    assert message.endswith('exec: "echo hi": executable file not found in $PATH')
+    assert f"Failed: Error: {message}" in await pods.count_events()

@@ -376,3 +376,16 @@ async def test_pod_overrides_the_automount_setting_of_its_account(
     )
     await pods.create(serviceAccountName="app", automountServiceAccountToken=pod)
     assert ("volumes" in (await pods.client.get(PODS, "default", "p"))["spec"]) == mounted
+
+
+async def test_run_as_non_root_blocks_only_containers_that_run_as_user_0(pods: PodCluster) -> None:
+    await pods.create(
+        container("root", securityContext={"runAsUser": 0}),
+        container("allowed", securityContext={"runAsUser": 0, "runAsNonRoot": False}),
+        container("unknown"),
+        securityContext={"runAsNonRoot": True},
+    )
+    states = [await pods.get_state(name) for name in ("root", "allowed", "unknown")]
+    assert states == ["CreateContainerConfigError", "Running", "Running"]
+    waiting = (await pods.get_container("root"))["state"]["waiting"]
+    assert waiting["message"].startswith("container's runAsUser breaks non-root policy (pod: \"p_default(")

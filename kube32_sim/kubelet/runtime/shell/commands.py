@@ -37,6 +37,7 @@ PROGRAMS = SHELLS | UTILITIES
 
 # Without `command`, these words in `args` are more likely to be subcommands of the image's entrypoint.
 _COMMON_SUBCOMMANDS = frozenset({"diff", "expand", "find", "join", "kill", "sort", "split", "sync", "test"})
+_SHELL_ONLY_WORDS = frozenset({"eval", "exec", "exit", "export", "for", "if", "set", "source", "until", "while"})
 
 _DURATION = re.compile(r"(\d+\.?\d*|\.\d+)([smhd]?)")
 _UNIT_SECONDS = {"": 1, "s": 1, "m": 60, "h": 3600, "d": 86400}
@@ -52,11 +53,13 @@ class ShellInvocation(NamedTuple):
         script: The argument of `-c`, if any.
         operands: With a script, `$0` and the positional parameters. Otherwise a file and its arguments, or nothing if
             the shell reads its commands from the standard input.
+        lacks_script: Nothing follows `-c`.
     """
 
     options: list[str]
     script: str | None
     operands: list[str]
+    lacks_script: bool = False
 
 
 def get_program_name(word: str) -> str:
@@ -80,9 +83,19 @@ def get_command(spec: JsonObject) -> list[str] | str:
     return command if may_have_program(spec, command[0]) else describe_unknown_program(command[0])
 
 
+def is_in_no_image(word: str) -> bool:
+    """Return whether the first word of a command is a whole command line, an option or shell syntax."""
+    program, *arguments = word.split() or [""]
+    if not arguments:
+        return program.startswith("-") or program in _SHELL_ONLY_WORDS
+    # A path, especially on Windows, can contain spaces.
+    is_path = any(separator in get_program_name(program) for separator in "/\\")
+    return not is_path or arguments[0].startswith("-")
+
+
 def may_have_program(spec: JsonObject, word: str) -> bool:
-    """Rule out most of the image's programs without reading anything."""
-    if get_program_name(word) in PROGRAMS or "$(" in word:
+    """Return False if only the image can tell what a program does. This reads no files."""
+    if get_program_name(word) in PROGRAMS or "$(" in word or is_in_no_image(word):
         return True
     mounts = [mount["mountPath"].rstrip("/") for mount in spec.get("volumeMounts") or ()]
     if word.startswith("/"):
@@ -112,7 +125,7 @@ def parse_shell_invocation(command: Sequence[str]) -> ShellInvocation | None:
                 options.append(argument[0] + flag)
     if "c" in flags and remaining:
         return ShellInvocation(options, remaining[0], remaining[1:])
-    return ShellInvocation(options, None, [] if "s" in flags else remaining)
+    return ShellInvocation(options, None, [] if "s" in flags else remaining, lacks_script="c" in flags)
 
 
 def parse_duration(arguments: Sequence[str]) -> float | None:

@@ -59,14 +59,6 @@ def format_hosts_file(pod: JsonObject, pod_ip: str) -> str:
     return "\n".join(lines) + "\n"
 
 
-def get_security_setting(pod: JsonObject, container: JsonObject, name: str) -> int:
-    """Return `runAsUser` or `runAsGroup`. The image's own user is unknown, so the default is root."""
-    for context in (container.get("securityContext"), pod["spec"].get("securityContext")):
-        if context and context.get(name) is not None:
-            return int(context[name])
-    return 0
-
-
 class PodData:
     """Reads the values that a pod's environment variables and volumes refer to."""
 

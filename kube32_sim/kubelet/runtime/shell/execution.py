@@ -46,10 +46,15 @@ class RefreshVolume(NamedTuple):
 
 
 class Exited(NamedTuple):
-    """The script has ended, or does nothing but wait for `delay` seconds, which may be infinite, before it ends."""
+    """The script has ended, or does nothing but wait for `delay` seconds, which may be infinite, before it ends.
+
+    Attributes:
+        start_error: Why the container runtime could not even start the command.
+    """
 
     code: int
     delay: float = 0.0
+    start_error: str = ""
 
 
 class Abandoned(NamedTuple):

@@ -12,29 +12,10 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from ctypes import POINTER, Structure, c_bool, c_int64, c_size_t, c_uint8, c_uint32, c_uint64, c_void_p
-from typing import Any, Protocol
+from typing import Any
 
 from kube32_sim.kubelet.runtime.shell.files import Node, normalize_path
-
-
-class FileOperations(Protocol):
-    """Operations on normalized absolute paths, which raise OSError and do not follow symbolic links."""
-
-    def stat(self, path: str) -> Node: ...
-    def read(self, path: str) -> bytes: ...
-    def list(self, path: str) -> dict[str, Node]: ...
-    def write(self, path: str, data: bytes, *, append: bool = False) -> None: ...
-    def make_directory(self, path: str, *, parents: bool) -> None: ...
-    def remove(self, path: str, *, recursive: bool) -> None: ...
-    def rename(self, source: str, target: str) -> None: ...
-    def symlink(self, target: str, path: str) -> None: ...
-    def chmod(self, path: str, mode: int) -> None: ...
-
-    def report_recursion(self) -> None:
-        """Stop the script, whose calls are nested too deeply. bashkit has no limit for script files."""
-
-    def report_crash(self, error: Exception) -> None:
-        """Handle a bug in another operation. An exception cannot pass through bashkit."""
+from kube32_sim.kubelet.runtime.shell.script_files import ScriptFiles
 
 
 class _Bytes(Structure):
@@ -90,7 +71,7 @@ _ERROR_KINDS = {
 class _Instance:
     """A mounted file system, and the memory of its latest result, which bashkit copies before its next call."""
 
-    def __init__(self, files: FileOperations) -> None:
+    def __init__(self, files: ScriptFiles) -> None:
         self.files = files
         self.buffers: list[object] = []
         self.stack_starts: dict[int, int] = {}  # by thread
@@ -196,10 +177,7 @@ def _rename(instance: _Instance, source: _Bytes, target: _Bytes) -> None:
 
 
 def _copy(instance: _Instance, source: _Bytes, target: _Bytes) -> None:
-    files = instance.files
-    files.write(_decode_path(target), files.read(_decode_path(source)))
-    if files.stat(_decode_path(target)).kind == "file" and files.stat(_decode_path(source)).mode & 0o111:
-        files.chmod(_decode_path(target), 0o755)
+    instance.files.copy(_decode_path(source), _decode_path(target))
 
 
 def _symlink(instance: _Instance, target: _Bytes, path: _Bytes) -> None:
@@ -242,7 +220,7 @@ _create_capsule = ctypes.PYFUNCTYPE(ctypes.py_object, c_void_p, ctypes.c_char_p,
 
 
 @contextmanager
-def export_files(files: FileOperations) -> Iterator[object]:
+def export_files(files: ScriptFiles) -> Iterator[object]:
     """Provide a capsule for `bashkit.FileSystem.from_capsule`. After the block, every operation on it fails."""
     instance = _Instance(files)
     handle = _Handle(

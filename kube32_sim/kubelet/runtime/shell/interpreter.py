@@ -10,7 +10,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from functools import cache, partial
 from typing import TypeVar
 
@@ -29,7 +29,12 @@ from kube32_sim.kubelet.runtime.shell.commands import (
 from kube32_sim.kubelet.runtime.shell.execution import Abandoned, Execution, Exited, Outcome, Sleep
 from kube32_sim.kubelet.runtime.shell.file_bridge import export_files
 from kube32_sim.kubelet.runtime.shell.script_files import RAW_OUTPUT, STAGED_INPUT, ScriptFiles
-from kube32_sim.kubelet.runtime.shell.script_input import INPUT_FUNCTIONS, STAGE_COMMAND, ScriptInput
+from kube32_sim.kubelet.runtime.shell.script_input import (
+    STAGE_COMMAND,
+    ScriptInput,
+    find_unsupported_input,
+    format_input_functions,
+)
 from kube32_sim.kubelet.runtime.shell.utilities import Utilities, Utility
 
 log = logging.getLogger(__name__)
@@ -43,6 +48,7 @@ LARGE_STACK_BYTES = 250 << 20
 MAX_NESTED_SHELLS = 4
 MAX_RUN_AHEAD_CPU_SECONDS = 0.003
 MAX_VARIABLE_BYTES = 4 << 20
+SYNTAX_ERROR_EXIT_CODE = 2
 TIMEOUT_EXIT_CODE = 124
 _CONTINUE_COMMAND = "__continue"
 _NOT_FOUND_HINT = "The sandbox has no other programs. A ContainerBehavior can answer this command (spec.exec).\n"
@@ -56,9 +62,11 @@ _SANDBOX_ERROR = re.compile(
     r"|(?:invalid|unrecognized|unknown|unsupported) (?:option|predicate|command)"
     r"|limit.{0,30}(?:exceeded|reached)|exceeds .{0,10}(?:limit|max)|nesting (?:depth|too deep)|recursion level"
     r"|output truncated|syntax error|Resource temporarily unavailable|bad substitution)"
-    r"|\S{1,200}: line \d+: [A-Z][A-Z0-9_]{0,100}: ).{0,200}",
+    r"|\S{1,200}: line \d+: (?P<variable>[A-Z][A-Z0-9_]{0,100}): ).{0,200}",
     re.MULTILINE,
 )
+_USER_ID = re.compile(r"\bE?UID\b")
+_REDIRECTING_EXEC = re.compile(r"\bexec +[12&]?>")
 _stack_size_lock = threading.Lock()
 
 
@@ -115,16 +123,20 @@ class Interpreter:
         self._deadline = math.inf
         self._sleep_is_final = False
         self._may_recurse = True
+        self._has_syntax_error = False
         self._continued = False
         self._status = 0
 
     def run(self) -> Outcome:
         execution = self._execution
         invocation = parse_shell_invocation(execution.command)
+        if invocation is not None and invocation.lacks_script:
+            execution.print(b"sh: -c requires an argument\n", "stderr")
+            return Exited(SYNTAX_ERROR_EXIT_CODE)
         if invocation is not None and invocation.script is None and not invocation.operands:
             return _call_with_large_stack(partial(self._run_input, invocation.options))
         if invocation is not None and invocation.script is not None:
-            script = invocation.script
+            script = analysis.expose_final_operator(invocation.script)
         else:
             script = shlex.join([get_program_name(execution.command[0]), *execution.command[1:]])
             invocation = None
@@ -134,15 +146,21 @@ class Interpreter:
         obstacle = checker.find_obstacle(script)
         if obstacle and not execution.interactive:
             return Abandoned(obstacle)
-        if hazard := checker.find_hazard():
-            return Abandoned(hazard)
+        if unsupported := self._find_unsupported(checker):
+            return Abandoned(unsupported)
+        self._has_syntax_error = checker.has_syntax_error
         execution.endless = analysis.is_endless(checker.text)
         execution.traps = analysis.find_traps(script)
         execution.repeatable &= "RANDOM" not in checker.text
         self._sleep_is_final = analysis.ends_with_only_sleep(script) and checker.is_self_contained
         self._may_recurse = checker.may_recurse
-        run_script = partial(self._run_script, self._wrap(script, invocation))
+        script = self._format_prelude() + self._wrap(script, invocation)
+        run_script = partial(self._run_script, script, needs_user_id=bool(_USER_ID.search(checker.text)))
         return _call_with_large_stack(run_script) if self._may_recurse else run_script()
+
+    def _find_unsupported(self, checker: analysis.ScriptChecker) -> str:
+        reason = checker.find_unsupported()
+        return reason or (find_unsupported_input(checker.parsed) if self._execution.has_stdin else "")
 
     def _wrap(self, script: str, invocation: ShellInvocation | None) -> str:
         """Add the options, parameters and streams of the command to its script."""
@@ -152,17 +170,29 @@ class Interpreter:
         if invocation is not None:
             script = _format_set(invocation.options) + script
         if execution.has_stdin:
-            script = INPUT_FUNCTIONS + script
+            script = format_input_functions(script) + script
         # Only a child shell can have its own `$0`. Other scripts stay at the top, where we can reach their traps.
         if invocation is not None and invocation.operands:
             script = shlex.join(["bash", "-c", script, *invocation.operands])
-        if execution.interactive and not may_wait:
+        # A child shell ignores `exec 2>&1`.
+        if execution.interactive and not may_wait and not _REDIRECTING_EXEC.search(script):
             script = f"{shlex.join(['bash', '-c', script])} >{RAW_OUTPUT}"
-        return f"RANDOM={execution.seed % 32768}; {script}"
+        return script
 
-    def _run_script(self, script: str) -> Outcome:
+    def _format_prelude(self) -> str:
+        """Return the commands that seed `$RANDOM` and remove the `$USER` that bashkit invents."""
+        unset = "" if "USER" in self._execution.context.variables else "unset USER; "
+        return f"RANDOM={self._execution.seed % 32768}; {unset}"
+
+    def _open_main_shell(self, *, needs_user_id: bool) -> AbstractContextManager[bashkit.Bash]:
+        context = self._execution.context
+        # bashkit's `$UID` is 1000 unless the environment has it, where `env` would show it.
+        user_ids = dict.fromkeys(("UID", "EUID"), str(context.user)) if needs_user_id else {}
+        return self._open_shell({**user_ids, **context.variables}, context.files.working_directory)
+
+    def _run_script(self, script: str, *, needs_user_id: bool) -> Outcome:
         execution = self._execution
-        with self._open_shell(execution.context.variables, execution.context.files.working_directory) as shell:
+        with self._open_main_shell(needs_user_id=needs_user_id) as shell:
             outcome = self._execute(shell, script)
             return self._run_trap(shell) if execution.received_signal and execution.outcome is None else outcome
 
@@ -194,7 +224,8 @@ class Interpreter:
             return BuiltinResult(exit_code=1)
         execution.wait_for_clock()
         self._files.staged_input = (caller.stdin or "").encode()
-        script = shlex.join(command) + ("" if caller.stdin is None else f" <{STAGED_INPUT}")
+        # At the end, the redirection would swallow a preceding word such as '{print}'.
+        script = ("" if caller.stdin is None else f"<{STAGED_INPUT} ") + shlex.join(command)
         outer_deadline = self._deadline
         deadline = self._deadline = min(outer_deadline, execution.time + timeout)
         chunks: list[tuple[str, str]] = []  # The result of a cancelled shell has no output.
@@ -209,6 +240,8 @@ class Interpreter:
         stdout = "".join(chunk[0] for chunk in chunks)
         stderr = "".join(chunk[1] for chunk in chunks)
         self._check_messages(stderr)
+        if "\N{REPLACEMENT CHARACTER}" in stdout:  # bashkit passes only text to and from our utilities.
+            execution.abandon(f"the sandbox cannot pass binary data through `{caller.name}`")
         if execution.time >= deadline:
             return BuiltinResult(stdout, stderr, TIMEOUT_EXIT_CODE)
         if not execution.received_signal:
@@ -248,6 +281,10 @@ class Interpreter:
     def _execute(self, shell: bashkit.Bash, script: str) -> Outcome:
         result = shell.execute_sync(script, on_output=self._print)
         self._files.check_lookups()
+        expected = self._has_syntax_error or self._execution.interactive
+        if expected and (result.error or "").startswith("parse error"):
+            self._execution.print(f"sh: {result.error}\n".encode(), "stderr")
+            return Exited(SYNTAX_ERROR_EXIT_CODE)
         if not self._execution.received_signal:
             self._check_error(result)
         return Exited(result.exit_code % 256)
@@ -259,27 +296,34 @@ class Interpreter:
         return None if self._continued else outcome
 
     def _run_input(self, options: list[str]) -> Outcome:
-        context = self._execution.context
-        with self._open_shell(context.variables, context.files.working_directory) as shell:
+        with self._open_main_shell(needs_user_id=True) as shell:
             return self._run_lines(shell, options)
 
     def _run_lines(self, shell: bashkit.Bash, options: list[str]) -> Outcome:
         """Read commands from the standard input, and run each as soon as it is complete."""
         self._execution.repeatable = False
-        self._execute(shell, f"RANDOM={self._execution.seed % 32768}; {INPUT_FUNCTIONS}")
+        self._execute(shell, self._format_prelude())
         pending = ""
         while line := self._input.read_lines(1):
             pending += line.decode(errors="replace")
             if not _is_complete(shell, pending):
                 continue
+            checker = analysis.ScriptChecker(_get_parser(), self._files, self._execution.context)
+            checker.find_obstacle(pending)
+            if unsupported := self._find_unsupported(checker):
+                if not self._execution.interactive:
+                    return Abandoned(unsupported)
+                pending = f"echo {shlex.quote(f'kube32-sim: {unsupported}')} >&2; false"
+            self._has_syntax_error = checker.has_syntax_error
             # bashkit resets the options and `$?` for each call.
             restore = f"(exit {self._status}); " if "$?" in pending or "exit" in pending else ""
-            if outcome := self._execute_part(shell, restore + _format_set(options) + pending):
+            script = format_input_functions(pending) + restore + _format_set(options) + pending
+            if outcome := self._execute_part(shell, script):
                 return outcome
             variables = shell.shell_state().variables
             options = [f"-{flag}" for flag in "eu" if variables.get(f"SHOPT_{flag}") == "1"]
             pending = ""
-        return self._execute(shell, pending) if pending else Exited(self._status)
+        return self._execute(shell, analysis.expose_final_operator(pending)) if pending else Exited(self._status)
 
     def _copy_input(self) -> Outcome:
         """Run `cat` without bashkit, which cannot print binary data as it arrives."""
@@ -326,6 +370,9 @@ class Interpreter:
         if ": line " in stderr and (match := _NOT_FOUND.search(stderr[:4096])):
             self._execution.abandon(describe_unknown_program(match[1]))
         elif match := _SANDBOX_ERROR.search(stderr[-4096:]):
+            is_empty = self._execution.context.variables.get(match["variable"] or "") == ""  # whatever the image sets
+            if is_empty or (self._has_syntax_error and "syntax error" in match[0]):
+                return
             reason = f"the sandbox's shell reported: {match[0]}"
             self._execution.end(Abandoned(reason, endless=self._execution.endless and "limit" in match[0]))
 
@@ -351,7 +398,7 @@ def _is_complete(shell: bashkit.Bash, script: str) -> bool:
     if script.endswith("\\\n") or not lines.issuperset(delimiters):
         return False
     try:
-        shell.analyze(script)
-    except bashkit.BashError:
-        return False
+        shell.analyze(analysis.expose_final_operator(script))
+    except bashkit.BashError as error:
+        return "unexpected token" in str(error)  # More input would not help.
     return True

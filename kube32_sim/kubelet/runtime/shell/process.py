@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import math
+import mmap
 import sys
 import threading
 import time
@@ -29,6 +30,7 @@ POLL_SECONDS = 0.005
 RUNAWAY_PAUSE_SECONDS = 0.05  # real time for which no script starts a step after one has exceeded a limit
 MAX_CPU_SECONDS = 2.0  # between two waits
 MAX_CPU_SHARE = 0.01  # of the cluster's time, in addition to `MAX_CPU_SECONDS`
+MAX_MEMORY_GROWTH_BYTES = 128 << 20  # between two waits; bashkit limits variables, but not arguments
 MAX_SLOW_SCRIPTS = 1  # that can run while others take turns
 MAX_LIVE_SHELLS = 5000
 MAX_REPLAYED_WAITS = 200  # of a loop without an exit
@@ -53,6 +55,15 @@ def _can_start_shell() -> bool:
         except (OSError, ValueError):
             return needed // 2 + _RESERVED_DESCRIPTORS < soft
     return True
+
+
+def _measure_resident_bytes() -> int:
+    """Return the memory that the whole process uses, or 0 on a system other than Linux."""
+    try:
+        with open("/proc/self/statm", "rb") as file:
+            return int(file.read().split()[1]) * mmap.PAGESIZE
+    except OSError:
+        return 0
 
 
 class ShellHost:
@@ -198,12 +209,15 @@ class Process:
         command = hash(tuple(execution.command))
         # Unlike elapsed time, CPU time does not depend on the load of the machine.
         started = time.process_time()
+        initial_memory = _measure_resident_bytes()
         real_clock = RealClock()
         while not execution.wait_for_request(0) and execution.outcome is None:
             # The other replicas of a runaway script get less time.
             limit = BLOCKING_SECONDS if command in runaway_commands else MAX_CPU_SECONDS
             if time.process_time() - started > limit:
                 execution.exceed_limit("CPU time")
+            elif _measure_resident_bytes() - initial_memory > MAX_MEMORY_GROWTH_BYTES:
+                execution.exceed_limit("memory")
             else:
                 await real_clock.sleep(POLL_SECONDS)
         if isinstance(execution.outcome, Abandoned) and time.process_time() - started > MAX_CPU_SECONDS / 4:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import math
 import posixpath
 import zlib
@@ -14,13 +15,15 @@ from functools import cached_property, partial
 from kube32_sim.apimachinery.remote_command import ProcessStreams
 from kube32_sim.apimachinery.util.clock import Clock, Signal
 from kube32_sim.client import Client
-from kube32_sim.kubelet.runtime.container import Container, PodHandle, ProbeResult
+from kube32_sim.kubelet.runtime.container import START_ERROR, Container, PodHandle, ProbeResult
+from kube32_sim.kubelet.runtime.interface import get_security_setting
 from kube32_sim.kubelet.runtime.shell.commands import (
     PROGRAMS,
     describe_unknown_program,
     get_command,
     get_idle_seconds,
     get_program_name,
+    is_in_no_image,
     may_have_program,
 )
 from kube32_sim.kubelet.runtime.shell.environment import (
@@ -28,7 +31,6 @@ from kube32_sim.kubelet.runtime.shell.environment import (
     expand_references,
     get_hostname,
     get_runtime_variables,
-    get_security_setting,
 )
 from kube32_sim.kubelet.runtime.shell.execution import Abandoned, Execution, Exited, Outcome, ProcessContext
 from kube32_sim.kubelet.runtime.shell.files import ContainerFiles, normalize_path
@@ -38,7 +40,12 @@ from kube32_sim.storage.logs import Stream
 
 MAX_TERMINATION_MESSAGE_BYTES = 4096
 MAX_PROBE_OUTPUT_BYTES = 10 << 10
+START_ERROR_EXIT_CODE = 128
 SIGTERM_EXIT_CODE = 143
+_START_ERROR_PREFIX = (
+    "failed to create containerd task: failed to create shim task: OCI runtime create failed: runc create failed: "
+    "unable to start container process: "
+)
 
 
 class UnknownProgramError(Exception):
@@ -177,6 +184,8 @@ class PodSandbox:
             return ProbeResult(success=True)
         output = bytearray()
         expanded = [expand_references(word, attempt.variables) for word in command]
+        if error := await self._find_start_error(attempt, expanded[0]):
+            return ProbeResult(success=False, output=error, stable=False)
         process = self._create_process(attempt, expanded, lambda data, _stream, _time: output.extend(data))
         deadline = self._clock.now() + timeout
         outcome = await process.run(deadline)
@@ -194,6 +203,8 @@ class PodSandbox:
         attempt = await self._prepare(container)
         if attempt.missing_source:
             return True
+        if await self._find_start_error(attempt, command[0]):
+            return False
         outcome = await self._create_process(attempt, command, lambda _data, _stream, _time: None).run()
         if not isinstance(outcome, Exited):
             return True
@@ -260,6 +271,27 @@ class PodSandbox:
                 return True
         return False
 
+    async def _find_start_error(self, attempt: _Attempt, word: str) -> str:
+        """Return a container runtime's error if it cannot start the program `word`, whatever the image is, or ""."""
+        prefix = f"exec: {json.dumps(word, ensure_ascii=False)}"
+        if "/" not in word:
+            return f"{prefix}: executable file not found in $PATH" if is_in_no_image(word) else ""
+        if get_program_name(word) in PROGRAMS:
+            return ""
+        files = await self.open_files(attempt.container)
+        path = normalize_path(posixpath.join(files.working_directory, word))
+        volume = files.find_mount(path).volume
+        # The image decides what a relative path means, unless the container has a `workingDir`.
+        in_known_volume = word.startswith("/") and bool(volume.name) and volume.is_known()
+        try:
+            node = files.stat(path)
+        except NotADirectoryError:  # a symbolic link on the way
+            return ""
+        except FileNotFoundError:
+            is_certain = is_in_no_image(word) or (in_known_volume and files.is_known(path))
+            return f"{prefix}: stat {word}: no such file or directory" if is_certain else ""
+        return f"{prefix}: permission denied" if in_known_volume and not node.mode & 0o111 else ""
+
     def _is_run(self, name: str) -> bool:
         """Return whether the sandbox has seen everything that a container wrote. That holds before it starts."""
         container = self._owner.containers.get(name)
@@ -286,14 +318,14 @@ class PodSandbox:
         attempt.variables, attempt.missing_source = await self._data.read_environment(spec)
         files = await self._volumes.mount(container, attempt.variables)
         pod = self._owner.pod
-        user = get_security_setting(pod, spec, "runAsUser")
+        user = get_security_setting(pod, spec, "runAsUser") or 0  # The image's own user is unknown.
         # Another process may have prepared the attempt in the meantime, and may have written to its files.
         attempt.context = attempt.context or ProcessContext(
             variables=get_runtime_variables(get_hostname(pod), user) | attempt.variables,
             files=files,
             hostname=get_hostname(pod),
             user=user,
-            group=get_security_setting(pod, spec, "runAsGroup"),
+            group=get_security_setting(pod, spec, "runAsGroup") or 0,
         )
         return attempt
 
@@ -340,6 +372,8 @@ class PodSandbox:
         if attempt.missing_source:
             return Abandoned(f'the values in "{attempt.missing_source}" are unknown'), container.started_at
         expanded = [expand_references(word, attempt.variables) for word in command]
+        if error := await self._find_start_error(attempt, expanded[0]):
+            return Exited(START_ERROR_EXIT_CODE, start_error=error), container.started_at
         read_input = self._get_stdin(attempt).read if container.running and container.spec.get("stdin") else None
         process = self._create_process(attempt, expanded, write_output, read_input, main=True)
         attempt.process = process
@@ -353,8 +387,11 @@ class PodSandbox:
         outcome, time = await self._run_script(container, command, container.write)
         attempt = self._get_attempt(container)
         attempt.cancel = None
-        if not isinstance(outcome, Abandoned):
-            self._exit_at(container, outcome.code, time + outcome.delay)
+        if isinstance(outcome, Exited):
+            if outcome.start_error:
+                container.exit(outcome.code, time, _START_ERROR_PREFIX + outcome.start_error, START_ERROR)
+            else:
+                self._exit_at(container, outcome.code, time + outcome.delay)
             return
         self._overrides[container.name] = False
         self._owner.notify_files_changed()

@@ -17,12 +17,13 @@ from kube32_sim.kubelet.runtime.shell.commands import (
 )
 from kube32_sim.kubelet.runtime.shell.execution import Execution, RefreshVolume
 from kube32_sim.kubelet.runtime.shell.files import Node, create_error, is_within
+from kube32_sim.storage.logs import Stream
 
 log = logging.getLogger(__name__)
 
 STAGED_INPUT = "/dev/.stdin"
 RAW_OUTPUT = "/dev/.stdout"  # bashkit decodes other output as UTF-8
-_STREAM_PATHS = {RAW_OUTPUT: "stdout", "/proc/1/fd/1": "stdout", "/proc/1/fd/2": "stderr"}
+_STREAM_PATHS: dict[str, Stream] = {RAW_OUTPUT: "stdout", "/proc/1/fd/1": "stdout", "/proc/1/fd/2": "stderr"}
 _DEVICES = frozenset({"/dev/null", "/dev/zero", "/dev/random", "/dev/urandom", STAGED_INPUT, *_STREAM_PATHS})
 _DEVICE_DIRECTORIES = ("/proc/1", "/proc/1/fd")
 _DEVICE_BYTES = 1 << 20  # a device cannot be read in parts, so it has a fixed size
@@ -34,7 +35,7 @@ _BYPASS = re.compile(rb"#!/bin/sh\n# bashkit builtin|#![^\n]{0,200}(awk|busybox)
 
 
 class ScriptFiles:
-    """Implements `FileOperations` for one execution.
+    """The file operations of one execution. They take normalized absolute paths, and raise OSError.
 
     bashkit also looks a path up before it creates it. A failed lookup therefore counts only if the path still does not
     exist when the script next prints, waits or exits.
@@ -128,7 +129,7 @@ class ScriptFiles:
 
     def write(self, path: str, data: bytes, *, append: bool = False) -> None:
         if path in _STREAM_PATHS:
-            self._execution.print(data, "stdout" if _STREAM_PATHS[path] == "stdout" else "stderr")
+            self._execution.print(data, _STREAM_PATHS[path])
         elif path not in _DEVICES:
             self._prepare_change(path)
             try:
@@ -136,6 +137,12 @@ class ScriptFiles:
             except OSError as error:
                 self._check_space(error)
                 raise
+
+    def copy(self, source: str, target: str) -> None:
+        is_new = target not in _DEVICES and self.find(target) is None
+        self.write(target, self.read(source))
+        if is_new:
+            self.chmod(target, self.stat(source).mode & 0o755)
 
     def make_directory(self, path: str, *, parents: bool) -> None:
         self._prepare_change(path)
@@ -165,9 +172,11 @@ class ScriptFiles:
         self._files.chmod(path, mode)
 
     def report_recursion(self) -> None:
+        """Stop the script, whose calls are nested too deeply. bashkit has no limit for script files."""
         self._execution.exceed_limit("recursion")
 
     def report_crash(self, error: Exception) -> None:
+        """Handle a bug in another operation. An exception cannot pass through bashkit."""
         log.error("a file operation of a container's script failed", exc_info=error)
         self._execution.abandon(f"the sandbox failed: {error!r}")
 

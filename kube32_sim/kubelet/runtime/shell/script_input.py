@@ -7,9 +7,11 @@ which waits for as much input as that call needs and passes it on in a file.
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 
 from bashkit import BuiltinContext, BuiltinResult
 
+from kube32_sim.kubelet.runtime.shell.analysis import ParsedScript
 from kube32_sim.kubelet.runtime.shell.execution import Execution, ReadInput
 from kube32_sim.kubelet.runtime.shell.script_files import STAGED_INPUT, ScriptFiles
 
@@ -21,18 +23,45 @@ _FILTERS = """
     base64 cksum cut dd gunzip gzip head hexdump md5sum od rev sha1sum sha256sum sort tail uniq wc xxd
 """.split()  # noqa: SIM905
 _FILTERS_WITH_PROGRAM = ("awk", "grep", "sed")
+_READERS = ("cat", *_ALWAYS_READING, *_FILTERS, *_FILTERS_WITH_PROGRAM)
+_COMPOUND_WITH_INPUT = re.compile(r"(?<!\|)\|\s{0,50}(?:while|until|[{(])|(?:\bdone|\s\}) {0,9}<")
 _LINE_COUNT = re.compile(r"-(?:n ?)?(\d+)")
 _BYTE_COUNT = re.compile(r"-c ?(\d+)")
 
-# `cat` is the only one that passes input on as it arrives.
-INPUT_FUNCTIONS = (
-    f'cat() {{ if {STAGE_COMMAND} cat "$@"; then command cat "$@" <{STAGED_INPUT}; '
-    f'while {STAGE_COMMAND} more; do command cat <{STAGED_INPUT}; done; else command cat "$@"; fi; }}; '
-) + "".join(
-    f'{name}() {{ if {STAGE_COMMAND} {name} "$@"; then command {name} "$@" <{STAGED_INPUT}; '
-    f'else command {name} "$@"; fi; }}; '
-    for name in (*_ALWAYS_READING, *_FILTERS, *_FILTERS_WITH_PROGRAM)
-)
+
+def find_unsupported_input(scripts: Sequence[ParsedScript]) -> str:
+    """Return why the wrappers cannot deliver the input to a script and its nested scripts, as a clause, or ""."""
+    for index, script in enumerate(scripts):
+        for name in sorted({words[0] for words in script.commands}.intersection(_READERS)):
+            readers = sum(words[0] == name and _reads_input(name, words[1:]) for words in script.commands)
+            piped = _count_piped_uses(name, script.code)
+            redirected = len(re.findall(rf"\b{name}\b[^|;&\n<]{{0,200}}<", script.code))
+            if readers > piped + redirected and (piped or index):
+                where = "in a nested script" if index else "if it also reads a pipe"
+                return f"the sandbox cannot pass the standard input to `{name}` {where}"
+    return ""
+
+
+def format_input_functions(code: str) -> str:
+    """Return the commands that wrap the utilities that a script mentions."""
+    # bashkit loses the data in a pipe if a function takes the place of the utility that reads it.
+    return "".join(
+        f"unset -f {name}; " if _count_piped_uses(name, code) else _format_function(name)
+        for name in _READERS
+        if name in code
+    )
+
+
+def _count_piped_uses(name: str, code: str) -> int:
+    compounds = len(_COMPOUND_WITH_INPUT.findall(code)) if name == "read" else 0
+    return compounds + len(re.findall(rf"(?<!\|)\|\s{{0,50}}{name}\b", code))
+
+
+def _format_function(name: str) -> str:
+    staged = f'command {name} "$@" <{STAGED_INPUT}'
+    if name == "cat":  # the only one that passes input on as it arrives
+        staged += f"; while {STAGE_COMMAND} more; do command cat <{STAGED_INPUT}; done"
+    return f'{name}() {{ if {STAGE_COMMAND} {name} "$@"; then {staged}; else command {name} "$@"; fi; }}; '
 
 
 class ScriptInput:
@@ -97,7 +126,7 @@ class ScriptInput:
         return True
 
 
-def _reads_input(name: str, arguments: list[str]) -> bool:
+def _reads_input(name: str, arguments: Sequence[str]) -> bool:
     if name in _ALWAYS_READING or "-" in arguments or "/dev/stdin" in arguments:
         return True
     if name == "dd":

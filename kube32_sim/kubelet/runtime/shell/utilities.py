@@ -29,6 +29,7 @@ _ABSOLUTE_DATE = re.compile(r"@\d|\d{4}-\d\d-\d\d")
 _UNSAFE_AWK = re.compile(
     r"\b(?:while|do|func|function|system|getline|systime|srand|strftime)\b|\bfor\b(?! ?\(\w+ in \w+\))"
 )
+_FILE_AGE = re.compile(r"-[acm](?:min|time)|-newer[acm]t")  # bashkit would compare with the host's clock
 _FOLLOW = re.compile(r"-(?:n?\d+)?[fF]|--follow(?:=\w+)?")
 
 
@@ -110,7 +111,7 @@ class Utilities:
         return self._shell.run_nested(["awk", *call.argv], call, original=True)
 
     def _find(self, call: BuiltinContext) -> BuiltinResult:
-        if len(call.argv) > MAX_FIND_ARGUMENTS:
+        if len(call.argv) > MAX_FIND_ARGUMENTS or any(map(_FILE_AGE.fullmatch, call.argv)):
             return self._reject(call)
         return self._shell.run_nested(["find", *call.argv], call, original=True)
 
@@ -179,6 +180,7 @@ class Utilities:
                 self._files.make_directory(_resolve(call, name), parents=False)
             else:
                 self._files.write(_resolve(call, name), b"")
+            self._files.chmod(_resolve(call, name), 0o700 if "-d" in call.argv else 0o600)
         except OSError as error:
             return BuiltinResult(stderr=f"mktemp: {name}: {error.strerror}\n", exit_code=1)
         return f"{name}\n"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import os
+import sys
 import threading
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -34,6 +35,7 @@ async def pod() -> AsyncIterator[FakePod]:
         "run.sh": '#!/bin/bash\nset -e\necho "$0 $1"\nsleep 2\nexit 4\n',
         "wait.sh": "#!/bin/sh\nsleep 60\nuntil pg_isready; do sleep 1; done\n",
         "strict.sh": "#!/bin/sh -eu\nfalse\necho continued\n",
+        "broken.sh": "echo a\nif true; then\n",
         "tool.py": "#!/usr/bin/env python\nexit(1)\n",
     }
     pod.objects["configmaps", "app"] = {"data": {"mode": "fast\n", **scripts}}
@@ -81,6 +83,10 @@ def count_shells() -> int:
         ("echo a > /data/new; ln -s /data/new /tmp/link; cat /tmp/link", 0, 0, "a\n"),
         ("test -f /shared/missing || test -f /tmp/missing || test -f /etc/app/missing", 1, 0, ""),
         ("touch /etc/ready; rm /etc/ready; test -f /etc/ready", 1, 0, ""),
+        ("echo a | awk '{print}'", 0, 0, "a\n"),
+        ('echo "$UID $EUID <$USER>"', 0, 0, "0 0 <>\n"),
+        ("cp `mktemp` /tmp/copy; stat -c %a /tmp/copy", 0, 0, "600\n"),
+        ("cat <<'END'\na=\"`b`\"\nEND\necho 'a=\"`b`\" 3>&1'", 0, 0, 'a="`b`"\na="`b`" 3>&1\n'),
         ("echo x > /etc/app/mode", 1, 0, "bash: line 1: /etc/app/mode: Read-only file system\n"),
     ],
 )
@@ -113,13 +119,29 @@ async def test_script_exits_as_in_a_real_container(
         ("until echo > /dev/tcp/db/5432; do sleep 1; done", "no network"),
         ("set -u; echo $JAVA_HOME", "JAVA_HOME: unbound variable"),
         ("ls --color=auto /shared || exit 1", "not yet implemented"),
-        ("cp -t /shared /etc/app/mode", "does not support `cp -t`"),
+        ("cp -t /shared /etc/app/mode", "does not support `cp -t "),
         ("f() { exec true; }; f; exit 1", "`exec` in a function"),
         ("sleep 5 & sleep 5 & wait", "background jobs"),
         ("while true; do date; sleep 1; done | tee /shared/log", "redirect the output of a loop"),
         ("while [ $SECONDS -lt 5 ]; do sleep 1; done", "SECONDS"),
         ("date -d yesterday", "does not support `date -d yesterday`"),
-        ("if true; then", "cannot parse"),
+        ('echo "${a:-{\\}}"', "cannot parse"),
+        ("echo unpacking\nexit 0\n)(binary data", "cannot parse"),
+        ("/app/server\nfi", "no program named /app/server"),
+        ('a="`date`"', "backticks"),
+        ("echo ${a:-`date`}", "backticks"),
+        ("echo ${a", "without `}`"),
+        (r'a=b; echo "${a//b/\\c}"', "a backslash"),
+        ("exec 3>&1; a=$(echo b >&3)", "3>&1"),
+        ("exec > >(tee /tmp/log)", "process substitution"),
+        ("sh -c 'exec >/tmp/log; echo a'", "in a nested script"),
+        ("awk '{print}' < /etc/hosts", "before a redirection"),
+        ("expr 1 + $a + 3", "`expr 1 + ... + 3`"),
+        (r"expr web-2 : '.*-\(.\)'", "`expr web-2"),
+        ("stat -c %u /shared", "`stat -c %u"),
+        ("mv -n /tmp/a /tmp/b", "`mv -n"),
+        ("touch /tmp/alive; find /tmp/alive -mmin -1", "-mmin"),
+        (r"printf '\377' > /tmp/f; tail -c 1 /tmp/f", "binary data"),
     ],
 )
 async def test_script_that_the_sandbox_cannot_run_falls_back(pod: FakePod, script: str, reason: str) -> None:
@@ -127,6 +149,54 @@ async def test_script_that_the_sandbox_cannot_run_falls_back(pod: FakePod, scrip
     container = await pod.start(script, volumeMounts=mounts)
     assert reason in container.fallback_reason
     assert (container.runs_script, container.script_exit, pod.logs["main"]) == (False, None, "")
+
+
+@pytest.mark.parametrize(
+    ("command", "first_line"),
+    [
+        (["sh", "-c", "if true; then"], "syntax error"),
+        (["sh", "-c", 'echo "a'], "unexpected EOF"),
+        (["sh", "-c", "echo a &&\n"], "syntax error"),
+        (["sh", "-c", "echo started\nfor i in 1; do echo $i done\ncurl http://db"], "started"),
+        (["sh", "-c", "fi", "name"], "syntax error"),
+        (["sh", "/etc/app/broken.sh"], "a"),
+        (["sh", "-c"], "requires an argument"),
+    ],
+)
+async def test_syntax_error_exits_with_2(pod: FakePod, command: list[str], first_line: str) -> None:
+    container = await pod.start(command=command, volumeMounts=CONFIG)
+    assert (container.fallback_reason, container.script_exit) == ("", ScriptExit(2, EPOCH))
+    assert first_line in pod.logs["main"].splitlines()[0]
+
+
+@pytest.mark.parametrize(
+    ("program", "message"),
+    [
+        ("echo hi", '"echo hi": executable file not found in $PATH'),
+        ("python app.py", "executable file not found"),
+        ("exit", "executable file not found"),
+        ("--port=80", "executable file not found"),
+        ("/bin/sh -c", "stat /bin/sh -c: no such file or directory"),
+        ("/app/server --port 80", "no such file or directory"),
+        ("/plain/missing.sh", "no such file or directory"),
+        ("/plain/run.sh", '"/plain/run.sh": permission denied'),
+        ("/opt/my app/server", ""),
+        ("C:\\Program Files\\server.exe", ""),
+        ("/claim/server", ""),
+    ],
+)
+async def test_command_that_no_image_could_start_is_a_start_error(pod: FakePod, program: str, message: str) -> None:
+    pod.pod["spec"]["volumes"].append({"name": "plain", "configMap": {"name": "app"}})
+    mounts = [{"name": "plain", "mountPath": "/plain"}, {"name": "claim", "mountPath": "/claim"}]
+    container = await pod.start(command=[program], volumeMounts=mounts)
+    assert container.script_exit == (ScriptExit(128, EPOCH, "StartError") if message else None)
+    assert message in container.termination_message
+    assert (await pod.probe(program)).success == (not message)
+
+
+async def test_required_variable_that_the_pod_leaves_empty_fails_the_script(pod: FakePod) -> None:
+    container = await pod.start(": ${HOST:?}", env=[{"name": "HOST", "value": ""}])
+    assert container.script_exit == ScriptExit(1, EPOCH)
 
 
 @pytest.mark.parametrize(
@@ -305,6 +375,10 @@ async def test_probe_that_depends_on_the_image_succeeds(pod: FakePod, command: l
         (["sh", "-c", "read a; echo got $a; echo b | cat; head -n1"], [b"x\ny\n"], 0, b"got x\nb\ny\n"),
         (["sh"], [b"a=1\nif true; then\n", b"echo $a\nfi\nfalse\necho $?\nexit 3\n"], 3, b"1\n1\n"),
         (["sh"], [b"cat <<END\n", b"a\nEND\nset -e\nfalse\n"], 1, b"a\n"),
+        (["sh"], [b"false &&\n", b"echo no\necho a | sort | grep a\ngrep b\n", b"b\n", b""], 0, b"a\nb\n"),
+        (["sh", "-c", "echo a | sort | grep a; seq 2 | sort | while read b; do echo $b; done"], [], 0, b"a\n1\n2\n"),
+        (["sh", "-c", "cat | while read a; do echo got $a; done"], [b"x\ny\n", b""], 0, b"got x\ngot y\n"),
+        (["sh", "-c", "exec 2>&1; echo a >&2"], None, 0, b"a\n"),
         (["cat", "/etc/hostname"], [], 0, b"web\n"),
         (["test", "-d", "/app"], None, 1, b""),
     ],
@@ -315,6 +389,25 @@ async def test_exec_waits_only_for_the_input_that_it_needs(
     await pod.start(command=["/app/server"])
     result = await pod.exec(*command, stdin=stdin)
     assert (result.exit_code, result.stdout, result.stderr) == (code, stdout, b"")
+
+
+@pytest.mark.parametrize(
+    ("command", "stdin", "code", "message"),
+    [
+        (["sh", "-c", "expr 1 + 2 + 3"], None, 1, b"does not support `expr"),
+        (["sh"], [b"expr 1 + 2 + 3\n", b"exit\n"], 1, b"does not support `expr"),
+        (["sh"], [b"fi\n"], 2, b"syntax error"),
+        (["sh", "-c", "grep a | grep b"], [b"ab\n"], 1, b"cannot pass the standard input to `grep`"),
+        (["sh", "-c", "sh -c cat"], [b"a"], 1, b"cannot pass the standard input to `cat`"),
+    ],
+)
+async def test_exec_fails_instead_of_giving_a_wrong_answer(
+    pod: FakePod, command: list[str], stdin: list[bytes] | None, code: int, message: bytes
+) -> None:
+    await pod.start("sleep infinity")
+    result = await pod.exec(*command, stdin=stdin)
+    assert (result.exit_code, result.stdout) == (code, b"")
+    assert message in result.stderr
 
 
 async def test_exec_of_an_unknown_program_fails(pod: FakePod) -> None:
@@ -369,6 +462,16 @@ async def test_runaway_script_is_limited(
     await pod.clock.advance(10)
     assert container.fallback_reason
     assert (container.runs_script, container.script_exit) == (keeps_running, None)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="memory is measured through /proc")
+async def test_script_whose_arguments_grow_without_end_is_limited(
+    pod: FakePod, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await pod.start("true", name="first")
+    monkeypatch.setattr(process, "MAX_MEMORY_GROWTH_BYTES", 1 << 20)
+    container = await pod.start('set -- a; while true; do set -- "$@" "$@"; done')
+    assert "limit on memory" in container.fallback_reason
 
 
 async def test_scripts_cannot_reach_host_files(pod: FakePod, tmp_path: Path) -> None:
