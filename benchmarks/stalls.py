@@ -7,6 +7,7 @@ import time
 from collections.abc import Iterable, Iterator
 from hashlib import sha256
 from io import BytesIO
+from itertools import cycle
 from typing import Any, NamedTuple
 
 import aiohttp
@@ -17,7 +18,6 @@ from benchmarks.bodies import APPLY, CONFIG_MAPS, PODS, TABLE
 from benchmarks.clock import ADVANCE, DEPLOYMENTS, build_deployment
 from benchmarks.measurement import Bench, Measurement
 from benchmarks.processes import Process
-from benchmarks.scripts import build_script_deployment
 from benchmarks.snapshots import build_running_pod, generate_objects
 from kube32_sim.apimachinery.serializer import protobuf
 from kube32_sim.apimachinery.types import JsonObject
@@ -307,6 +307,10 @@ def _iter_board_cases(bench: Bench) -> Iterator[Case]:
     yield "starting a firmware rollout on 5,000 boards", [upload, *requests]
 
 
+def _build_script_pod(suffix: str, script: str) -> JsonObject:
+    return _build_pod(f"script-{suffix}", [{"name": "main", "image": "busybox", "command": ["sh", "-c", script]}])
+
+
 def _iter_script_cases(bench: Bench) -> Iterator[Case]:
     scripts = {
         "loops": "while true; do :; done",
@@ -314,14 +318,31 @@ def _iter_script_cases(bench: Bench) -> Iterator[Case]:
         "prints": "while true; do echo more; done",
         "prints large blocks": "while true; do seq 100000; done",
         "allocates": "a=x; while true; do a=$a$a; done",
+        "doubles its arguments": 'set -- a; while true; do set -- "$@" "$@"; done',
         "creates files": "i=0; while true; do i=`expr $i + 1`; seq 999 > /tmp/$i; done",
     }
     for index, (action, script) in enumerate(scripts.items()):
-        pod = _build_pod(f"script-{index}", [{"name": "main", "image": "busybox", "command": ["sh", "-c", script]}])
+        pod = _build_script_pod(str(index), script)
         # Advancing the clock waits until the script has been stopped.
         yield f"a script that {action} without end", [Request("POST", PODS, pod), _ADVANCE_SECOND]
-    deployment = build_script_deployment(bench.scale_count(50), scripts["prints"])
-    yield "50 scripts that print without end", [Request("POST", DEPLOYMENTS, deployment), _ADVANCE_SECOND]
+    # The sandbox recognizes the replicas of a runaway script, so scripts that differ cost more.
+    for count in () if bench.quick else (10, 50):
+        variants = [f"{script} # {number}" for number, script in zip(range(count), cycle(scripts.values()))]
+        pods = [_build_script_pod(f"{count}-{number}", script) for number, script in enumerate(variants)]
+        requests = [Request("POST", PODS, pod) for pod in pods]
+        yield f"{count} different scripts that run without end", [*requests, _ADVANCE_SECOND]
+
+
+def _iter_script_replica_cases(bench: Bench) -> Iterator[Case]:
+    """Yield cases for the real clock. On the others, a request also waits until all of the pods have started."""
+    # Because of `exit`, the sandbox does not take the loop for endless. Each pod is ready once its script is stopped.
+    init = {"name": "init", "image": "busybox", "command": ["sh", "-c", "while true; do echo more; done; exit"]}
+    for count in (10,) if bench.quick else (50, 200):
+        deployment: JsonObject = build_deployment(count)
+        deployment["metadata"]["name"] = f"web-{count}"
+        deployment["spec"]["template"]["spec"]["initContainers"] = [init]
+        ready = Request("GET", f"{DEPLOYMENTS}/web-{count}", until=b'"readyReplicas":%d' % count)
+        yield f"{count} replicas of a script that prints without end", [Request("POST", DEPLOYMENTS, deployment), ready]
 
 
 async def _send(session: aiohttp.ClientSession, request: Request) -> None:
@@ -381,6 +402,7 @@ def _iter_cases_by_server(bench: Bench) -> Iterator[tuple[str, Iterable[Case]]]:
     yield f"--profile=kubernetes --nodes={bench.scale_count(5000)}", _iter_topology_cases(bench)
     yield f"--nodes={bench.scale_count(5000)}", _iter_board_cases(bench)
     yield "--profile=kubernetes --clock=virtual", _iter_script_cases(bench)
+    yield "--profile=kubernetes --nodes=4", _iter_script_replica_cases(bench)
     advance = Request("POST", ADVANCE, {"spec": {"duration": f"{bench.scale_count(3600)}s"}})
     yield "--clock=virtual --nodes=100", [("advancing 100 boards by an hour", [advance])]
 
