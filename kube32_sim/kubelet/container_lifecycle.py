@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass, field
 from math import inf
 
@@ -109,7 +110,7 @@ class ContainerLifecycle:
             image_wait = ensure_image(self.spec, container, pull, now, self.record)
             if image_wait is not None:
                 return container if image_wait is waiting else container._replace(waiting=image_wait)
-        config_error = self.config_error or _check_non_root(self.pod, self.spec)
+        config_error = self.config_error or _check_non_root(self.pod, self.spec) or _check_sub_paths(self.spec)
         if not config_error:
             return self._start(container, now)
         config_wait = Waiting(CONFIG_ERROR, config_error, image)
@@ -297,6 +298,18 @@ def _check_non_root(pod: JsonObject, spec: JsonObject) -> str:
     """Return why `runAsNonRoot` keeps a container from starting, or "". The image's own user is unknown."""
     if get_security_setting(pod, spec, "runAsNonRoot") and get_security_setting(pod, spec, "runAsUser") == 0:
         return f"""container's runAsUser breaks non-root policy (pod: "{format_pod(pod)}", container: {spec["name"]})"""
+    return ""
+
+
+def _check_sub_paths(spec: JsonObject) -> str:
+    """Return an error if a `subPathExpr` refers to a variable that the container certainly does not have, or ""."""
+    for mount in spec.get("volumeMounts") or ():
+        if "subPathExpr" in mount and not spec.get("envFrom"):
+            names = set(re.findall(r"(?<!\$)\$\((\w+)\)", mount["subPathExpr"]))
+            names -= {variable["name"] for variable in spec.get("env") or ()}
+            # The other names may be those of a Service's variables.
+            if missing := sorted(name for name in names if "_SERVICE_" not in name and "_PORT" not in name):
+                return f"missing value for {', '.join(missing)}"
     return ""
 
 

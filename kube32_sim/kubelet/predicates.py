@@ -47,6 +47,10 @@ class PredicateLedger(ResourceLedger):
         grant = super().check(pod, node)
         if node is None or isinstance(grant, Rejection):
             return grant
+        pod_os = (pod["spec"].get("os") or {}).get("name")
+        if pod_os and pod_os != (node["metadata"].get("labels") or {}).get("kubernetes.io/os", "linux"):
+            message = "Pod was rejected: Failed to admit pod as the OS field doesn't match node OS"
+            return Rejection("PodOSNotSupported", message)
         allocatable = get_nested(node, "status.allocatable") or {}
         limits = {
             name: allocatable[name] for name in IGNORED_RESOURCES if name in grant.amounts and name in allocatable

@@ -63,7 +63,7 @@ class FakePod:
             raise ApiError(404, "NotFound", "not found")
         return self.objects[resource.plural, name]
 
-    def write_log(self, container: Container, data: bytes, stream: Stream, time: float | None) -> None:
+    def write_log(self, container: Container, data: bytes, stream: Stream, time: float) -> None:
         self.logs[container.name] += data.decode()
 
     def wake(self) -> None: ...

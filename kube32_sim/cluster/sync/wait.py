@@ -212,7 +212,8 @@ def format_pod(pod: JsonObject) -> str:
 def _format_container_reason(container: JsonObject) -> str:
     state = container.get("state") or {}
     details = state.get("waiting") or state.get("terminated") or {}
-    return ": ".join(part for part in (details.get("reason"), details.get("message")) if part)
+    text = ": ".join(part for part in (details.get("reason"), details.get("message")) if part)
+    return f"{text} (exit code {details['exitCode']})" if details.get("exitCode") else text
 
 
 def get_event_time(event: JsonObject) -> str:

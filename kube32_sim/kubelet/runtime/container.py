@@ -1,19 +1,15 @@
-"""One attempt of a container, and the protocol of the sandbox that runs its command."""
+"""One attempt of a container, and the view of its pod that the sandbox needs."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from math import inf
-from typing import TYPE_CHECKING, Literal, NamedTuple, Protocol
+from typing import Literal, NamedTuple, Protocol
 
-from kube32_sim.apimachinery.remote_command import ProcessStreams
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis.sim.container_behaviors import ContainerBehavior
 from kube32_sim.storage.logs import Stream
-
-if TYPE_CHECKING:
-    from kube32_sim.kubelet.runtime.shell.files import ContainerFiles
 
 HookKind = Literal["postStart", "preStop"]
 
@@ -71,7 +67,7 @@ class PodHandle(Protocol):
     def containers(self) -> Mapping[str, Container]:
         """The latest attempt of each container that has started, by name and in start order."""
 
-    def write_log(self, container: Container, data: bytes, stream: Stream, time: float | None) -> None:
+    def write_log(self, container: Container, data: bytes, stream: Stream, time: float) -> None:
         """Append a script's output to a container's log, unless another source sets the log."""
 
     def wake(self) -> None:
@@ -144,8 +140,8 @@ class Container:
         sections = ("containers", "initContainers", "ephemeralContainers")
         return next(spec for section in sections for spec in pod_spec.get(section) or () if spec["name"] == self.name)
 
-    def write(self, data: bytes, stream: Stream = "stdout", time: float | None = None) -> None:
-        """Log the script's output. `time` defaults to the current time."""
+    def write(self, data: bytes, stream: Stream, time: float) -> None:
+        """Log what the script printed at a Unix time."""
         self.owner.write_log(self, data, stream, time)
 
     def exit(self, code: int, time: float, termination_message: str = "", reason: str = "") -> None:
@@ -177,40 +173,3 @@ class Container:
         for callback in self._stop_callbacks:
             callback()
         self._stop_callbacks = ()
-
-
-class Sandbox(Protocol):
-    """The shells and files of one pod. It is created when a command, an exec probe or an `exec` first needs it."""
-
-    def start(self, container: Container) -> None:
-        """Start a container's script without waiting for it, or call `container.fall_back`.
-
-        This is called only if `container.runs_script` is set.
-        """
-
-    def handles_sigterm(self, container: Container) -> bool:
-        """Return whether a container's script decides how the container ends after SIGTERM."""
-
-    def send_sigterm(self, container: Container, time: float) -> None:
-        """Signal a container's script at a Unix time. A later call replaces the time, and never repeats the signal."""
-
-    def stop(self, container: Container) -> None:
-        """End the processes of an attempt that has ended, whether or not its script was run."""
-
-    async def run_probe(self, container: Container, command: Sequence[str], timeout: float) -> ProbeResult:
-        """Run an exec probe for at most `timeout` seconds. A probe that cannot be run succeeds."""
-
-    async def run_hook(self, container: Container, command: Sequence[str]) -> bool:
-        """Run a lifecycle hook's command, and return whether it succeeded. One that cannot be run succeeds."""
-
-    async def exec(self, container: Container, command: Sequence[str], streams: ProcessStreams) -> int:
-        """Run a command in a running container and return its exit code."""
-
-    async def forward_stdin(self, container: Container, streams: ProcessStreams) -> None:
-        """Pass an attached client's input to the container's script."""
-
-    async def open_files(self, container: Container) -> ContainerFiles:
-        """Return the files of a running container."""
-
-    def close(self) -> None:
-        """Release everything, because the pod was removed or its kubelet is stopping."""

@@ -6,16 +6,20 @@ import logging
 import shlex
 from collections.abc import Awaitable, Callable, Sequence
 from copy import deepcopy
+from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.remote_command import KILLED_EXIT_CODE, ProcessStreams, RemoteCommandError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kubelet.admission import is_wasm_container
-from kube32_sim.kubelet.runtime.container import Container, Sandbox
+from kube32_sim.kubelet.runtime.container import Container
 from kube32_sim.kubelet.runtime.exec_functions import ExecFunction, ExecFunctionCall, ExecResult
 from kube32_sim.kubelet.runtime.explain import explain_containers
 from kube32_sim.kubelet.runtime.interface import find_container
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
+
+if TYPE_CHECKING:
+    from kube32_sim.kubelet.runtime.shell.sandbox import PodSandbox
 
 log = logging.getLogger(__name__)
 
@@ -85,7 +89,7 @@ class ContainerExecutor:
         except UnknownProgramError:
             raise _build_not_found_error(command[0], "a simulated container has only standard utilities") from None
 
-    def _find_sandbox(self, pod: JsonObject, name: str) -> tuple[Sandbox, Container] | None:
+    def _find_sandbox(self, pod: JsonObject, name: str) -> tuple[PodSandbox, Container] | None:
         """Return a container and its sandbox, or None if the container has exited since its status was written."""
         pod_runtime = self._runtime.get_pod(pod["metadata"]["uid"])
         container = None if pod_runtime is None else pod_runtime.containers.get(name)

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import textwrap
 from collections.abc import Callable, Iterable, Sequence
 from math import inf
-from typing import NamedTuple, Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
@@ -15,7 +16,7 @@ from kube32_sim.kubelet.admission import is_wasm_container
 from kube32_sim.kubelet.cached_pod import CachedPod
 from kube32_sim.kubelet.runtime import sources
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
-from kube32_sim.kubelet.runtime.container import Container, HookKind, HookResult, ProbeResult, Sandbox
+from kube32_sim.kubelet.runtime.container import Container, HookKind, HookResult, ProbeResult
 from kube32_sim.kubelet.runtime.container_ids import format_container_id, is_imported
 from kube32_sim.kubelet.runtime.interface import (
     Attempt,
@@ -25,9 +26,13 @@ from kube32_sim.kubelet.runtime.interface import (
     RunPlan,
     find_container,
     get_hook,
+    is_sidecar,
 )
 from kube32_sim.kubelet.runtime.job_attempts import count_earlier_failures
 from kube32_sim.storage.logs import LogStore, Stream
+
+if TYPE_CHECKING:
+    from kube32_sim.kubelet.runtime.shell.sandbox import PodSandbox
 
 MAX_TERMINATION_MESSAGE_LENGTH = 4096
 IMPORTED_REASON = "it was already running when it was imported"
@@ -47,7 +52,7 @@ class SharedRuntime(Protocol):
 
     def is_frozen(self, pod: JsonObject) -> bool: ...
 
-    def create_sandbox(self, pod: PodRuntime) -> Sandbox: ...
+    def create_sandbox(self, pod: PodRuntime) -> PodSandbox: ...
 
     def warn(self, subject: str, text: str) -> None: ...
 
@@ -104,7 +109,7 @@ class PodRuntime:
         self.containers: dict[str, Container] = {}
         self._node = node
         self._identity: JsonObject | None = None
-        self._sandbox: Sandbox | None = None
+        self._sandbox: PodSandbox | None = None
         self._exec_probes: dict[tuple[str, ProbeKind], _ExecProbe] = {}
         self._earlier_failures: int | None = None
         node.runtime.pods[self.uid] = self
@@ -125,7 +130,7 @@ class PodRuntime:
     def clock(self) -> Clock:
         return self._node.runtime.clock
 
-    def get_sandbox(self) -> Sandbox | None:
+    def get_sandbox(self) -> PodSandbox | None:
         """Return the pod's sandbox, creating it on first use, or None in strict mode."""
         if self._sandbox is None and not self._node.runtime.strict:
             self._add_skipped_containers()
@@ -339,16 +344,21 @@ class PodRuntime:
         annotated = sources.parse_annotations(self.pod)
         if annotated.duration is not None or annotated.exit_code is not None:
             return
-        for spec in self.pod["spec"]["containers"][: 1 if self._node.on_board else None]:
+        pod_spec = self.pod["spec"]
+        init = [spec for spec in pod_spec.get("initContainers") or () if not is_sidecar(spec)]
+        for spec in pod_spec["containers"][:1] if self._node.on_board else (*init, *pod_spec["containers"]):
             container = self.containers.get(spec["name"])
             if container is None or container.runs_script or not container.fallback_reason:
                 continue
             run = self._get_run(container)
             if run.duration is None and run.exit_code is None:
+                # Equal texts are reported once, so the text must tell commands apart.
+                command = textwrap.shorten(" ".join([*spec.get("command", ()), *spec.get("args", ())])[:1000], 80)
+                subject = f"image {spec.get('image')}" + (f", command `{command}`" if command else "")
                 self._node.runtime.warn(
                     f"pod/{self.key[1]}",
-                    f'container "{spec["name"]}" (image {spec.get("image")}) succeeded by default, because its command '
-                    f"was not run: {container.fallback_reason}; use a ContainerBehavior to choose its result",
+                    f'container "{spec["name"]}" ({subject}) succeeded by default, because its command was not run: '
+                    f"{container.fallback_reason}; use a ContainerBehavior to choose its result",
                 )
 
     def release(self) -> None:
@@ -363,16 +373,13 @@ class PodRuntime:
         self.release()
         self.containers.clear()  # Break the reference cycles, so that memory is freed at once.
         pods = self._node.runtime.pods
-        if (
-            pods.get(self.uid) is self
-        ):  # kube32 can rebind a pod to another node, whose kubelet may have seen it already.
+        # kube32 can rebind a pod to another node, whose kubelet may have seen it already.
+        if pods.get(self.uid) is self:
             del pods[self.uid]
 
     # The sandbox's reports.
 
-    def write_log(self, container: Container, data: bytes, stream: Stream, time: float | None) -> None:
-        if time is None:
-            time = self.clock.now()
+    def write_log(self, container: Container, data: bytes, stream: Stream, time: float) -> None:
         if time > container.logged_until and self._get_run(container).log is None:
             logs = self._node.runtime.logs
             logs.write(self._get_identity(), container.name, container.restart_count, data, time, stream)

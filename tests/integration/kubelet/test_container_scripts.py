@@ -226,8 +226,16 @@ async def test_job_that_succeeds_without_running_its_command_causes_a_warning(
     requests = pods.cluster.log_requests()
     await run_job(pods, container(command=command), 2)
     (warning,) = requests.pop_warnings()
-    assert 'container "main" (image main:1) succeeded by default, because its command was not run' in warning
+    assert f'container "main" (image main:1, command `{" ".join(command)}`) succeeded by default, because' in warning
     assert caplog.messages.count(warning) == 1
+
+
+async def test_init_container_that_is_not_run_causes_a_warning_when_its_pod_succeeds(pods: PodCluster) -> None:
+    requests = pods.cluster.log_requests()
+    await pods.create(script("true"), initContainers=[script("migrate; exit 1", "init")], restartPolicy="Never")
+    await pods.advance(1)
+    (warning,) = requests.pop_warnings()
+    assert 'container "init"' in warning
 
 
 async def test_job_whose_result_has_a_source_causes_no_warning(pods: PodCluster) -> None:

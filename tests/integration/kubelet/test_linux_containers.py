@@ -389,3 +389,21 @@ async def test_run_as_non_root_blocks_only_containers_that_run_as_user_0(pods: P
     assert states == ["CreateContainerConfigError", "Running", "Running"]
     waiting = (await pods.get_container("root"))["state"]["waiting"]
     assert waiting["message"].startswith("container's runAsUser breaks non-root policy (pod: \"p_default(")
+
+
+async def test_sub_path_expression_needs_its_variables(pods: PodCluster) -> None:
+    mounts = [{"name": "data", "mountPath": "/data", "subPathExpr": "$(DIR)"}]
+    await pods.create(
+        container("undefined", volumeMounts=mounts),
+        container("defined", volumeMounts=mounts, env=[{"name": "DIR", "value": "a"}]),
+        volumes=[{"name": "data", "emptyDir": {}}],
+    )
+    waiting = (await pods.get_container("undefined"))["state"]["waiting"]
+    assert waiting == {"reason": "CreateContainerConfigError", "message": "missing value for DIR"}
+    assert await pods.get_state("defined") == "Running"
+
+
+async def test_linux_node_rejects_a_windows_pod(pods: PodCluster) -> None:
+    await pods.create(os={"name": "windows"})
+    status = await pods.get_status()
+    assert (status["phase"], status["reason"]) == ("Failed", "PodOSNotSupported")

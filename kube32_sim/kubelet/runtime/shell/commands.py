@@ -53,13 +53,13 @@ class ShellInvocation(NamedTuple):
         script: The argument of `-c`, if any.
         operands: With a script, `$0` and the positional parameters. Otherwise a file and its arguments, or nothing if
             the shell reads its commands from the standard input.
-        lacks_script: Nothing follows `-c`.
+        error: Why any shell rejects these arguments.
     """
 
     options: list[str]
     script: str | None
     operands: list[str]
-    lacks_script: bool = False
+    error: str = ""
 
 
 def get_program_name(word: str) -> str:
@@ -83,7 +83,7 @@ def get_command(spec: JsonObject) -> list[str] | str:
     return command if may_have_program(spec, command[0]) else describe_unknown_program(command[0])
 
 
-def is_in_no_image(word: str) -> bool:
+def _is_in_no_image(word: str) -> bool:
     """Return whether the first word of a command is a whole command line, an option or shell syntax."""
     program, *arguments = word.split() or [""]
     if not arguments:
@@ -93,9 +93,19 @@ def is_in_no_image(word: str) -> bool:
     return not is_path or arguments[0].startswith("-")
 
 
+def find_start_error(word: str) -> str:
+    """Return a container runtime's error if no image has the program `word`, or ""."""
+    return describe_missing_executable(word) if _is_in_no_image(word) else ""
+
+
+def describe_missing_executable(word: str) -> str:
+    cause = f"stat {word}: no such file or directory" if "/" in word else "executable file not found in $PATH"
+    return f'exec: "{word}": {cause}'
+
+
 def may_have_program(spec: JsonObject, word: str) -> bool:
     """Return False if only the image can tell what a program does. This reads no files."""
-    if get_program_name(word) in PROGRAMS or "$(" in word or is_in_no_image(word):
+    if get_program_name(word) in PROGRAMS or "$(" in word or _is_in_no_image(word):
         return True
     mounts = [mount["mountPath"].rstrip("/") for mount in spec.get("volumeMounts") or ()]
     if word.startswith("/"):
@@ -125,7 +135,13 @@ def parse_shell_invocation(command: Sequence[str]) -> ShellInvocation | None:
                 options.append(argument[0] + flag)
     if "c" in flags and remaining:
         return ShellInvocation(options, remaining[0], remaining[1:])
-    return ShellInvocation(options, None, [] if "s" in flags else remaining, lacks_script="c" in flags)
+    operands = [] if "s" in flags else remaining
+    error = ""
+    if "c" in flags:
+        error = "-c requires an argument"
+    elif operands and " " in operands[0] and _is_in_no_image(operands[0]):  # a script without `-c`
+        error = f"can't open '{operands[0]}': No such file or directory"
+    return ShellInvocation(options, None, operands, error)
 
 
 def parse_duration(arguments: Sequence[str]) -> float | None:

@@ -130,8 +130,8 @@ class Interpreter:
     def run(self) -> Outcome:
         execution = self._execution
         invocation = parse_shell_invocation(execution.command)
-        if invocation is not None and invocation.lacks_script:
-            execution.print(b"sh: -c requires an argument\n", "stderr")
+        if invocation is not None and invocation.error:
+            execution.print(f"sh: {invocation.error}\n".encode(errors="replace"), "stderr")
             return Exited(SYNTAX_ERROR_EXIT_CODE)
         if invocation is not None and invocation.script is None and not invocation.operands:
             return _call_with_large_stack(partial(self._run_input, invocation.options))

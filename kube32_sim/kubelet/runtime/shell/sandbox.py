@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import json
 import math
 import posixpath
 import zlib
@@ -19,11 +18,12 @@ from kube32_sim.kubelet.runtime.container import START_ERROR, Container, PodHand
 from kube32_sim.kubelet.runtime.interface import get_security_setting
 from kube32_sim.kubelet.runtime.shell.commands import (
     PROGRAMS,
+    describe_missing_executable,
     describe_unknown_program,
+    find_start_error,
     get_command,
     get_idle_seconds,
     get_program_name,
-    is_in_no_image,
     may_have_program,
 )
 from kube32_sim.kubelet.runtime.shell.environment import (
@@ -100,12 +100,16 @@ class _Attempt:
     got_sigterm: bool = False
 
 
+def _fail_to_start(container: Container, error: str) -> None:
+    container.exit(START_ERROR_EXIT_CODE, container.started_at, _START_ERROR_PREFIX + error, START_ERROR)
+
+
 async def _read_nothing() -> bytes:
     return b""
 
 
 class PodSandbox:
-    """Runs a pod's commands, exec probes, hooks and `exec` requests. Implements `Sandbox`."""
+    """Runs a pod's commands, exec probes, hooks and `exec` requests."""
 
     def __init__(self, owner: PodHandle, client: Client, clock: Clock, host: ShellHost) -> None:
         self._owner = owner
@@ -125,9 +129,13 @@ class PodSandbox:
         return PodVolumes(self._owner, self._data, self._clock.now, self._is_run)
 
     def start(self, container: Container) -> None:
+        """Start a container's script without waiting for it, or call `container.fall_back`."""
         command = get_command(container.spec)
         if isinstance(command, str):
             container.fall_back(command)
+        elif "$(" not in command[0] and (error := find_start_error(command[0])):
+            # Without a delay, so that the container is never reported as ready.
+            _fail_to_start(container, error)
         elif (seconds := get_idle_seconds(command)) is None:
             task = self._clock.spawn(self._run_main(container, command), f"shell/{container.name}")
             self._get_attempt(container).cancel = task.cancel
@@ -135,12 +143,14 @@ class PodSandbox:
             self._exit_at(container, 0, container.started_at + seconds)
 
     def handles_sigterm(self, container: Container) -> bool:
+        """Return whether a container's script decides how the container ends after SIGTERM."""
         attempt = self._attempts.get(container.name)
         if attempt is None or attempt.container is not container:
             return False
         return attempt.got_sigterm or (attempt.process is not None and "TERM" in attempt.process.execution.traps)
 
     def send_sigterm(self, container: Container, time: float) -> None:
+        """Signal a container's script at a Unix time. A later call replaces the time, and never repeats the signal."""
         if not self.handles_sigterm(container) or self._attempts[container.name].got_sigterm:
             return
         attempt = self._attempts[container.name]
@@ -157,6 +167,7 @@ class PodSandbox:
             self._clock.call_at(time, send)
 
     def stop(self, container: Container) -> None:
+        """End the processes of an attempt that has ended, whether or not its script was run."""
         if not container.runs_script:
             self._overrides[container.name] = False  # It stays unknown what this attempt wrote to the volumes.
         attempt = self._attempts.get(container.name)
@@ -177,6 +188,7 @@ class PodSandbox:
             self._replay.cancel()
 
     async def run_probe(self, container: Container, command: Sequence[str], timeout: float) -> ProbeResult:
+        """Run an exec probe for at most `timeout` seconds. A probe that cannot be run succeeds."""
         if not command or not may_have_program(container.spec, command[0]):
             return ProbeResult(success=True)
         attempt = await self._prepare(container)
@@ -184,7 +196,7 @@ class PodSandbox:
             return ProbeResult(success=True)
         output = bytearray()
         expanded = [expand_references(word, attempt.variables) for word in command]
-        if error := await self._find_start_error(attempt, expanded[0]):
+        if error := await self._check_executable(attempt, expanded[0]):
             return ProbeResult(success=False, output=error, stable=False)
         process = self._create_process(attempt, expanded, lambda data, _stream, _time: output.extend(data))
         deadline = self._clock.now() + timeout
@@ -198,12 +210,13 @@ class PodSandbox:
         return ProbeResult(success=outcome.code == 0, output=text, stable=process.execution.repeatable)
 
     async def run_hook(self, container: Container, command: Sequence[str]) -> bool:
+        """Run a lifecycle hook's command, and return whether it succeeded. One that cannot be run succeeds."""
         if not may_have_program(container.spec, command[0]):
             return True
         attempt = await self._prepare(container)
         if attempt.missing_source:
             return True
-        if await self._find_start_error(attempt, command[0]):
+        if await self._check_executable(attempt, command[0]):
             return False
         outcome = await self._create_process(attempt, command, lambda _data, _stream, _time: None).run()
         if not isinstance(outcome, Exited):
@@ -271,26 +284,22 @@ class PodSandbox:
                 return True
         return False
 
-    async def _find_start_error(self, attempt: _Attempt, word: str) -> str:
+    async def _check_executable(self, attempt: _Attempt, word: str) -> str:
         """Return a container runtime's error if it cannot start the program `word`, whatever the image is, or ""."""
-        prefix = f"exec: {json.dumps(word, ensure_ascii=False)}"
-        if "/" not in word:
-            return f"{prefix}: executable file not found in $PATH" if is_in_no_image(word) else ""
-        if get_program_name(word) in PROGRAMS:
-            return ""
+        # What a relative path means depends on the image's working directory.
+        if (error := find_start_error(word)) or not word.startswith("/") or get_program_name(word) in PROGRAMS:
+            return error
         files = await self.open_files(attempt.container)
-        path = normalize_path(posixpath.join(files.working_directory, word))
+        path = normalize_path(word)
         volume = files.find_mount(path).volume
-        # The image decides what a relative path means, unless the container has a `workingDir`.
-        in_known_volume = word.startswith("/") and bool(volume.name) and volume.is_known()
+        if not volume.name or not volume.is_known():
+            return ""
         try:
-            node = files.stat(path)
+            return "" if files.stat(path).mode & 0o111 else f'exec: "{word}": permission denied'
         except NotADirectoryError:  # a symbolic link on the way
             return ""
         except FileNotFoundError:
-            is_certain = is_in_no_image(word) or (in_known_volume and files.is_known(path))
-            return f"{prefix}: stat {word}: no such file or directory" if is_certain else ""
-        return f"{prefix}: permission denied" if in_known_volume and not node.mode & 0o111 else ""
+            return describe_missing_executable(word) if files.is_known(path) else ""
 
     def _is_run(self, name: str) -> bool:
         """Return whether the sandbox has seen everything that a container wrote. That holds before it starts."""
@@ -372,7 +381,7 @@ class PodSandbox:
         if attempt.missing_source:
             return Abandoned(f'the values in "{attempt.missing_source}" are unknown'), container.started_at
         expanded = [expand_references(word, attempt.variables) for word in command]
-        if error := await self._find_start_error(attempt, expanded[0]):
+        if error := await self._check_executable(attempt, expanded[0]):
             return Exited(START_ERROR_EXIT_CODE, start_error=error), container.started_at
         read_input = self._get_stdin(attempt).read if container.running and container.spec.get("stdin") else None
         process = self._create_process(attempt, expanded, write_output, read_input, main=True)
@@ -389,7 +398,7 @@ class PodSandbox:
         attempt.cancel = None
         if isinstance(outcome, Exited):
             if outcome.start_error:
-                container.exit(outcome.code, time, _START_ERROR_PREFIX + outcome.start_error, START_ERROR)
+                _fail_to_start(container, outcome.start_error)
             else:
                 self._exit_at(container, outcome.code, time + outcome.delay)
             return

@@ -30,6 +30,7 @@ _UNSAFE_AWK = re.compile(
     r"\b(?:while|do|func|function|system|getline|systime|srand|strftime)\b|\bfor\b(?! ?\(\w+ in \w+\))"
 )
 _FILE_AGE = re.compile(r"-[acm](?:min|time)|-newer[acm]t")  # bashkit would compare with the host's clock
+_NOT_A_NUMBER = re.compile(r"[^-+.\d].*|[\d.]+[a-z]{2,}|-\d+")  # for any `sleep`; some accept more than we do
 _FOLLOW = re.compile(r"-(?:n?\d+)?[fF]|--follow(?:=\w+)?")
 
 
@@ -80,9 +81,16 @@ class Utilities:
     def _sleep(self, call: BuiltinContext) -> BuiltinResult | str:
         seconds = parse_duration(call.argv)
         if seconds is None:
-            return self._reject(call)
+            return self._report_invalid_sleep(call)
         self._shell.sleep(seconds)
         return ""
+
+    def _report_invalid_sleep(self, call: BuiltinContext) -> BuiltinResult:
+        if not any(call.argv) and not self._execution.interactive:
+            self._execution.abandon("`sleep` got no duration, perhaps from a variable that only the image sets")
+        elif any(call.argv) and not _NOT_A_NUMBER.fullmatch(call.argv[0]):
+            return self._reject(call)
+        return BuiltinResult(stderr=f"sleep: invalid number '{' '.join(call.argv)}'\n", exit_code=1)
 
     def _timeout(self, call: BuiltinContext) -> BuiltinResult:
         arguments = list(call.argv)
