@@ -7,11 +7,13 @@ which waits for as much input as that call needs and passes it on in a file.
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Sequence
 
 from bashkit import BuiltinContext, BuiltinResult
 
 from kube32_sim.kubelet.runtime.shell.analysis import ParsedScript
+from kube32_sim.kubelet.runtime.shell.commands import SHELLS, get_program_name
 from kube32_sim.kubelet.runtime.shell.execution import Execution, ReadInput
 from kube32_sim.kubelet.runtime.shell.script_files import STAGED_INPUT, ScriptFiles
 
@@ -19,11 +21,29 @@ STAGE_COMMAND = "__stage_input"
 MAX_INPUT_BYTES = 32 << 20
 
 _ALWAYS_READING = ("read", "mapfile", "readarray", "tee", "tr", "xargs", "envsubst")
-_FILTERS = """
-    base64 cksum cut dd gunzip gzip head hexdump md5sum od rev sha1sum sha256sum sort tail uniq wc xxd
-""".split()  # noqa: SIM905
-_FILTERS_WITH_PROGRAM = ("awk", "grep", "sed")
-_READERS = ("cat", *_ALWAYS_READING, *_FILTERS, *_FILTERS_WITH_PROGRAM)
+# The utilities that read their input unless they get a file, each with its short options that take a value.
+_FILTERS = {
+    **dict.fromkeys(("cat", "cksum", "gunzip", "md5sum", "rev", "sha1sum", "sha256sum", "sha512sum", "wc"), ""),
+    **dict.fromkeys(("base32", "base64", "fold"), "w"),
+    **dict.fromkeys(("egrep", "fgrep", "grep"), "ABCefm"),
+    **dict.fromkeys(("head", "tail"), "cn"),
+    "awk": "Ffv",
+    "cut": "bcdf",
+    "expand": "t",
+    "gzip": "S",
+    "hexdump": "ens",
+    "nl": "binsvw",
+    "od": "AjNt",
+    "paste": "d",
+    "sed": "ef",
+    "sort": "kot",
+    "tac": "s",
+    "uniq": "fsw",
+    "xxd": "cgls",
+}
+_FILTERS_WITH_PROGRAM = ("awk", "egrep", "fgrep", "grep", "sed")
+_READERS = (*_ALWAYS_READING, *_FILTERS, "dd")
+_INPUT_DEVICE = re.compile(r"(?:\bcp |\bdone {0,9}< ?)/dev/stdin")
 _COMPOUND_WITH_INPUT = re.compile(r"(?<!\|)\|\s{0,50}(?:while|until|[{(])|(?:\bdone|\s\}) {0,9}<")
 _LINE_COUNT = re.compile(r"-(?:n ?)?(\d+)")
 _BYTE_COUNT = re.compile(r"-c ?(\d+)")
@@ -32,13 +52,14 @@ _BYTE_COUNT = re.compile(r"-c ?(\d+)")
 def find_unsupported_input(scripts: Sequence[ParsedScript]) -> str:
     """Return why the wrappers cannot deliver the input to a script and its nested scripts, as a clause, or ""."""
     for index, script in enumerate(scripts):
-        for name in sorted({words[0] for words in script.commands}.intersection(_READERS)):
-            readers = sum(words[0] == name and _reads_input(name, words[1:]) for words in script.commands)
+        if match := _INPUT_DEVICE.search(script.code):
+            return f"the sandbox does not support `{match[0]}`"
+        for name, readers in Counter(words[0] for words in script.commands if _may_read_input(words)).items():
             piped = _count_piped_uses(name, script.code)
-            redirected = len(re.findall(rf"\b{name}\b[^|;&\n<]{{0,200}}<", script.code))
-            if readers > piped + redirected and (piped or index):
-                where = "in a nested script" if index else "if it also reads a pipe"
-                return f"the sandbox cannot pass the standard input to `{name}` {where}"
+            redirected = len(re.findall(rf"(?<!\w){re.escape(name)}\b[^|;&\n<]{{0,200}}<", script.code))
+            is_wrapped = name in _READERS and index == 0 and not piped
+            if readers > piped + redirected and not is_wrapped:
+                return f"the sandbox cannot pass the standard input to `{name}` in this script"
     return ""
 
 
@@ -54,7 +75,7 @@ def format_input_functions(code: str) -> str:
 
 def _count_piped_uses(name: str, code: str) -> int:
     compounds = len(_COMPOUND_WITH_INPUT.findall(code)) if name == "read" else 0
-    return compounds + len(re.findall(rf"(?<!\|)\|\s{{0,50}}{name}\b", code))
+    return compounds + len(re.findall(rf"(?<!\|)\|\s{{0,50}}{re.escape(name)}\b", code))
 
 
 def _format_function(name: str) -> str:
@@ -126,13 +147,29 @@ class ScriptInput:
         return True
 
 
+def _may_read_input(words: Sequence[str]) -> bool:
+    name = get_program_name(words[0])
+    if name == "timeout" and words[2:] and "timeout" not in words[2]:
+        return _may_read_input(words[2:])
+    if name in SHELLS:
+        return len(words) == 1
+    return name in _READERS and _reads_input(name, words[1:])
+
+
 def _reads_input(name: str, arguments: Sequence[str]) -> bool:
     if name in _ALWAYS_READING or "-" in arguments or "/dev/stdin" in arguments:
         return True
     if name == "dd":
         return not any(argument.startswith("if=") for argument in arguments)
-    # Numbers and single characters are the values of options such as `-n` and `-d`.
-    words = [word for word in arguments if not word.startswith("-")]
-    if name in _FILTERS_WITH_PROGRAM:
-        words = words[1:]
-    return not any(not word.isdigit() and (len(word) > 1 or word.isalpha()) for word in words)
+    operands = 0
+    needs_program = name in _FILTERS_WITH_PROGRAM
+    words = iter(arguments)
+    for word in words:
+        if not word.startswith("-"):
+            operands += 1
+        elif not word.startswith("--"):
+            option = next((letter for letter in word if letter in _FILTERS.get(name, "")), "")
+            needs_program &= option not in ("e", "f")
+            if option and word.index(option) == len(word) - 1:
+                next(words, None)  # the option's value
+    return operands <= needs_program
