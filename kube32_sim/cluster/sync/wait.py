@@ -279,7 +279,7 @@ def describe_skipped_commands(pods: Iterable[JsonObject], runtime: ContainerRunt
     lines = []
     for pod in pods:
         is_running = pod.get("status", {}).get("phase") == "Running"
-        is_simulated = runtime.get_pod(pod["metadata"]["uid"]) is not None
+        is_simulated = pod["metadata"]["uid"] in runtime.pods
         if not is_running or not is_simulated or is_wasm_container(pod, pod["spec"]["containers"][0]):
             continue
         for container in explain_containers(pod, runtime):

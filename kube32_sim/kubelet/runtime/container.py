@@ -158,14 +158,9 @@ class Container:
         self.fell_back_at = self.owner.clock.now()
         self.owner.wake()
 
-    def on_stop(self, callback: Callable[[], object]) -> Callable[[], None]:
-        """Call `callback` when the attempt ends, and return a function that cancels this."""
+    def on_stop(self, callback: Callable[[], object]) -> None:
+        """Call `callback` when the attempt ends."""
         self._stop_callbacks += (callback,)
-
-        def cancel() -> None:
-            self._stop_callbacks = tuple(other for other in self._stop_callbacks if other is not callback)
-
-        return cancel
 
     def mark_stopped(self) -> None:
         """Record that the attempt has ended. Only the runtime calls this."""

@@ -46,7 +46,7 @@ class ContainerExecutor:
             self.start_kubelets = None
 
     def check_supported(self, pod: JsonObject, container: str, action: str) -> None:
-        if self._runtime.get_pod(pod["metadata"]["uid"]) is None:
+        if pod["metadata"]["uid"] not in self._runtime.pods:
             raise errors.not_implemented(
                 f"{action} is not supported: this server does not simulate the node {pod['spec']['nodeName']}; "
                 "the node has an external kubelet or none, or another replica is the leader"
@@ -91,7 +91,7 @@ class ContainerExecutor:
 
     def _find_sandbox(self, pod: JsonObject, name: str) -> tuple[PodSandbox, Container] | None:
         """Return a container and its sandbox, or None if the container has exited since its status was written."""
-        pod_runtime = self._runtime.get_pod(pod["metadata"]["uid"])
+        pod_runtime = self._runtime.pods.get(pod["metadata"]["uid"])
         container = None if pod_runtime is None else pod_runtime.containers.get(name)
         if pod_runtime is None or container is None or not container.running:
             return None

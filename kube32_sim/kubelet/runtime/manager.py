@@ -81,9 +81,6 @@ class ContainerRuntime:
         """Return whether kubelets must leave a pod's status as it is. Only a preview freezes pods."""
         return False
 
-    def get_pod(self, pod_uid: str) -> PodRuntime | None:
-        return self.pods.get(pod_uid)
-
     def find_container(self, pod_uid: str, name: str) -> Container | None:
         """Return the latest attempt of a container, or None if no local kubelet has started or resumed it."""
         pod = self.pods.get(pod_uid)
