@@ -85,7 +85,8 @@ def compute_scaled_sizes(deployment: JsonObject, new: JsonObject | None, replica
     if new and _is_saturated(new, replicas):
         return {get_name(item): 0 for item in active if item is not new}
     if uses_recreate_strategy(deployment):
-        return {get_name(item): sum_desired_replicas(item) for item in active}
+        # Upstream does not update the annotations either, so the Deployment is stuck until its old size is restored.
+        return {}
     return _scale_proportionally(deployment, active)
 
 
