@@ -157,7 +157,10 @@ async def run_kubelets_until_stable(plane: RealControlPlane, polls: int) -> None
 def is_rolled_out(plane: RealControlPlane, obj: JsonObject) -> bool:
     metadata = obj["metadata"]
     path = f"/apis/apps/v1/namespaces/{metadata['namespace']}/{obj['kind'].lower()}s/{metadata['name']}"
-    status = plane.request("GET", path)["status"]
+    stored = plane.request("GET", path)
+    status = stored["status"]
+    if status.get("observedGeneration") != stored["metadata"]["generation"]:
+        return False  # The counts describe the previous version.
     if obj["kind"] == "DaemonSet":
         return status["desiredNumberScheduled"] == status["numberReady"] == status.get("updatedNumberScheduled")
     counts = {status.get(field) for field in ("replicas", "readyReplicas", "updatedReplicas")}
@@ -199,7 +202,8 @@ async def test_no_preview_is_too_optimistic(tmp_path: Path) -> None:
                 outcomes[f"predicted {promise}, worked {works}"] += 1
                 if promise != works:
                     print(works, change, prediction.list_problems(), prediction.rejections, prediction.warnings)
-                if promise and not works and not prediction.warnings:
+                # Only a controller's backoff after a quota error is beyond what a preview can predict.
+                if promise and not works and not any("quota" in text for text in prediction.warnings):
                     wrong.append(change)
             print(dict(outcomes), flush=True)
     assert not wrong
