@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock, format_rfc3339
 from kube32_sim.apis import sim
@@ -84,23 +85,25 @@ class SnapshotSaver:
                 await self._get_page(discovered, {"limit": "1"})
         namespaces = await self._client.request("GET", "/api/v1/namespaces", {"limit": "1"})
         revision = str(namespaces["metadata"]["resourceVersion"])
+        clock = await self._get_clock()
         spec = {
-            **await self._get_time_and_profile(),
+            **_get_time_and_profile(clock),
             "server": version,
             "resourceVersion": revision,
             "foreign": _SIM_VERSION_SUFFIX not in version,
             "complete": not (self._excluded or self._warnings),
         }
-        header = {"apiVersion": sim.API_VERSION, "kind": "Snapshot", "spec": spec}
+        header: JsonObject = {"apiVersion": sim.API_VERSION, "kind": "Snapshot", "spec": spec}
+        if options := get_annotations(clock or {"metadata": {}}).get(sim.PREVIEW_OPTIONS_ANNOTATION):
+            header["metadata"] = {"annotations": {sim.PREVIEW_OPTIONS_ANNOTATION: options}}
         return SaveResult(header, warnings=self._warnings), types, revision
 
-    async def _get_time_and_profile(self) -> JsonObject:
+    async def _get_clock(self) -> JsonObject | None:
+        """Return the Clock, or None if the server is not a simulator."""
         try:
-            clock = await self._client.request("GET", f"/apis/{CLOCKS.group}/{CLOCKS.version}/{CLOCKS.plural}/cluster")
+            return await self._client.request("GET", f"/apis/{CLOCKS.group}/{CLOCKS.version}/{CLOCKS.plural}/cluster")
         except ApiError:
-            return {"time": format_rfc3339(RealClock().now())}  # The server is not a simulator, so it uses real time.
-        labels = clock.get("metadata", {}).get("labels", {})
-        return {"time": clock["status"]["now"], "profile": labels.get(sim.PROFILE_LABEL, DEFAULT_PROFILE)}
+            return None
 
     async def iter_object_pages(self, discovered: DiscoveredResource, revision: str) -> AsyncIterator[list[JsonObject]]:
         """Yield pages of a type's objects at `revision`. Raises RevisionExpiredError if it is compacted."""
@@ -176,3 +179,10 @@ async def save(
                 write(obj)
             saved.objects += len(page)
     return saved
+
+
+def _get_time_and_profile(clock: JsonObject | None) -> JsonObject:
+    if clock is None:
+        return {"time": format_rfc3339(RealClock().now())}
+    labels = clock.get("metadata", {}).get("labels", {})
+    return {"time": clock["status"]["now"], "profile": labels.get(sim.PROFILE_LABEL, DEFAULT_PROFILE)}
