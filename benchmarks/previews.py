@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import orjson
 
-from benchmarks.bodies import NODES, PODS, build_pod, encode_create_request
+from benchmarks.bodies import CONFIG_MAPS, NODES, PODS, build_config_map, build_pod, encode_create_request
 from benchmarks.load import drive, encode_request, send_request
 from benchmarks.measurement import Bench, Measurement
 from benchmarks.processes import Process
@@ -58,11 +58,16 @@ async def measure_preview(bench: Bench, server: Process, profile: str, memory: s
     return (await bench.measure_requests(server, build_requests, 1)).cpu_per_op
 
 
+async def populate(bench: Bench, server: Process) -> None:
+    await send_request(server.port, encode_create_request(CONFIG_MAPS, build_config_map("settings")))
+    await drive(server.port, generate_node_requests(), 8)
+    await drive(server.port, generate_pod_requests(), 8)
+    await bench.settle(1.0)
+
+
 async def measure_previews(bench: Bench) -> list[Measurement]:
     async with bench.run_server() as server:
-        await drive(server.port, generate_node_requests(), 8)
-        await drive(server.port, generate_pod_requests(), 8)
-        await bench.settle(1.0)
+        await populate(bench, server)
         fits = await measure_preview(bench, server, "kube32", "20Ki", 400)
         unschedulable = await measure_preview(bench, server, "kube32", "200Ki", 400)
         kestrel = await measure_preview(bench, server, "kestrel", "20Ki", 100)

@@ -23,6 +23,20 @@ def read_cpu_seconds(pid: int) -> float:
     return time.clock_gettime((~pid << 3) | 2)  # the ID of the process's CPU clock (CPUCLOCK_SCHED)
 
 
+def find_interpreter(root: Path) -> str:
+    """Return the Python for a checkout. Another checkout may need the dependencies in its own virtual environment."""
+    own = root / ".venv" / "bin" / "python"
+    return str(own) if root != ROOT and own.exists() else sys.executable
+
+
+def build_environment(root: Path) -> dict[str, str]:
+    """Return the environment in which Python runs the code of a checkout."""
+    paths = [str(root), str(root / "controllers"), os.environ.get("PYTHONPATH", "")]
+    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(path for path in paths if path)}
+    environment.pop("PYTHONDONTWRITEBYTECODE", None)  # measure startup with cached bytecode
+    return environment
+
+
 class Process:
     """A child process whose stderr goes to a log file. `port` is 0 until it prints its address."""
 
@@ -88,13 +102,17 @@ class ProcessManager:
     async def start(self, *arguments: str, address: bool = True) -> Process:
         """Run `python -m ARGUMENTS`. If `address` is true, wait until it is listening."""
         log = Path(self._folder.name) / f"{len(os.listdir(self._folder.name))}.log"
-        paths = [str(self._root), str(self._root / "controllers"), os.environ.get("PYTHONPATH", "")]
-        environment = {**os.environ, "PYTHONPATH": os.pathsep.join(path for path in paths if path)}
-        environment.pop("PYTHONDONTWRITEBYTECODE", None)  # measure startup with cached bytecode
+        environment = build_environment(self._root)
         started = time.perf_counter()
         with log.open("wb") as stderr:
             child = await asyncio.create_subprocess_exec(
-                sys.executable, "-P", "-m", *arguments, stdout=asyncio.subprocess.PIPE, stderr=stderr, env=environment
+                find_interpreter(self._root),
+                "-P",
+                "-m",
+                *arguments,
+                stdout=asyncio.subprocess.PIPE,
+                stderr=stderr,
+                env=environment,
             )
         process = Process(child, log, started)
         self._running.append(process)
