@@ -33,7 +33,6 @@ from kube32_sim.apiserver.bootstrap import (
 )
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.custom_types import CRDController
-from kube32_sim.apiserver.registry.kinds.inline_images import BLOBS
 from kube32_sim.apiserver.registry.kinds.pods import PodBindingHook
 from kube32_sim.apiserver.registry.policies import (
     sync_policy_statuses,
@@ -246,8 +245,7 @@ class Cluster:
     def _create_sandbox(self, spec: SandboxSpec) -> Sandbox:
         from kube32_sim.cluster.sandbox import PreviewSandbox  # Most clusters never simulate a preview.
 
-        blobs = self.store.list(BLOBS) if self.options.strict else ()
-        return PreviewSandbox(spec, self.options, blobs)
+        return PreviewSandbox(spec, self.options)
 
     async def _bootstrap(self) -> None:
         await self._ensure_default_objects()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from itertools import chain
 from typing import Any
@@ -42,7 +42,6 @@ from kube32_sim.kubelet.usage import simulate_pod_usage
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.logs import LogStore
 from kube32_sim.storage.memory import MemoryStore
-from kube32_sim.storage.objects import StoredObject
 from kube32_sim.storage.watch import WatchBroadcaster
 
 # These controllers affect no pod, act only because time passes, or would delete objects that a partial export lacks
@@ -67,15 +66,11 @@ _INDEXED_RESOURCES = ("nodes", "volumeattachments")  # Controllers learn of thes
 class PreviewSandbox:
     """Implementation of `features.preview.sandbox.Sandbox`.
 
-    `parent` holds the options of the server that is previewed. `blobs` are its modules and files, which strict
-    kubelets read.
+    `parent` holds the options of the server that is previewed.
     """
 
-    def __init__(
-        self, spec: SandboxSpec, parent: ServeOptions | None = None, blobs: Sequence[StoredObject] = ()
-    ) -> None:
+    def __init__(self, spec: SandboxSpec, parent: ServeOptions | None = None) -> None:
         self._spec = spec
-        self._blobs = blobs
         self._options = _derive_options(spec, parent)
         self._profile = resolve_profile(self._options)
         clock = VirtualClock(spec.start_time)
@@ -118,10 +113,6 @@ class PreviewSandbox:
         await controller.start()
 
     async def bootstrap(self) -> None:
-        store = self.registry.store
-        for blob in self._blobs if self._options.strict else ():
-            if store.get(blob.group_resource, blob.key) is None:
-                await store.create(blob.group_resource, blob.key, blob.copy())
         await bootstrap(
             self.client,
             self.registry,
@@ -147,7 +138,9 @@ class PreviewSandbox:
             key=self._key,
         )
         self._controllers.start()
-        runtime = _FreezingRuntime(registry.clock, scope.is_frozen)
+        runtime = _FreezingRuntime(
+            registry.clock, scope.is_frozen, strict=self._options.strict or not scope.runs_scripts
+        )
         runtime.follow_store(registry.store)
         self._kubelets = KubeletGroup(
             lambda name: self.client.with_identity(KUBELET, build_node_user(name), shared_results=True),
@@ -205,14 +198,17 @@ def _derive_options(spec: SandboxSpec, parent: ServeOptions | None) -> ServeOpti
 
 
 class _FreezingRuntime(ContainerRuntime):
-    """A runtime that runs no scripts, because a preview cannot know what they would do in their real images."""
+    """A runtime whose kubelets leave some pods alone."""
 
-    def __init__(self, clock: Clock, is_frozen: Callable[[JsonObject], bool]) -> None:
-        super().__init__(clock, LogStore(), strict=True)
+    def __init__(self, clock: Clock, is_frozen: Callable[[JsonObject], bool], *, strict: bool) -> None:
+        super().__init__(clock, LogStore(), strict=strict)
         self._is_frozen = is_frozen
 
     def is_frozen(self, pod: JsonObject) -> bool:
         return self._is_frozen(pod)
+
+    def warn(self, subject: str, text: str) -> None:
+        """Do nothing, because the log is that of the command or of the server, where these pods do not exist."""
 
 
 class _ScopedControllerManager(ControllerManager):
@@ -224,6 +220,8 @@ class _ScopedControllerManager(ControllerManager):
         super().__init__(**arguments)
 
     def _select_rows(self, profile: Profile) -> Iterable[ControllerDescriptor]:
+        if self._scope.runs_scripts:
+            return
         for row in profile.controllers.values():
             if row.name == "horizontalpodautoscaling":
                 yield replace(row, create=_create_autoscaler)

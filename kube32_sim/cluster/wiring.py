@@ -317,6 +317,7 @@ class _LazyPreviewResource:
                 profile=profile.name,
                 scheduler_profile=profile.scheduler,
                 scheduler_config=deps.options.scheduler_config,
+                strict=deps.options.strict,
                 admission=build_admission_config(deps.options),
                 sandbox_factory=deps.sandbox_factory,
             )

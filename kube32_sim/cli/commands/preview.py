@@ -19,7 +19,7 @@ MAX_INT_DIGITS = 100_000  # in an operations file; parsing an integer takes quad
 
 
 def run(parsed: argparse.Namespace) -> int:
-    """Run the requested preview. Return 1 if applying the manifests would fail and no question was asked, or else 0.
+    """Run the requested preview. Return 1 if the apply, the drain or a node failure would go wrong, or else 0.
 
     Raises ManifestError, PreviewError or KubeconfigError for unusable input, and OptionError for conflicting options.
     """
@@ -162,6 +162,7 @@ def run_preview(parsed: argparse.Namespace) -> int:
 
     from kube32_sim.cli.commands.preview_manifests import preview_directly, print_prediction, read_input
 
+    parsed.output = parsed.output or "table"
     # `asyncio.run` would format its result for its signal handler, which takes seconds for a large cluster.
     with closing(asyncio.new_event_loop()) as loop:
         state, manifests = loop.run_until_complete(read_input(parsed))

@@ -43,15 +43,13 @@ async def read_input(parsed: argparse.Namespace) -> tuple[ClusterState, list[Man
         parsed.namespace = parsed.namespace or access.namespace or DEFAULT_NAMESPACE
         manifests = read_manifests(parsed.filename, parsed.namespace)
         state = await read_cluster(access, manifests)
-        if controllers := state.server_options.get("controllers"):
-            print_warnings(
-                [f"the simulator runs with --controllers {controllers}, but the preview assumes the default"]
-            )
+    if controllers := state.server_options.get("controllers"):
+        print_warnings([f"the simulator runs with --controllers {controllers}, but the preview assumes the default"])
     parsed.profile = parsed.profile or state.server_scheduler
     if not parsed.profile:
         parsed.profile, reason = detect_profile(state.nodes)
         print_stderr(f"Using --profile {parsed.profile} because {reason}")
-    if config is None and parsed.profile == state.server_scheduler and "scheduler_config" in state.server_options:
+    if config is None and parsed.profile == "kubernetes" and "scheduler_config" in state.server_options:
         config = ServeOptions(scheduler_config=state.server_options["scheduler_config"]).scheduler_config
     if parsed.nodes and parsed.profile == "kubernetes":
         state = assume_pod_limits(state)
@@ -101,7 +99,7 @@ def preview_directly(
 
 
 def wants_details(parsed: argparse.Namespace) -> bool:
-    return parsed.output not in (None, "table")
+    return bool(parsed.output != "table")
 
 
 def check_output_size(parsed: argparse.Namespace, pods: int, nodes: int) -> None:
@@ -122,7 +120,7 @@ def print_prediction(parsed: argparse.Namespace, prediction: Prediction) -> int:
     """Print a prediction and return the exit status. Raise PreviewError if an object would be rejected."""
     print_warnings(prediction.warnings)
     if prediction.placements or prediction.outcomes or not prediction.rejections:
-        write_stdout(render(prediction, parsed.profile, parsed.output or "table"))
+        write_stdout(render(prediction, parsed.profile, parsed.output))
     problems = prediction.list_problems()
     if problems:
         print_stderr(f"kube32-sim: {'; '.join(problems)}")

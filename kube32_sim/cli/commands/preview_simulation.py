@@ -6,6 +6,7 @@ import argparse
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
+from typing import NamedTuple
 
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod.state import is_finished
@@ -28,14 +29,21 @@ from kube32_sim.features.preview.trials import SuggestionTrials
 from kube32_sim.options import ServeOptions
 from kube32_sim.scheduler.cache import get_pod_key
 
-Answer = tuple[str, Sequence[str]]  # the output and the warnings
 _EXPECTED_TRIALS = 20  # of a search for the number of nodes, for the progress bar
+
+
+class Answer(NamedTuple):
+    """The answer to a question. `is_failure` means that the drain, failure or rollout in question would go wrong."""
+
+    text: str
+    warnings: Sequence[str]
+    is_failure: bool = False
 
 
 async def simulate(
     parsed: argparse.Namespace, state: ClusterState, manifests: Sequence[Manifest], *, has_question: bool
 ) -> int:
-    """Print the result and return the exit status, which is 0 for a question that could be answered."""
+    """Print the result and return the exit status."""
     check_manifests(manifests, len(state.nodes), MAX_PODS)
     total = sum(count_requested_pods(manifest, len(state.nodes)) for manifest in manifests)
     details = wants_details(parsed) and not has_question
@@ -52,47 +60,59 @@ async def simulate(
             return print_prediction(parsed, prediction)
         if prediction.rejections:
             raise PreviewError("\n".join(prediction.rejections))
-        text, warnings = await _answer(parsed, simulator, prediction)
-        return _print_answer((text, [*prediction.warnings, *warnings]))
+        answer = await _answer(parsed, simulator, manifests, prediction)
+        print_warnings(prediction.warnings)
+        return _print_answer(answer)
 
 
 def _print_answer(answer: Answer) -> int:
-    text, warnings = answer
-    print_warnings(warnings)
-    write_stdout(text)
-    return 0
+    print_warnings(answer.warnings)
+    write_stdout(answer.text)
+    return 1 if answer.is_failure else 0
 
 
-async def _answer(parsed: argparse.Namespace, simulator: Simulator, prediction: Prediction) -> Answer:
+async def _answer(
+    parsed: argparse.Namespace, simulator: Simulator, manifests: Sequence[Manifest], prediction: Prediction
+) -> Answer:
     """Answer a question about the cluster as it is after the manifests have been applied."""
-    output = parsed.output or "table"
     if parsed.explain is not None:
         explanation = await _explain(parsed, simulator, prediction)
-        return changes_printer.render(explanation, output), explanation.warnings
-    failing = [get_pod_key(item.pod.obj) for item in prediction.placements if not item.node or item.note]
+        return Answer(changes_printer.render(explanation, parsed.output), [*prediction.failures, *explanation.warnings])
     if parsed.nodes_needed:
-        pending = set(simulator.scheduler.cache.waiting)
-        with show_progress_bar(_EXPECTED_TRIALS, "trials") as progress:
-            needed = await count_needed_nodes(simulator, progress)
-        # No node helps a pod that is not even created.
-        needed = replace(needed, unplaced=[*needed.unplaced, *(name for name in failing if name not in pending)])
-        text = capacity_printer.render_nodes_needed(parsed.profile, needed, output)
-        return text, [*prediction.failures, *needed.warnings]
+        return await _count_nodes(parsed, simulator, manifests, prediction)
     if parsed.drain is not None:
-        nodes = select_nodes(simulator, parsed.drain)
-        with show_progress_bar(len(nodes), "nodes") as progress:
-            drain = await drain_nodes(simulator, nodes, progress)
-        return capacity_printer.render_drain(parsed.profile, drain, output), [
-            *prediction.list_problems(),
-            *drain.warnings,
-        ]
+        return await _check_drain(parsed, simulator, prediction)
+    return await _check_survival(parsed, simulator, prediction)
+
+
+async def _count_nodes(
+    parsed: argparse.Namespace, simulator: Simulator, manifests: Sequence[Manifest], prediction: Prediction
+) -> Answer:
+    with show_progress_bar(_EXPECTED_TRIALS, "trials") as progress:
+        needed = await count_needed_nodes(simulator, manifests, prediction, progress)
+    return Answer(capacity_printer.render_nodes_needed(parsed.profile, needed, parsed.output), needed.warnings)
+
+
+async def _check_drain(parsed: argparse.Namespace, simulator: Simulator, prediction: Prediction) -> Answer:
+    nodes = select_nodes(simulator, parsed.drain)
+    with show_progress_bar(len(nodes), "nodes") as progress:
+        drain = await drain_nodes(simulator, nodes, progress)
+    problems = prediction.list_problems()
+    text = capacity_printer.render_drain(parsed.profile, drain, parsed.output)
+    return Answer(text, [*problems, *drain.warnings], is_failure=bool(problems or drain.blocked or drain.stranded))
+
+
+async def _check_survival(parsed: argparse.Namespace, simulator: Simulator, prediction: Prediction) -> Answer:
+    failing = prediction.list_failing_pods()
     with show_progress_bar(len(simulator.state.nodes), "nodes") as progress:
         analysis = await analyze_failures(simulator, parsed.survive, progress)
     analysis = replace(analysis, unplaced=tuple(failing))
-    warnings = [*replace(prediction, placements=(), unstarted=0).list_problems(), *analysis.warnings]
+    problems = replace(prediction, placements=(), unstarted=0).list_problems()
+    warnings = [*problems, *analysis.warnings]
     if pending := set(simulator.scheduler.cache.waiting).difference(failing):
         warnings.append(f"pods that are pending even without a failure: {format_names(sorted(pending))}")
-    return capacity_printer.render(parsed.profile, None, analysis, output), warnings
+    text = capacity_printer.render(parsed.profile, None, analysis, parsed.output)
+    return Answer(text, warnings, is_failure=bool(problems) or not analysis.is_survivable)
 
 
 async def _count_pods(parsed: argparse.Namespace, simulator: Simulator, manifests: Sequence[Manifest]) -> Answer:
@@ -105,7 +125,7 @@ async def _count_pods(parsed: argparse.Namespace, simulator: Simulator, manifest
         if parsed.survive:
             survival = await analysis.estimate_survival(planner, parsed.survive)
     warnings = [*analysis.warnings, *estimate.warnings, *(survival.warnings if survival else ())]
-    return capacity_printer.render(parsed.profile, estimate, survival, parsed.output or "table"), warnings
+    return Answer(capacity_printer.render(parsed.profile, estimate, survival, parsed.output), warnings)
 
 
 async def _explain(parsed: argparse.Namespace, simulator: Simulator, prediction: Prediction) -> Explanation:
@@ -120,8 +140,11 @@ async def _explain(parsed: argparse.Namespace, simulator: Simulator, prediction:
     own = [pod for pod in state.pods if get_pod_key(pod) == key]
     state = replace(state, pods=[pod for pod in state.pods if get_pod_key(pod) != key])
     if placement is not None and not own:  # It would not be created, or it is a hook that has been deleted.
-        return Explanation(placement, parsed.profile)
+        return Explanation(placement, parsed.profile, is_created=False)
 
+    if own and (claims := own[0]["status"].get("resourceClaimStatuses")):
+        # The scheduler finds the claims that were generated for a pod through its status.
+        candidate = replace(candidate, obj={**candidate.obj, "status": {"resourceClaimStatuses": claims}})
     state = release_pods(state, own)  # A board's report includes the pod if it is running.
     trials = SuggestionTrials(simulator, state, candidate.obj)
     explanation = await build_explanation(state, candidate, parsed.profile, trials.confirm)

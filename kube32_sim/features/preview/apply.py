@@ -193,9 +193,8 @@ class Applier:
         if _has_any_key(manifest.obj.get("spec"), _POD_FIELDS):
             yield f"{manifest.display_name}: its controller is not simulated, so any pods that it creates are ignored"
         for crd in state.objects.get(CRD_KIND, ()) if resource_type is not None else ():
-            is_own = (get_nested(crd, "spec.group"), get_nested(crd, "spec.names.kind")) == (
-                manifest.group,
-                manifest.kind,
+            is_own = (
+                get_nested(crd, "spec.group") == manifest.group and get_nested(crd, "spec.names.kind") == manifest.kind
             )
             if is_own and without_conversion_webhook(crd) is not crd:
                 yield f"{manifest.display_name}: the conversion webhook of its {CRD_KIND} was not called"

@@ -181,7 +181,8 @@ def find_node_type(node: JsonObject) -> NodeType | None:
     from kube32_sim.kubelet.firewall import parse_amount
     from kube32_sim.kubelet.node_types import PSRAM, SD, detect_node_type
 
-    node_type, status = detect_node_type(node), node.get("status") or {}
+    node_type = detect_node_type(node)
+    status = node.get("status") or {}
     if node_type is None or (chip := node_type.chip) is None or get_simulated_node_type(node):
         return node_type
     capacity = status.get("capacity") or status.get("allocatable") or {}

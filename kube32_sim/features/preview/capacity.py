@@ -11,9 +11,11 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from math import gcd
 
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.quantity import QuantityError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names
+from kube32_sim.features.preview.board_warnings import collect_overhead_warnings
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState
 from kube32_sim.features.preview.profiles import create_simulation
 from kube32_sim.features.preview.simulation import (
@@ -122,7 +124,8 @@ class CapacityPlanner:
         profile: str,
         progress: Callable[[int], object] = int,
     ) -> None:
-        self.state, self.templates = state, tuple(templates)
+        self.state = state
+        self.templates = tuple(templates)
         self.simulation: SchedulingSimulation = create_simulation(
             state, profile, [template.pod for template in templates]
         )
@@ -151,8 +154,9 @@ class CapacityPlanner:
                 bound_pods, fits = self._place_candidates()
                 summary = self._summarize(bound_pods)
         self.fill()
+        counted = [bound_pod for bound_pods in self.rounds for bound_pod in bound_pods]
         if not mix:
-            summary = self._summarize([bound_pod for bound_pods in self.rounds for bound_pod in bound_pods])
+            summary = self._summarize(counted)
         nodes, usage, by_node = summary
         return CapacityEstimate(
             self.simulation.policy.name,
@@ -166,7 +170,11 @@ class CapacityPlanner:
             usage,
             by_node,
             sum(map(len, self.rounds)),
-            (*self.simulation.warnings, *self._collect_pod_limit_warnings(nodes)),
+            (
+                *self.simulation.warnings,
+                *self._collect_pod_limit_warnings(nodes),
+                *self._collect_overhead_warnings(counted or bound_pods),
+            ),
         )
 
     def _place_candidates(self) -> tuple[list[BoundPod], tuple[int, ...]]:
@@ -174,7 +182,8 @@ class CapacityPlanner:
 
         Return the placed pods and the number placed for each template.
         """
-        bound_pods, fits = list[BoundPod](), []
+        bound_pods = list[BoundPod]()
+        fits = []
         for template in self.templates:
             count = 0
             while count < min(template.count, MAX_PODS):
@@ -251,12 +260,17 @@ class CapacityPlanner:
         rows = zip(self.simulation.resources, capacity, before, after, strict=True)
         return tuple(ResourceUsage(*row) for row in rows)
 
+    def _collect_overhead_warnings(self, bound_pods: Sequence[BoundPod]) -> list[str]:
+        admission = self.simulation.admission
+        placed = ((bound_pod.node, bound_pod.obj) for bound_pod in bound_pods)
+        return collect_overhead_warnings(placed, admission.get_node, admission.pods_on)
+
     def _collect_pod_limit_warnings(self, nodes: Mapping[str, tuple[int, ...]]) -> list[str]:
         """Return a warning if any node would exceed its pod limit, and an empty list otherwise.
 
         Only the kubernetes profile enforces that limit during scheduling.
         """
-        limits = {_get_node_name(node): _get_pod_limit(node) for node in self.state.nodes}
+        limits = {get_name(node): _get_pod_limit(node) for node in self.state.nodes}
         existing = {name: len(bound_pods) for name, bound_pods in self.simulation.existing_pods.items()}
         exceeded = [
             name
@@ -283,7 +297,3 @@ def _get_pod_limit(node: JsonObject) -> int | None:
         return get_pod_limit(node)
     except QuantityError:
         return None
-
-
-def _get_node_name(node: JsonObject) -> str:
-    return str(node["metadata"]["name"])

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator, Sequence
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -18,7 +17,7 @@ from kube32_sim.features.preview.drain import DrainResult
 from kube32_sim.features.preview.node_count import NodesNeeded
 from kube32_sim.features.preview.node_failure import DomainFailure, FailureAnalysis
 from kube32_sim.features.preview.pod_changes import format_quantity
-from kube32_sim.features.preview.printer import NONE, Row, dump_yaml
+from kube32_sim.features.preview.printer import NONE, Row, render_document
 
 
 def render(profile: str, capacity: CapacityEstimate | None, analysis: FailureAnalysis | None, output: str) -> str:
@@ -26,12 +25,10 @@ def render(profile: str, capacity: CapacityEstimate | None, analysis: FailureAna
 
     `output` is `table`, `wide`, `json` or `yaml`.
     """
-    if output == "json":
-        return json.dumps(build_document(profile, capacity, analysis), indent=4) + "\n"
-    if output == "yaml":
-        return dump_yaml(build_document(profile, capacity, analysis)) + "\n"
+    if output in ("json", "yaml"):
+        return render_document(build_document(profile, capacity, analysis), output)
     wide = output == "wide"
-    blocks = [*(_format_capacity_sections(capacity, analysis, wide=wide) if capacity is not None else [])]
+    blocks = [] if capacity is None else list(_format_capacity_sections(capacity, analysis, wide=wide))
     if analysis is not None:
         blocks += _format_failure_sections(analysis, capacity, wide=wide)
     return "\n\n".join("\n".join(block) for block in blocks if block) + "\n"
@@ -89,10 +86,9 @@ def render_nodes_needed(profile: str, result: NodesNeeded, output: str) -> str:
 
 
 def _render_status(profile: str, status: JsonObject, lines: Sequence[str], output: str) -> str:
-    document = {**build_document(profile, None, None), "status": status}
-    if output == "json":
-        return json.dumps(document, indent=4) + "\n"
-    return (dump_yaml(document) if output == "yaml" else "\n".join(lines)) + "\n"
+    if output in ("json", "yaml"):
+        return render_document({**build_document(profile, None, None), "status": status}, output)
+    return "\n".join(lines) + "\n"
 
 
 def _format_capacity_sections(

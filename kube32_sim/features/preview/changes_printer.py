@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_table
 from kube32_sim.features.preview.explain import Explanation
 from kube32_sim.features.preview.pod_changes import ProposedChange
-from kube32_sim.features.preview.printer import NONE, Row, abbreviate_names, dump_yaml
+from kube32_sim.features.preview.printer import NONE, Row, abbreviate_names, render_document
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 
 _MAX_WIDTH = 40  # longer values are truncated in tables
@@ -18,21 +18,20 @@ _MAX_WIDTH = 40  # longer values are truncated in tables
 
 def render(explanation: Explanation, output: str) -> str:
     """Render an explanation as `table`, `wide`, `json` or `yaml`, with a trailing newline."""
-    if output == "json":
-        return json.dumps(build_document(explanation), indent=4) + "\n"
-    if output == "yaml":
-        return dump_yaml(build_document(explanation)) + "\n"
+    if output in ("json", "yaml"):
+        return render_document(build_document(explanation), output)
     return "\n".join(_format_explanation(explanation, wide=output == "wide")) + "\n"
 
 
 def _format_explanation(explanation: Explanation, *, wide: bool) -> list[str]:
     name = escape_unprintable(format_namespaced_name(explanation.placement.pod.obj))
     if explanation.fits:
-        evicts = f", evicting {abbreviate_names([victim.pod for victim in explanation.placement.victims])}" * bool(
-            explanation.placement.victims
-        )
+        victims = [victim.pod for victim in explanation.placement.victims]
+        evicts = f", evicting {abbreviate_names(victims)}" if victims else ""
         return [f"{name} fits on {explanation.placement.node}{evicts}.", *_format_headroom(explanation)]
     lines = [f"{name} does not fit: {escape_unprintable(explanation.placement.note or explanation.placement.message)}"]
+    if not explanation.is_created:
+        return [*lines, "No changes were tried, because the pod would not be created."]
     if explanation.changes:
         return [*lines, "", *_format_changes(explanation.changes, wide=wide)]
     if explanation.change_pair:

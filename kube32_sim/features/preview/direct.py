@@ -14,27 +14,29 @@ from kube32_controllers.common.util.pod_control import get_controller_ref
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.leniency import run_validation
-from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.strategy import ObjectReader, WriteContext
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata
 from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.apis.sim.annotations import EXIT_CODE, READY_AFTER_SECONDS, RUN_SECONDS
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig, build_chain
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.board_warnings import collect_board_warnings
-from kube32_sim.features.preview.kinds import DYNAMIC_ADMISSION_KINDS, SCHEDULING_KINDS
+from kube32_sim.features.preview.kinds import CLUSTER_SCOPED_KINDS, DYNAMIC_ADMISSION_KINDS, SCHEDULING_KINDS
 from kube32_sim.features.preview.objects import POD, decode_strictly, select_pod_strategy, strip_server_fields
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, Prediction, PreviewError, get_object_key
 from kube32_sim.features.preview.placer import PodPlacer, place_all
 from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, select_cluster_profile
 from kube32_sim.features.preview.references import iter_references
-from kube32_sim.features.preview.scripts import list_script_warnings
 from kube32_sim.features.preview.server_options import SANDBOX_OPTIONS
+from kube32_sim.kubelet.images import check_image_name
 from kube32_sim.scheduler.cache import needs_scheduling
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 
 _KINDS_BY_RESOURCE = {group_resource: kind for kind, group_resource in SCHEDULING_KINDS.items()}
 _SIMULATED_ANNOTATIONS = ("helm.sh/hook", "argocd.argoproj.io/hook", "sim.kube32.io/")
+_SCRIPT_HANDLERS = ("startupProbe", "readinessProbe", "livenessProbe", "lifecycle.postStart")
 _SIMULATED_FIELDS = ("nodeName", "resourceClaims")
 
 
@@ -85,7 +87,8 @@ def admit_pods(
             pod = _admit(manifest, state, names, config, lenient=lenient)
         except (ApiError, PreviewError):
             return None
-        if pod is None:
+        # Kestrel places a sequence of pods without running them.
+        if pod is None or (len(manifests) == 1 and may_fail_at_runtime(pod)):
             return None
         names.add(get_object_key(pod))
         pods.append(CandidatePod(pod, source=manifest.display_name))
@@ -106,6 +109,8 @@ def _admit(
     has_quota = any(key[0] == namespace for key in state.index_objects("ResourceQuota"))
     if warnings or has_quota or get_object_key(pod) in names or _needs_simulation(pod):
         return None
+    if not _has_references(pod, state, lenient=lenient):
+        return None
 
     if namespace == "default":  # It exists even if a file omits it.
         config = replace(config, require_namespace=False)
@@ -123,12 +128,45 @@ def _admit(
 
 def _needs_simulation(pod: JsonObject) -> bool:
     spec = pod.get("spec") or {}
+    containers = (*(spec.get("initContainers") or ()), *(spec.get("containers") or ()))
     return (
         any(key.startswith(_SIMULATED_ANNOTATIONS) for key in get_annotations(pod))
+        or any(check_image_name(container.get("image", "")) for container in containers)
         or any(spec.get(field) for field in _SIMULATED_FIELDS)
-        or any("ephemeral" in volume for volume in spec.get("volumes") or ())
-        or any(reference.kind != "PriorityClass" for reference in iter_references(spec))
+        or any("ephemeral" in volume or "persistentVolumeClaim" in volume for volume in spec.get("volumes") or ())
     )
+
+
+def _has_references(pod: JsonObject, state: ClusterState, *, lenient: bool) -> bool:
+    """Return whether the objects that a pod needs exist, with the keys that it reads."""
+    spec = pod.get("spec") or {}
+    if lenient:  # kube32's kubelets do not wait for the sources of volumes.
+        spec = {**spec, "volumes": []}
+    for reference in iter_references(spec):
+        if reference.kind == "PriorityClass":  # Admission checks it, and knows the built-in ones.
+            continue
+        namespace = "" if reference.kind in CLUSTER_SCOPED_KINDS else pod["metadata"]["namespace"]
+        obj = state.index_objects(reference.kind).get((namespace, reference.name))
+        if obj is None or not all(key in (obj.get("data") or ()) for key in reference.keys):
+            return False
+    return True
+
+
+def may_fail_at_runtime(pod: JsonObject) -> bool:
+    """Return whether an annotation or a script, rather than the defaults, may decide what a pod's containers do."""
+    if not get_annotations(pod).keys().isdisjoint((EXIT_CODE, RUN_SECONDS, READY_AFTER_SECONDS)):
+        return True
+    spec = pod["spec"]
+    for container in (*(spec.get("initContainers") or ()), *spec["containers"]):
+        if any(get_nested(container, f"{handler}.exec") for handler in _SCRIPT_HANDLERS):
+            return True
+        if container.get("command") or container.get("args"):
+            from kube32_sim.kubelet.runtime.shell.commands import get_command, get_idle_seconds  # slow to import
+
+            command = get_command(container)
+            if not isinstance(command, str) and get_idle_seconds(command) is None:
+                return True
+    return False
 
 
 def place_pods(
@@ -154,5 +192,4 @@ def place_pods(
     warnings += collect_board_warnings(state, placements, admission.get_node, admission.pods_on)
     if preempts:
         warnings.append(f"{pods[0].source}: the pod has an owner, so the reactions of controllers are not simulated")
-    warnings += list_script_warnings(placements)
     return Prediction(placements, warnings=warnings, unstarted=placer.rejected)

@@ -6,6 +6,8 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
+from kube32_controllers.common.util.pod_control import get_controller_ref
+
 from kube32_sim.apimachinery.meta import get_conditions, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import offload
@@ -14,17 +16,18 @@ from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.apply import Applier, list_hook_events, plan_release
 from kube32_sim.features.preview.board_warnings import collect_board_warnings
+from kube32_sim.features.preview.containers import ContainerProblem, find_container_problems
 from kube32_sim.features.preview.kinds import CRD_KIND, WORKLOAD_KINDS, get_kind_key
+from kube32_sim.features.preview.loading import remove_deadline
 from kube32_sim.features.preview.placements import Placement, Prediction, PreviewError, WorkloadOutcome
 from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, collect_kube32_warnings, create_simulation
 from kube32_sim.features.preview.recording import Workload, list_workload_pods
-from kube32_sim.features.preview.report import PlacementReporter
-from kube32_sim.features.preview.scripts import list_script_warnings
+from kube32_sim.features.preview.report import PlacementReporter, describe_startup_problem
 from kube32_sim.features.preview.simulator import PODS, UNSETTLED_MESSAGE, Simulator
+from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.storage.objects import StoredObject
 
-AUTOSCALERS = ("autoscaling", "horizontalpodautoscalers")
 _UPSTREAM_ONLY_KINDS = ("StatefulSet", "ReplicaSet", "ReplicationController", "HorizontalPodAutoscaler")
 _CRON_JOB_WARNING = "CronJobs are skipped; to preview one, create a Job manifest from its spec.jobTemplate"
 _QUOTA_DELAY_WARNING = (
@@ -76,11 +79,12 @@ def check_manifests(manifests: Sequence[Manifest], nodes: int, max_pods: int) ->
 
 
 async def predict(
-    simulator: Simulator, manifests: Sequence[Manifest], *, details: bool = False, limit: int = 0
+    simulator: Simulator, manifests: Sequence[Manifest], *, details: bool = False, limit: int = 0, scripts: bool = True
 ) -> Prediction:
     """Apply manifests to a simulation, which keeps the result, and describe what happened.
 
     With `details`, each placement has the results of all nodes, or of the best `limit` nodes if that is not 0.
+    With `scripts`, the containers of one new pod of each workload are run to see whether they fail.
 
     Raises:
         PreviewError: The scheduling algorithm does not support a node or pod.
@@ -99,10 +103,12 @@ async def predict(
     if not failures:
         await simulator.catch_up()
         await applier.apply(release.main)
+        await _remove_job_deadlines(simulator, applier, release.main)
         # A controller that was already being denied may not retry for a while.
         experiment.log.failed_creates |= blocked_before
         await simulator.settle()
         failures = await _run_hooks(simulator, applier, release.after)
+    is_interrupted = bool(failures)
     if not experiment.is_settled:
         failures.append(UNSETTLED_MESSAGE)
 
@@ -114,7 +120,6 @@ async def predict(
     warnings += applier.warnings
     warnings += _iter_manifest_warnings(simulator, applier.applied, placements, accepted)
     warnings += _collect_board_warnings(simulator, placements)
-    warnings += list_script_warnings(placements)
     warnings += reporter.warnings
     warnings += experiment.list_warnings()
     # An error can hide pods that would be needed. If pods are missing anyway, their messages explain it.
@@ -123,14 +128,32 @@ async def predict(
         names = [f"{manifest.namespace}/{manifest.name}" for manifest in workloads.values()]
         failures += (text for text in errors if text not in earlier_errors or any(name in text for name in names))
     failures += _iter_missing_controllers(simulator, workloads.values())
+    outcomes = [_summarize_update(simulator, item, placements) for item in accepted]
+    warnings += _iter_unready_warnings(outcomes)
+    if simulator.is_upstream and not any(outcome.stuck for outcome in outcomes):
+        failures += _iter_rollout_races(simulator)
+    if scripts:
+        for problem in await _check_containers(simulator, placements):
+            (failures if problem.is_fatal else warnings).append(str(problem))
     return Prediction(
         placements,
-        outcomes=[_summarize_update(simulator, item, placements) for item in accepted],
+        outcomes=outcomes,
         warnings=list(dict.fromkeys(warnings)),
         rejections=applier.rejections,
         failures=failures,
         unstarted=reporter.unstarted,
+        is_interrupted=is_interrupted,
     )
+
+
+async def _check_containers(simulator: Simulator, placements: Iterable[Placement]) -> list[ContainerProblem]:
+    started = [item.pod for item in placements if item.node and not item.note]
+    problems = await find_container_problems(
+        simulator, (pod.obj for pod in started if pod.workload not in simulator.hooks)
+    )
+    # Neither kubectl nor Helm waits for a task that is not a hook.
+    tasks = {pod.workload for pod in started if pod.obj["spec"].get("restartPolicy", "Always") != "Always"}
+    return [problem._replace(is_fatal=False) if problem.workload in tasks else problem for problem in problems]
 
 
 def _collect_board_warnings(simulator: Simulator, placements: Sequence[Placement]) -> list[str]:
@@ -171,21 +194,37 @@ def _iter_fixed_pod_names(manifests: Iterable[Manifest]) -> Iterator[tuple[str, 
                 yield manifest.namespace, f"{manifest.name}-{ordinal}"
 
 
+async def _remove_job_deadlines(simulator: Simulator, applier: Applier, manifests: Iterable[Manifest]) -> None:
+    for manifest in manifests:
+        if manifest.kind == "Job" and is_workload(manifest) and (stored := applier.find_existing(manifest)):
+            job = stored.copy()
+            if remove_deadline(job):
+                await simulator.put(stored.group_resource, stored.key, job)
+
+
 async def _run_hooks(simulator: Simulator, applier: Applier, hooks: Iterable[Manifest]) -> list[str]:
     """Run hooks one at a time. Return a message for the first that fails, which ends the release."""
     for hook in hooks:
         await applier.delete_existing(hook)
         rejections = len(applier.rejections)
         await applier.apply([hook])
-        has_succeeded = len(applier.rejections) == rejections
-        if has_succeeded and hook.kind in ("Job", "Pod") and is_workload(hook):
-            obj = applier.applied[-1][1]
-            simulator.hooks.add(_identify(obj))
-            await simulator.settle()
-            stored = simulator.store.get_by_uid(obj["metadata"]["uid"])
-            has_succeeded = stored is not None and _has_run(stored.get_object())
-        if not has_succeeded:
-            return [f"the hook {hook.kind}/{hook.name} would not complete, so the release would stop there"]
+        message = f"the hook {hook.kind}/{hook.name} would not complete, so the release would stop there"
+        if len(applier.rejections) > rejections:
+            return [message]
+        if hook.kind not in ("Job", "Pod") or not is_workload(hook):
+            continue
+        obj = applier.applied[-1][1]
+        simulator.hooks.add(_identify(obj))
+        await simulator.settle()
+        stored = simulator.store.get_by_uid(obj["metadata"]["uid"])
+        if stored is None or not _has_run(stored.get_object()):
+            return [message]
+        pods = [pod.get_object() for pod in list_workload_pods(simulator.store, stored)]
+        # A failed pod means that the hook succeeded on a retry.
+        pods = [pod for pod in pods if pod["status"].get("phase") != "Failed"]
+        problems = await find_container_problems(simulator, pods)
+        if fatal := [str(problem) for problem in problems if problem.is_fatal]:
+            return [*fatal, message]
     return []
 
 
@@ -214,11 +253,18 @@ def _summarize_update(simulator: Simulator, old: _ExistingWorkload, placements: 
     )
 
 
+def _find_rollout_hold(spec: JsonObject) -> str:
+    """Return the setting that keeps a workload from replacing its pods, or ""."""
+    if spec.get("paused"):
+        return "spec.paused is true"
+    return "the update strategy is OnDelete" if get_nested(spec, "updateStrategy.type") == "OnDelete" else ""
+
+
 def _is_stuck(kind: str, workload: JsonObject, *, upstream: bool) -> bool:
     """Return whether a settled workload still has pods that its strategy should have replaced."""
     spec = workload["spec"]
     status = workload.get("status") or {}
-    if upstream and (spec.get("paused") or get_nested(spec, "updateStrategy.type") == "OnDelete"):
+    if upstream and _find_rollout_hold(spec):
         return False
     if kind == "DaemonSet":
         outdated = status.get("currentNumberScheduled", 0) - status.get("updatedNumberScheduled", 0)
@@ -256,7 +302,7 @@ async def _check_scheduler_support(simulator: Simulator, placements: Sequence[Pl
 def _iter_initial_warnings(simulator: Simulator) -> Iterator[str]:
     yield from simulator.state.warnings
     yield from simulator.loaded.warnings
-    first = [key for key, _ in simulator.loaded.active[PODS].items() if _was_scheduled(simulator, key)]
+    first = [key for key in simulator.loaded.active[PODS] if _was_scheduled(simulator, key)]
     first += [record.latest.key for record in simulator.experiment.log.created.values() if not record.is_deleted]
     if first:
         yield f"pending or missing pods of existing workloads are scheduled first: {format_names(first)}"
@@ -282,9 +328,13 @@ def _iter_manifest_warnings(
             yield f"{manifest.display_name}: kube32 has no controller for this kind; use --profile kubernetes"
         elif is_workload(manifest) and not pod_counts[manifest.display_name] and manifest not in updated:
             yield f"{manifest.display_name}: creates no pods{_explain_no_pods(obj)}"
+        elif manifest in updated and simulator.is_upstream and (reason := _find_rollout_hold(obj["spec"])):
+            yield f"{manifest.display_name}: existing pods keep their template and a new one is not tried: {reason}"
     workloads = {_identify(obj) for manifest, obj in applied if is_workload(manifest)}
     workloads |= {placement.pod.workload for placement in placements}
-    yield from _iter_autoscaler_warnings(simulator, workloads)
+    for workload in sorted(workloads):
+        yield from _iter_autoscaler_warnings(simulator, workload)
+    yield from _iter_lost_pod_warnings(simulator)
     for record in simulator.experiment.log.created.values():
         if record.is_outdated:
             yield f"{record.workload[1]} scales up with its old template before the rollout starts"
@@ -297,6 +347,28 @@ def _iter_manifest_warnings(
         yield f"controllers may create pods in any order; this preview assumes the order {', '.join(kinds)}"
 
 
+def _iter_rollout_races(simulator: Simulator) -> Iterator[str]:
+    """Yield a failure for each Deployment whose old and new ReplicaSets both grow, and compete for what is left.
+
+    The simulation shows only one order. On a real cluster, the rollout stops if the old pods win.
+    """
+    log = simulator.experiment.log
+    with_new_pods: set[Workload] = set()
+    contested: dict[Workload, str] = {}
+    for uid, record in log.created.items():
+        if not record.is_outdated:
+            with_new_pods.add(record.workload)
+        elif record.workload in log.delayed_by_quota:
+            contested[record.workload] = "quota"
+        elif record.workload in with_new_pods and uid not in log.decisions:
+            contested[record.workload] = "room on the nodes"
+    for (_, name), subject in contested.items():
+        yield (
+            f"the rollout of {name} can be stuck, because it also scales up its old pods, which may use up the "
+            f"{subject}; change the template and the replicas separately"
+        )
+
+
 def _explain_no_pods(workload: JsonObject) -> str:
     if workload["kind"] == "Pod":
         return ": a controller deletes it, because it is one replica too many or its owner does not exist"
@@ -307,14 +379,32 @@ def _explain_no_pods(workload: JsonObject) -> str:
     return ": no node matches its nodeSelector and tolerations" if workload["kind"] == "DaemonSet" else ""
 
 
-def _iter_autoscaler_warnings(simulator: Simulator, workloads: set[Workload]) -> Iterator[str]:
-    for stored in simulator.store.list(AUTOSCALERS):
+def _iter_autoscaler_warnings(simulator: Simulator, workload: Workload) -> Iterator[str]:
+    for stored in simulator.list_autoscalers(workload):
         autoscaler = stored.get_object()
         spec = autoscaler["spec"]
-        target = f"{spec['scaleTargetRef']['kind']}/{spec['scaleTargetRef']['name']}"
         replicas = get_nested(autoscaler, "status.desiredReplicas") or 0
-        if (stored.namespace, target) in workloads and spec["maxReplicas"] > max(replicas, spec.get("minReplicas", 1)):
-            yield f"HorizontalPodAutoscaler {stored.key} may scale {target} up to {spec['maxReplicas']} pods under load"
+        maximum = spec["maxReplicas"]
+        if maximum > max(replicas, spec.get("minReplicas", 1)):
+            yield f"HorizontalPodAutoscaler {stored.key} may scale {workload[1]} up to {maximum} pods under load"
+
+
+def _iter_unready_warnings(outcomes: Iterable[WorkloadOutcome]) -> Iterator[str]:
+    for outcome in outcomes:
+        if unready := [pod["metadata"]["name"] for pod in outcome.kept if describe_startup_problem(pod)]:
+            yield f"{outcome.name} keeps pods that are not ready: {format_names(unready)}"
+
+
+def _iter_lost_pod_warnings(simulator: Simulator) -> Iterator[str]:
+    """Yield a warning about standalone pods that the change evicts, for example with a taint."""
+    log = simulator.experiment.log
+    lost = [
+        get_pod_key(pod)
+        for uid, pod in log.deleted.items()
+        if uid not in log.created and uid not in log.preemptors and not get_controller_ref(pod)
+    ]
+    if lost := [key for key in lost if simulator.store.get(PODS, key) is None]:
+        yield f"pods without a controller would be deleted for good: {format_names(lost)}"
 
 
 def _iter_missing_controllers(simulator: Simulator, workloads: Iterable[Manifest]) -> Iterator[str]:

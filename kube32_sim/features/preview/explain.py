@@ -58,6 +58,7 @@ class Explanation:
         changes: Single changes that make the pod fit. Empty if it already fits.
         change_pair: Two changes that work together, if no single change does.
         limits: The headroom of each request, tightest first, if the pod fits.
+        is_created: The pod exists in the simulation. Changes are tried only if it does.
     """
 
     placement: Placement
@@ -66,6 +67,7 @@ class Explanation:
     change_pair: tuple[ProposedChange, ...] = ()
     limits: tuple[RequestHeadroom, ...] = ()
     warnings: tuple[str, ...] = ()
+    is_created: bool = True
 
     @property
     def fits(self) -> bool:
@@ -146,7 +148,10 @@ class ChangeVerifier:
     ) -> None:
         self._confirm = confirm
         self._translator = translator
-        self._state, self._candidate, self._profile, self._simulation = state, candidate, profile, simulation
+        self._state = state
+        self._candidate = candidate
+        self._profile = profile
+        self._simulation = simulation
 
     async def select_verified(
         self, candidates: Iterable[tuple[int | None, Iterator[ProposedChange]]]
@@ -200,7 +205,8 @@ class ChangeVerifier:
         A pair either reduces two resource requests, or combines a relaxed constraint or a node fix with a second
         change.
         """
-        simulation, pod = self._simulation, self._candidate.obj
+        simulation = self._simulation
+        pod = self._candidate.obj
         resources = {change.field: change for change in self._propose_zeroed_requests()}
         for zeroed in resources.values():
             zeroed_pod = zeroed.edit(self._state, pod)[1]

@@ -39,7 +39,8 @@ def estimate_resilient_capacity(
     analyzer = NodeFailureAnalyzer(
         planner.simulation, domains, [bound_pod for bound_pods in planner.rounds for bound_pod in bound_pods]
     )
-    max_rounds, last_round = len(planner.rounds), None
+    max_rounds = len(planner.rounds)
+    last_round = None
     while analyzer.can_failure_strand_pods():
         progress(1)
         if not planner.rounds:
@@ -52,7 +53,8 @@ def estimate_resilient_capacity(
             )
         last_round = planner.rounds.pop()
         analyzer.remove_pods(last_round)
-    rounds, failures = len(planner.rounds), analyzer.simulate_failures()
+    rounds = len(planner.rounds)
+    failures = analyzer.simulate_failures()
     worst = find_worst_failure(failures)
     if last_round is not None:
         analyzer.restore_pods(last_round)
@@ -78,7 +80,8 @@ class NodeFailureAnalyzer:
     def __init__(
         self, simulation: SchedulingSimulation, domains: Mapping[str, tuple[str, ...]], bound_pods: Sequence[BoundPod]
     ) -> None:
-        self._simulation, self._domains = simulation, domains
+        self._simulation = simulation
+        self._domains = domains
         self._check_order = list(domains)
         self._new_pods: dict[str, list[BoundPod]] = {}
         for bound_pod in bound_pods:
@@ -116,7 +119,8 @@ class NodeFailureAnalyzer:
 
         If `max_stranded` is nonzero, stop as soon as that many pods have failed to find a new node.
         """
-        simulation, nodes = self._simulation, self._domains[domain]
+        simulation = self._simulation
+        nodes = self._domains[domain]
         displaced = sorted(
             self._list_movable_pods(nodes), key=lambda bound_pod: -(bound_pod.obj["spec"].get("priority") or 0)
         )
@@ -169,7 +173,8 @@ class CapacityPrecheck:
                 eligible = frozenset(
                     node.name for node in nodes if passes_static_filters(simulation.policy, request, node)
                 )
-                self._counts[key], self._eligible[key] = Counter(), eligible
+                self._counts[key] = Counter()
+                self._eligible[key] = eligible
                 self._amounts[key] = request.amounts
             self.adjust_count(bound_pod, 1)
 

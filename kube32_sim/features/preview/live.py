@@ -11,6 +11,7 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.client import BLOBS
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.boards import (
     KubeletAdmission,
@@ -19,6 +20,7 @@ from kube32_sim.features.preview.boards import (
 from kube32_sim.features.preview.kinds import CLUSTER_WIDE_KINDS
 from kube32_sim.features.preview.placements import ClusterState
 from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, collect_kube32_warnings
+from kube32_sim.features.preview.references import find_pod_spec, iter_references
 from kube32_sim.features.preview.simulation import SchedulingSimulation
 from kube32_sim.features.preview.state import ListRequest, StateBuilder, iter_cluster_wide_lists, plan_extra_lists
 from kube32_sim.kestrel.models import Node
@@ -31,6 +33,9 @@ from kube32_sim.storage.objects import StoredObject
 
 NODES = ("", "nodes")
 PODS = ("", "pods")
+
+MayList = Callable[[ResourceType, str], bool]
+"""Returns whether the caller may see a kind that only some previews read, such as Secrets, in a namespace."""
 
 
 class StoredObjects(Sequence[JsonObject]):
@@ -58,12 +63,10 @@ class StoredObjects(Sequence[JsonObject]):
 class CapturedState:
     """The stored objects that a request needs, at one revision. A worker thread can decode them without the store.
 
-    `may_list` returns whether the caller may see the kinds that only some previews read, such as Secrets.
+    `blobs` includes the modules and files, which strict kubelets load.
     """
 
-    def __init__(
-        self, registry: Registry, manifests: Sequence[Manifest], may_list: Callable[[ResourceType, str], bool]
-    ) -> None:
+    def __init__(self, registry: Registry, manifests: Sequence[Manifest], may_list: MayList, *, blobs: bool) -> None:
         store = registry.store
         self.nodes = store.list(NODES)
         self.pods = store.list(PODS)
@@ -75,6 +78,8 @@ class CapturedState:
                 self._capture(registry, resource_type, "")
                 if request.kind.endswith("AdmissionPolicy"):
                     policies += StoredObjects(store, resource_type.group_resource)
+        if blobs:
+            self._capture(registry, registry.table.get_by_group_resource((BLOBS.group, BLOBS.plural)), "")
         for request in plan_extra_lists(manifests, policies):
             group, _, version = request.api_version.rpartition("/")
             resource_type = registry.table.get_by_kind(group, version, request.kind)
@@ -103,7 +108,9 @@ class CapturedState:
         return builder.build([stored.copy() for stored in self.nodes], [stored.copy() for stored in self.pods])
 
 
-def read_related_state(registry: Registry, manifest: Manifest, cache: SchedulerCache) -> ClusterState:
+def read_related_state(
+    registry: Registry, manifest: Manifest, cache: SchedulerCache, may_list: MayList
+) -> ClusterState:
     """Return the state that `direct.admit_pods` needs for one pod. Objects are decoded on access."""
     store = registry.store
     key = f"{manifest.namespace}/{manifest.name}"
@@ -112,11 +119,17 @@ def read_related_state(registry: Registry, manifest: Manifest, cache: SchedulerC
     else:
         related = [stored for stored in store.list(PODS, manifest.namespace) if stored.key.startswith(key)]
     related += (store.get(PODS, pending) for pending in islice(cache.waiting, 1))
-    objects = {
+    objects: dict[str, Sequence[JsonObject]] = {
         kind: StoredObjects(store, (resource.group, resource.plural))
         for kind, resource in CLUSTER_WIDE_KINDS.items()
         if registry.table.serves((resource.group, resource.plural))
     }
+    for reference in iter_references(find_pod_spec(manifest.obj)):
+        if reference.kind in ("ConfigMap", "Secret"):
+            resource_type = registry.table.get_by_group_resource(("", f"{reference.kind.lower()}s"))
+            source = store.get(resource_type.group_resource, f"{manifest.namespace}/{reference.name}")
+            if source is not None and may_list(resource_type, manifest.namespace):
+                objects[reference.kind] = [*objects.get(reference.kind, ()), source.get_object()]
     pods = [stored.get_object() for stored in related if stored is not None]
     return ClusterState(StoredObjects(store, NODES), pods, objects=objects, is_complete=True)
 

@@ -11,7 +11,7 @@ import orjson
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.meta import get_conditions, get_labels, get_name, get_nested
+from kube32_sim.apimachinery.meta import get_conditions, get_name, get_nested
 from kube32_sim.apimachinery.meta import get_object_key as get_store_key
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
@@ -76,6 +76,13 @@ def without_conversion_webhook(crd: JsonObject) -> JsonObject:
     return {**crd, "spec": {**crd["spec"], "conversion": {"strategy": "None"}}}
 
 
+def remove_deadline(job: JsonObject) -> bool:
+    """Let a Job keep running however much time a simulation takes, and return whether it had a deadline."""
+    has_deadline = "activeDeadlineSeconds" in job["spec"]
+    job["spec"] = {name: value for name, value in job["spec"].items() if name != "activeDeadlineSeconds"}
+    return has_deadline
+
+
 def is_indexed_pod(pod: JsonObject) -> bool:
     """Return whether a controller may index a pod: to adopt it, or to know who uses a volume or device."""
     spec = pod["spec"]
@@ -123,6 +130,8 @@ class StateLoader:
         planned = dict(_iter_planned_workloads(manifests))
         adopt_pods(self._objects, planned, replica_sets=self._upstream)
         self._assume_references(manifests)
+        for job in self._objects["Job"].values():
+            remove_deadline(job)
         for quota in self._objects["ResourceQuota"].values():
             self._subtract_unseen_usage(quota)
 
@@ -160,10 +169,8 @@ class StateLoader:
         if kind == "Job" and "selector" not in obj["spec"]:  # It is handwritten.
             selector = {"matchLabels": {"job-name": get_name(obj)}}
             template = obj["spec"]["template"]
-            metadata = {
-                **template.get("metadata", {}),
-                "labels": get_labels({"metadata": {}, **template}) | selector["matchLabels"],
-            }
+            labels = (get_nested(template, "metadata.labels") or {}) | selector["matchLabels"]
+            metadata = {**template.get("metadata", {}), "labels": labels}
             spec = {**obj["spec"], "manualSelector": True, "selector": selector}
             obj = {**obj, "spec": {**spec, "template": {**template, "metadata": metadata}}}
         self._add(kind, {**conversion.to_storage_version(resource_type, obj), **type_meta})

@@ -52,7 +52,8 @@ def _score_fixed_node(simulation: SchedulingSimulation, pod: JsonObject, obj: Js
 
 def _propose_fixes_for_node(obj: JsonObject) -> Iterator[tuple[ProposedChange, JsonObject]]:
     """Yield each applicable fix together with the fixed Node object."""
-    name, spec = obj["metadata"]["name"], obj.get("spec") or {}
+    name = obj["metadata"]["name"]
+    spec = obj.get("spec") or {}
     taints = spec.get("taints") or []
     if spec.get("unschedulable") or any(taint.get("key") == UNSCHEDULABLE.key for taint in taints):
         remaining = [taint for taint in taints if taint.get("key") != UNSCHEDULABLE.key]
@@ -73,7 +74,8 @@ def _propose_fixes_for_node(obj: JsonObject) -> Iterator[tuple[ProposedChange, J
         conditions = [*others, {"type": "Ready", "status": "True"}]
         fixed = {**obj, "spec": {**spec, "taints": remaining}, "status": {**status, "conditions": conditions}}
         before = ready[0] if ready else None
-        field, edit = "status.conditions[Ready]", _build_node_replacement(name, fixed)
+        field = "status.conditions[Ready]"
+        edit = _build_node_replacement(name, fixed)
         yield ProposedChange("ready", f"node/{name}", field, before, "True", f"make node {name} Ready", edit), fixed
 
 
@@ -136,7 +138,8 @@ def _find_blocking_pods(
 
 
 def _build_deletion(victim: JsonObject) -> ProposedChange:
-    name, owner = format_namespaced_name(victim), get_controller_ref(victim)
+    name = format_namespaced_name(victim)
+    owner = get_controller_ref(victim)
     node = victim["spec"]["nodeName"]
     hint = f" (scale down {_describe_scalable_owner(victim, owner)})" if owner and owner.get("kind") != "Job" else ""
 
@@ -208,7 +211,8 @@ def _get_size_sort_key(amounts: dict[str, int]) -> tuple[int, ...]:
 
 
 def _generate_unique_name(name: str, taken: Iterable[str]) -> str:
-    names, number = set(taken), 1
+    names = set(taken)
+    number = 1
     while (unused := name if number == 1 else f"{name}-{number}") in names:
         number += 1
     return unused

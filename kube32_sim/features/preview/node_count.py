@@ -14,7 +14,10 @@ from kube32_controllers.common.util.unbinding import is_daemon_pod
 from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
+from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.boards import copy_nodes_without_pods
+from kube32_sim.features.preview.engine import predict
+from kube32_sim.features.preview.placements import Prediction
 from kube32_sim.features.preview.simulator import NODES, PODS, UNSETTLED_MESSAGE, Simulator
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 
@@ -49,12 +52,39 @@ class _Gain(NamedTuple):
     scheduled: int
 
 
-async def count_needed_nodes(simulator: Simulator, progress: Callable[[int], object] = int) -> NodesNeeded:
-    """Add the type of node that helps most, until all pods fit or no type helps. `progress` gets 1 for each trial."""
-    additions: list[NodeAddition] = []
+async def count_needed_nodes(
+    simulator: Simulator, manifests: Sequence[Manifest], prediction: Prediction, progress: Callable[[int], object] = int
+) -> NodesNeeded:
+    """Add nodes until all pods fit, after `manifests` have been applied. `progress` gets 1 for each trial."""
+    counts: Counter[str] = Counter()
+    daemon_pods: Counter[str] = Counter()
     warnings: list[str] = []
+    for _ in range(len(manifests) + 1):
+        # No node helps a pod that is not even created.
+        hopeless = [key for key in prediction.list_failing_pods() if key not in simulator.scheduler.cache.waiting]
+        additions = await _add_nodes(simulator, warnings, progress)
+        for addition in additions:
+            counts[addition.like] += addition.count
+            daemon_pods[addition.like] += addition.daemon_pods
+        if not additions or not prediction.is_interrupted:
+            break
+        # A hook was waiting for a node, so the rest of the release is still to come.
+        prediction = await predict(simulator, manifests)
+        warnings += [*prediction.rejections, *prediction.warnings]
+    return NodesNeeded(
+        additions=[NodeAddition(like, number, daemon_pods[like]) for like, number in counts.items()],
+        unplaced=[*_list_pending(simulator, daemon_pods=True), *hopeless],
+        warnings=[*prediction.failures, *warnings],
+    )
+
+
+async def _add_nodes(
+    simulator: Simulator, warnings: list[str], progress: Callable[[int], object]
+) -> list[NodeAddition]:
+    """Add the type of node that helps most, until all pods fit or no type helps. Add to `warnings`."""
+    additions = []
     templates = list(_iter_node_types(simulator))
-    while _list_pending(simulator, daemon_pods=False):
+    while templates and _list_pending(simulator, daemon_pods=False):
         options = [(await _search(simulator, template, progress), template) for template in templates]
         (gain, number), template = max(options, key=lambda option: (option[0][0], -option[0][1]))
         if not gain.scheduled:
@@ -67,9 +97,7 @@ async def count_needed_nodes(simulator: Simulator, progress: Callable[[int], obj
         warnings += experiment.list_warnings()
         if not experiment.is_settled:
             warnings.append(UNSETTLED_MESSAGE)
-        if not templates:
-            break
-    return NodesNeeded(additions, _list_pending(simulator, daemon_pods=True), warnings)
+    return additions
 
 
 def _list_pending(simulator: Simulator, *, daemon_pods: bool) -> list[str]:

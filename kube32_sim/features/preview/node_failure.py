@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from kube32_controllers.common.util.pod_control import get_controller_ref
 
-from kube32_sim.apimachinery.meta import get_labels, get_name
+from kube32_sim.apimachinery.meta import get_labels, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod.state import is_active
@@ -21,12 +21,13 @@ from kube32_sim.features.preview.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.recording import find_workload
 from kube32_sim.features.preview.report import describe_startup_problem
 from kube32_sim.features.preview.simulator import PODS, UNSETTLED_MESSAGE, Simulator
-from kube32_sim.scheduler.cache import ZONE_LABEL, get_pod_key
+from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL, get_pod_key
 from kube32_sim.storage.objects import StoredObject
 
 NODE = "node"
 DETECTION_PERIOD = 120.0  # seconds within which a silent node is tainted, even at the slowest eviction rate
 MAX_TOLERATION = 3600  # seconds; a pod that tolerates a failed node for longer counts as stranded
+_QUOTA_DELAY_WARNING = "a quota still counts the lost pods at first, which can delay their replacements by minutes"
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,6 +152,9 @@ async def _fail_nodes(
                 await simulator.store.delete(PODS, stored.key, lambda current: None)
                 if (get_controller_ref(pod) or {}).get("kind") not in (None, "ReplicaSet"):
                     notes.fenced[stored.key] = None
+        if any("exceeded quota" in message for message in experiment.log.failed_creates.values()):
+            await _release_quota(simulator, pods)
+            notes.others[_QUOTA_DELAY_WARNING] = None
         await simulator.settle()
         stranded = find_stranded_pods(simulator, pods, nodes)
         notes.others |= dict.fromkeys(experiment.list_warnings())
@@ -160,6 +164,22 @@ async def _fail_nodes(
         if get_controller_ref(pod) is None and get_pod_key(pod) in stranded:
             notes.standalone[get_pod_key(pod)] = None
     return stranded
+
+
+async def _release_quota(simulator: Simulator, pods: Sequence[JsonObject]) -> None:
+    """Delete terminating pods, for which a real quota stops charging after their grace period.
+
+    Those with anti-affinity stay, because they can keep their replacements out of a zone.
+    """
+    for pod in pods:
+        stored = simulator.store.get_by_uid(pod["metadata"]["uid"])
+        if stored is not None and stored.deleting and not _has_wide_anti_affinity(pod):
+            await simulator.store.delete(PODS, stored.key, lambda current: None)
+
+
+def _has_wide_anti_affinity(pod: JsonObject) -> bool:
+    terms = get_nested(pod, "spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution") or ()
+    return any(term.get("topologyKey") != HOSTNAME_LABEL for term in terms)
 
 
 def _waits_for_deletion(simulator: Simulator, pod: JsonObject) -> bool:

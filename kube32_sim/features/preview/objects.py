@@ -12,6 +12,7 @@ from typing import Any
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.errors import collect_field_errors
+from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import field_validation
 from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
@@ -162,29 +163,23 @@ def _describe_decode_error(error: str, obj: JsonObject) -> dict[str, None]:
 
 def _find_invalid_quantities(obj: JsonObject) -> Iterator[str]:
     """Yield an error with the field path for each invalid resource quantity in a pod spec."""
-    path: tuple[str, ...] = ("spec",) if obj["kind"] == "Pod" else ("spec", "template", "spec")
-    spec: Any = obj
-    for name in path:
-        spec = _get_field(spec, name)
+    path = "spec" if obj["kind"] == "Pod" else "spec.template.spec"
+    spec = get_nested(obj, path)
     for kind in ("containers", "initContainers"):
-        containers = _get_field(spec, kind)
+        containers = get_nested(spec, kind)
         for index, container in enumerate(containers if isinstance(containers, list) else ()):
-            field = f"{'.'.join(path)}.{kind}[{index}].resources"
-            yield from _find_invalid_amounts(_get_field(container, "resources"), field)
-    yield from _find_invalid_amounts({"overhead": _get_field(spec, "overhead")}, ".".join(path))
-    yield from _find_invalid_amounts(_get_field(spec, "resources"), f"{'.'.join(path)}.resources")
+            field = f"{path}.{kind}[{index}].resources"
+            yield from _find_invalid_amounts(get_nested(container, "resources"), field)
+    yield from _find_invalid_amounts({"overhead": get_nested(spec, "overhead")}, path)
+    yield from _find_invalid_amounts(get_nested(spec, "resources"), f"{path}.resources")
 
 
 def _find_invalid_amounts(resources: Any, path: str) -> Iterator[str]:
     for kind in ("requests", "limits", "overhead"):
-        amounts = _get_field(resources, kind)
+        amounts = get_nested(resources, kind)
         for name, amount in amounts.items() if isinstance(amounts, dict) else ():
             try:
                 if amount is not None:
                     normalize_quantity(amount)
             except InvalidScalarError as error:
                 yield f"{path}.{kind}.{name}: {error}"
-
-
-def _get_field(value: Any, name: str) -> Any:
-    return value.get(name) if isinstance(value, dict) else None

@@ -74,7 +74,7 @@ class ClusterState:
         listed: The (kind key, namespace) pairs of which every object is present. "" means all namespaces.
         is_complete: Every kind is listed.
         server_profile, server_scheduler: The settings of the simulator that the state was read from, if any.
-        server_options: Its other settings as `ServeOptions` keywords, if it is in another process.
+        server_options: Its other settings as `ServeOptions` keywords.
     """
 
     nodes: Sequence[JsonObject]
@@ -173,6 +173,7 @@ class Prediction:
         rejections: One line for each reason why the API server would reject an object.
         failures: Problems that neither a placement nor an outcome shows, such as a hook that cannot run.
         unstarted: Number of pods that get a node, but that its kubelet would not start.
+        is_interrupted: A hook stopped the release, so later manifests were not applied.
     """
 
     placements: Sequence[Placement]
@@ -181,6 +182,11 @@ class Prediction:
     rejections: Sequence[str] = ()
     failures: Sequence[str] = ()
     unstarted: int = 0
+    is_interrupted: bool = False
+
+    def list_failing_pods(self) -> list[str]:
+        """Return `namespace/name` of each pod that would not run on the node that it is given, if any."""
+        return [f"{item.pod.namespace}/{item.pod.name}" for item in self.placements if not item.node or item.note]
 
     def list_problems(self) -> list[str]:
         """Return a summary of everything that would fail, apart from the `rejections`."""

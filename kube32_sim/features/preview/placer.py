@@ -10,6 +10,7 @@ from kube32_controllers.common.util.pod_control import get_controller_ref
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.features.preview.placements import (
     CandidatePod,
     ClusterState,
@@ -46,7 +47,9 @@ class PodPlacer:
         self.profile = simulation.algorithm.name
         self.warnings = simulation.warnings
         self.rejected = 0  # pods that their kubelet would not start
-        self.simulation, self._algorithm, self._cache = simulation, simulation.algorithm, simulation.cache
+        self.simulation = simulation
+        self._algorithm = simulation.algorithm
+        self._cache = simulation.cache
         self._evaluator = (PluginEvaluator if simulation.is_upstream else NodeEvaluator)(self._algorithm)
         self._placed: list[Pod] = []
         self._names: dict[Pod, str] = {}
@@ -94,7 +97,7 @@ class PodPlacer:
         if victims and self.simulation.is_upstream:
             message = decision.message
         elif victims:
-            message += f" after evicting {len(victims)} pod{'s' if len(victims) > 1 else ''}"
+            message += f" after evicting {pluralize(len(victims), 'pod')}"
         score = decision.score
         return Placement(pod, node, score, message, tuple(tied) if len(tied) > 1 else (), victims, results, note)
 
@@ -175,7 +178,8 @@ class NodeEvaluator:
     """
 
     def __init__(self, algorithm: SchedulingAlgorithm) -> None:
-        self._algorithm, self._model = algorithm, algorithm.model
+        self._algorithm = algorithm
+        self._model = algorithm.model
         self._scored = [self._model.resources[index] for index in self._model.policy.scored_indexes]
         self._request: Request | None = None
         self._position = 0
@@ -183,7 +187,9 @@ class NodeEvaluator:
 
     def evaluate(self, spec: PodSpec) -> tuple[NodeResult, ...]:
         """Return the results of all nodes, sorted by name."""
-        algorithm, table, request = self._algorithm, self._algorithm.cache.table, spec.request
+        algorithm = self._algorithm
+        table = self._algorithm.cache.table
+        request = spec.request
         # Reuse requires that a node's result depends on no other node.
         reusable = (
             isinstance(algorithm, PolicyAlgorithm)
@@ -207,12 +213,14 @@ class NodeEvaluator:
         scores, rejected = algorithm.evaluate(spec, [group[0] for group in groups.values()])
         for group in groups.values():
             node = group[0]
-            reason, score = rejected.get(node.name, ""), scores.get(node.name)
+            reason = rejected.get(node.name, "")
+            score = scores.get(node.name)
             detail = self._describe_rejection(reason, request, node) if reason else ""
             free = () if reason else self._compute_percentages(request, node)
             for node in group:
                 self._results[node.name] = NodeResult(node.name, reason, score, free, detail)
-        self._request, self._position = request if reusable else None, table.position
+        self._request = request if reusable else None
+        self._position = table.position
         return tuple(self._results.values())
 
     def _compute_percentages(self, request: Request, node: Node) -> tuple[tuple[str, int], ...]:
@@ -241,10 +249,8 @@ class PluginEvaluator(NodeEvaluator):
 
     def evaluate(self, spec: PodSpec) -> tuple[NodeResult, ...]:
         nodes = self._algorithm.cache.table.nodes
-        rejected, scores = (
-            self._algorithm.run_filters(spec, nodes.values()),
-            self._algorithm.compute_plugin_scores(spec),
-        )
+        rejected = self._algorithm.run_filters(spec, nodes.values())
+        scores = self._algorithm.compute_plugin_scores(spec)
         results = []
         for name, node in sorted(nodes.items()):
             if reason := rejected.get(name):

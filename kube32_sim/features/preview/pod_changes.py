@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from dataclasses import field as dataclass_field
@@ -143,7 +144,8 @@ def list_container_requests(pod: JsonObject, *, defaults: bool) -> list[Containe
 
     With `defaults`, the default memory request is added for the first container if no container specifies memory.
     """
-    requests, has_memory = list[ContainerRequest](), False
+    requests = list[ContainerRequest]()
+    has_memory = False
     for kind in ("containers", "initContainers"):
         for index, container in enumerate(pod["spec"].get(kind) or ()):
             for resource, text in get_container_requests_or_limits(container).items():
@@ -192,13 +194,18 @@ def _find_largest_fitting_amount(
 
     A binary search is exact here, because lowering a request never excludes a node.
     """
-    low, high = int(request.resource in simulation.policy.defaults), request.amount  # 0 would mean the default.
-    if not simulation.can_run(request.with_amount(pod, low)):
+    lowest = int(request.resource in simulation.policy.defaults)  # 0 would mean the default.
+    if not simulation.can_run(request.with_amount(pod, lowest)):
         return None
-    while high - low > 1:
-        middle = (low + high) // 2
-        low, high = (middle, high) if simulation.can_run(request.with_amount(pod, middle)) else (low, middle)
-    return low
+    return _bisect_amount(simulation, request, pod, lowest, request.amount)
+
+
+def _bisect_amount(
+    simulation: SchedulingSimulation, request: ContainerRequest, pod: JsonObject, fits: int, fails: int
+) -> int:
+    """Return the largest amount from `fits` up to, but not including, `fails` with which the pod can run."""
+    larger = range(fits + 1, min(fails, _SEARCH_LIMIT))
+    return fits + bisect_left(larger, True, key=lambda amount: not simulation.can_run(request.with_amount(pod, amount)))
 
 
 def _build_reduction(pod: JsonObject, request: ContainerRequest, amount: int) -> ProposedChange:
@@ -226,21 +233,18 @@ def compute_request_headroom(simulation: SchedulingSimulation, pod: JsonObject) 
     """
     headroom = []
     for request in list_container_requests(pod, defaults=bool(simulation.policy.defaults)):
-        low, high = request.amount, 2 * request.amount
-        while high < _SEARCH_LIMIT and simulation.can_run(request.with_amount(pod, high)):
-            low, high = high, 2 * high
-        if high >= _SEARCH_LIMIT:
-            continue
-        while high - low > 1:
-            middle = (low + high) // 2
-            low, high = (middle, high) if simulation.can_run(request.with_amount(pod, middle)) else (low, middle)
-        headroom.append((request, low))
+        fits = request.amount
+        while 2 * fits < _SEARCH_LIMIT and simulation.can_run(request.with_amount(pod, 2 * fits)):
+            fits *= 2
+        if 2 * fits < _SEARCH_LIMIT:
+            headroom.append((request, _bisect_amount(simulation, request, pod, fits, 2 * fits)))
     return sorted(headroom, key=lambda item: (item[1] - item[0].amount) / item[0].amount)
 
 
 def propose_relaxations(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[ProposedChange]:
     """Yield every change that drops a constraint or adds a toleration, whether or not it helps."""
-    target, spec = f"pod/{format_namespaced_name(pod)}", pod["spec"]
+    target = f"pod/{format_namespaced_name(pod)}"
+    spec = pod["spec"]
     for key, value in sorted((spec.get("nodeSelector") or {}).items()):
         edit = wrap_pod_edit(partial(_copy_without_selector, key=key))
         yield ProposedChange(
@@ -256,7 +260,8 @@ def propose_relaxations(simulation: SchedulingSimulation, pod: JsonObject) -> It
 
 
 def _propose_spread_and_port_changes(target: str, pod: JsonObject) -> Iterator[ProposedChange]:
-    constraints, containers = pod["spec"].get("topologySpreadConstraints") or [], pod["spec"]["containers"]
+    constraints = pod["spec"].get("topologySpreadConstraints") or []
+    containers = pod["spec"]["containers"]
     for index, constraint in enumerate(constraints):
         if constraint.get("whenUnsatisfiable") == "DoNotSchedule":
             edit = wrap_pod_edit(
@@ -269,10 +274,8 @@ def _propose_spread_and_port_changes(target: str, pod: JsonObject) -> Iterator[P
     for index, container in enumerate(containers):
         if ports := [port["hostPort"] for port in container.get("ports") or () if port.get("hostPort")]:
             changed = [{**other, "ports": []} if other is container else other for other in containers]
-            edit, text = (
-                wrap_pod_edit(partial(_with_spec, containers=changed)),
-                f"remove host port {', '.join(map(str, ports))}",
-            )
+            edit = wrap_pod_edit(partial(_with_spec, containers=changed))
+            text = f"remove host port {', '.join(map(str, ports))}"
             yield ProposedChange("port", target, f"spec.containers[{index}].ports", ports, None, text, edit)
 
 
@@ -358,15 +361,11 @@ def _propose_priority(simulation: SchedulingSimulation, pod: JsonObject) -> Iter
     priorities = sorted(
         {other.entry.spec.priority + 1 for other in existing_pods if other.entry.spec.priority >= spec.priority}
     )
-    if not priorities or not simulation.can_run(_with_spec(pod, priority=priorities[-1])):
+    index = bisect_left(priorities, True, key=lambda priority: simulation.can_run(_with_spec(pod, priority=priority)))
+    if index == len(priorities):
         return
-    low, high = -1, len(priorities) - 1
-    while high - low > 1:
-        middle = (low + high) // 2
-        low, high = (
-            (low, middle) if simulation.can_run(_with_spec(pod, priority=priorities[middle])) else (middle, high)
-        )
-    value = priorities[high]
+    value = priorities[index]
     edit = wrap_pod_edit(partial(_with_spec, priority=value))
-    target, before = f"pod/{format_namespaced_name(pod)}", spec.priority
+    target = f"pod/{format_namespaced_name(pod)}"
+    before = spec.priority
     yield ProposedChange("priority", target, "spec.priority", before, value, f"raise the priority to {value}", edit)

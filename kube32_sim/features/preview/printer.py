@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_table
+from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_names, format_table, pluralize
 from kube32_sim.features.preview.placements import NodeResult, Placement, Prediction, WorkloadOutcome
 
 OUTPUTS = ("table", "wide", "json", "yaml")
@@ -26,8 +26,7 @@ Row = Sequence[str]
 def render(prediction: Prediction, profile: str, output: str) -> str:
     """Render a preview in one of the `OUTPUTS` formats, with a trailing newline."""
     if output in ("json", "yaml"):
-        document = build_document(prediction, profile)
-        return (json.dumps(document, indent=4) if output == "json" else dump_yaml(document)) + "\n"
+        return render_document(build_document(prediction, profile), output)
     placements = prediction.placements
     outcomes = prediction.outcomes
     blocks = [_format_summary(placements)] if placements or not outcomes else []
@@ -37,6 +36,11 @@ def render(prediction: Prediction, profile: str, output: str) -> str:
         "\n".join(escape_unprintable(f"{outcome.name}: {_describe_outcome(outcome)}") for outcome in outcomes)
     )
     return "\n\n".join(filter(None, blocks)) + "\n"
+
+
+def render_document(document: JsonObject, output: str) -> str:
+    """Render a document as `json` or `yaml`, with a trailing newline."""
+    return json.dumps(document, indent=4) + "\n" if output == "json" else _dump_yaml(document)
 
 
 def _describe_outcome(outcome: WorkloadOutcome) -> str:
@@ -68,15 +72,15 @@ def _format_summary(placements: Sequence[Placement]) -> str:
     return "\n".join(format_table(rows if show_namespace else [row[1:] for row in rows]))
 
 
-def dump_yaml(document: JsonObject) -> str:
-    """Serialize a document as block-style YAML, without sorting keys, folding lines or a trailing newline."""
+def _dump_yaml(document: JsonObject) -> str:
+    """Serialize a document as block-style YAML, without sorting keys or folding lines."""
     import yaml
 
     dumper: Any = type("Dumper", (getattr(yaml, "CSafeDumper", yaml.SafeDumper),), {})
     dumper.add_representer(str, _represent_string)
     dumper.ignore_aliases = lambda self, data: True
     text = yaml.dump(document, Dumper=dumper, sort_keys=False, default_flow_style=False, width=2**31 - 1)
-    return str(text).removesuffix("\n")
+    return str(text)
 
 
 def _format_message(placement: Placement) -> str:
@@ -98,9 +102,7 @@ def _format_message(placement: Placement) -> str:
 
 def abbreviate_names(names: Sequence[str]) -> str:
     """Join names with commas. If there are more than four, list the first three and add "and N more"."""
-    if len(names) <= MAX_NAMES + 1:
-        return ", ".join(names)
-    return f"{', '.join(names[:MAX_NAMES])} and {len(names) - MAX_NAMES} more"
+    return format_names(names, MAX_NAMES + 1 if len(names) == MAX_NAMES + 1 else MAX_NAMES)
 
 
 def _format_details(placement: Placement) -> str:
@@ -120,7 +122,7 @@ def _format_details(placement: Placement) -> str:
             f"{mark} {line}" for mark, line in zip(marks, format_table(_build_result_rows(placement)), strict=True)
         ]
     if placement.omitted:
-        lines.append(f"  and {placement.omitted} more node{'' if placement.omitted == 1 else 's'}")
+        lines.append(f"  and {pluralize(placement.omitted, 'more node')}")
     if placement.victims:
         rows = [("EVICTED", "PRIORITY", "NODE")]
         rows += [
@@ -153,7 +155,7 @@ def _format_reason(result: NodeResult, placement: Placement) -> str:
     if chosen and placement.note:
         reasons.append(placement.note)
     if chosen and placement.victims:
-        reasons.append(f"fits after evicting {len(placement.victims)} pod{'s' if len(placement.victims) > 1 else ''}")
+        reasons.append(f"fits after evicting {pluralize(len(placement.victims), 'pod')}")
     return "; ".join(filter(None, reasons))
 
 

@@ -84,30 +84,12 @@ def _load_kube32(
     return _load_cache(Kube32Algorithm(), state, collect_kube32_warnings(state.nodes))
 
 
-def check_resource_claims(spec: JsonObject) -> str:
-    """Return the error for a pod that has dynamic resource claims, or ""."""
-    names = ", ".join(claim.get("name", "") for claim in spec.get("resourceClaims") or ())
-    return (
-        f"spec.resourceClaims ({names}): --explain cannot suggest changes for a pod that claims devices"
-        if names
-        else ""
-    )
-
-
 def _load_kubernetes(
     state: ClusterState, candidates: Sequence[CandidatePod], translator: Translator
 ) -> SchedulingSimulation:
-    if problems := [
-        f"{pod.source}: {reason}" for pod in candidates if (reason := check_resource_claims(pod.obj["spec"]))
-    ]:
-        raise PreviewError("\n".join(dict.fromkeys(problems)))
-    return _load_cache(
-        create_algorithm(KubernetesAlgorithm.name, state.scheduler_config), resolve_priorities(state), ()
-    )
-
-
-def resolve_priorities(state: ClusterState) -> ClusterState:
-    return replace(state, pods=[_with_priority(pod, state) for pod in state.pods])
+    algorithm = create_algorithm(KubernetesAlgorithm.name, state.scheduler_config)
+    pods = [_with_priority(pod, state) for pod in state.pods]
+    return _load_cache(algorithm, replace(state, pods=pods), ())
 
 
 def _load_cache(algorithm: SchedulingAlgorithm, state: ClusterState, warnings: Iterable[str]) -> SchedulingSimulation:

@@ -117,6 +117,7 @@ class ChangeLog:
         details: Record the result of every node, or of the best `limit` nodes if that is not 0.
         created: The new pods, in order.
         deleted: The pods whose deletion has started, in order.
+        refusals: The first reason why each standalone pod got no node, if pods are scheduled on creation.
         preemptors: The `namespace/name` of the pod that preempted each victim.
         replacements: The pod that replaces each victim or failed pod.
         failed_creates: The error of each controller whose latest attempt to create a pod or claim failed.
@@ -131,6 +132,7 @@ class ChangeLog:
     created: dict[str, PodRecord] = field(default_factory=dict)
     deleted: dict[str, JsonObject] = field(default_factory=dict)
     decisions: dict[str, SchedulingRecord] = field(default_factory=dict)
+    refusals: dict[str, SchedulingRecord] = field(default_factory=dict)
     preemptors: dict[str, str] = field(default_factory=dict)
     replacements: dict[str, str] = field(default_factory=dict)
     failed_creates: dict[str, str] = field(default_factory=dict)
@@ -174,13 +176,17 @@ class ChangeLog:
                 self.delayed_by_quota[workload] = None
 
     def observe_attempt(self, pod: JsonObject, info: PodInfo) -> None:
-        """Record the decision that the scheduler is about to make, unless it leaves the pod pending."""
+        """Record the decision that the scheduler is about to make."""
+        is_first = info.uid not in self._attempted
         self._attempted.add(info.uid)
         earlier = self.decisions.get(info.uid)
         if earlier is not None and earlier.victims:
             return  # The decision to preempt explains the placement.
         decision = self.algorithm.schedule(info)
         if not decision.node and not decision.victims:
+            # Its creator gets this reason in the response. Boards report other amounts once earlier pods have started.
+            if is_first and not self.algorithm.event_driven and get_controller_ref(pod) is None:
+                self.refusals[info.uid] = self.evaluate(pod, info, "", None, decision.message)
             return
         record = self.evaluate(pod, info, decision.node or decision.nominated, decision.score, decision.message)
         victims = (self.store.get(("", "pods"), key) for key in decision.victims)

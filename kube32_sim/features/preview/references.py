@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
+from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.kinds import WORKLOAD_KINDS
 
@@ -32,7 +33,7 @@ def find_pod_spec(obj: JsonObject) -> JsonObject:
     """Return the spec of a Pod or of a workload's pod template, or `{}` for other objects."""
     spec: Any = obj.get("spec")
     if obj["kind"] in WORKLOAD_KINDS:
-        spec = _get(_get(spec, "template"), "spec")
+        spec = get_nested(spec, "template.spec")
     elif obj["kind"] != "Pod":
         return {}
     return spec if isinstance(spec, dict) else {}
@@ -53,30 +54,26 @@ def iter_references(spec: JsonObject) -> Iterator[Reference]:
             ("ResourceClaim", "resourceClaimName"),
             ("ResourceClaimTemplate", "resourceClaimTemplateName"),
         ):
-            if isinstance(name := _get(claim, field), str):
+            if isinstance(name := get_nested(claim, field), str):
                 yield Reference(kind, name, "resource.k8s.io/v1")
     for volume in _list(spec.get("volumes")):
         yield from _iter_sources(volume)
-        for source in _list(_get(_get(volume, "projected"), "sources")):
+        for source in _list(get_nested(volume, "projected.sources")):
             yield from _iter_sources(source)
     for container in (*_list(spec.get("initContainers")), *_list(spec.get("containers"))):
-        for source in _list(_get(container, "envFrom")):
+        for source in _list(get_nested(container, "envFrom")):
             yield from _iter_sources(source)
-        for variable in _list(_get(container, "env")):
-            yield from _iter_sources(_get(variable, "valueFrom"))
+        for variable in _list(get_nested(container, "env")):
+            yield from _iter_sources(get_nested(variable, "valueFrom"))
 
 
 def _iter_sources(parent: Any) -> Iterator[Reference]:
     for field, kind in _KINDS_BY_FIELD.items():
-        source = _get(parent, field)
-        name = _get(source, "name") or _get(source, "secretName") or _get(source, "claimName")
+        source = get_nested(parent, field)
+        name = get_nested(source, "name") or get_nested(source, "secretName") or get_nested(source, "claimName")
         if isinstance(name, str) and not source.get("optional"):
-            keys = [_get(item, "key") for item in (source, *_list(source.get("items")))]
+            keys = [get_nested(item, "key") for item in (source, *_list(source.get("items")))]
             yield Reference(kind, name, keys=tuple(key for key in keys if isinstance(key, str)))
-
-
-def _get(value: Any, name: str) -> Any:
-    return value.get(name) if isinstance(value, dict) else None
 
 
 def _list(value: Any) -> list[Any]:

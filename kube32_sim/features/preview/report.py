@@ -80,9 +80,7 @@ class PlacementReporter:
             pod,
             owner="" if workload[1].startswith("Pod/") else workload[1],
             source=manifest.display_name if manifest else f"pod {get_pod_key(pod)}",
-            volume_paths=_list_volume_paths(manifest.obj["spec"])
-            if manifest and manifest.kind == "StatefulSet"
-            else (),
+            volume_paths=_list_volume_paths(manifest) if manifest else (),
         )
 
     def _describe(self, admitted: JsonObject, latest: StoredObject, workload: Workload | None = None) -> Placement:
@@ -91,7 +89,7 @@ class PlacementReporter:
         node = pod["spec"].get("nodeName", "")
         record = self._log.decisions.get(latest.uid)
         if not node:
-            record = self._evaluate_pending(pod, latest.key)
+            record = self._log.refusals.get(latest.uid) or self._evaluate_pending(pod, latest.key)
             return Placement(candidate, "", None, record.message, (), (), record.node_results, omitted=record.omitted)
         if self._store.get(NODES, node) is None:
             return Placement(candidate, "", None, f"spec.nodeName refers to unknown node {node}")
@@ -150,6 +148,12 @@ class PlacementReporter:
 
     def _check_startup(self, pod: JsonObject) -> str:
         """Return why a bound pod is not running, or ""."""
+        uid = pod["metadata"]["uid"]
+        while uid in self._log.replacements:  # A Job may succeed on a retry.
+            uid = self._log.replacements[uid]
+        retry = self._log.created.get(uid)
+        if retry is not None and retry.latest.get_field_value("status.phase") == "Succeeded":
+            return ""
         problem = describe_startup_problem(pod, self._log.pod_warnings.get(pod["metadata"]["uid"], ""))
         node = pod["spec"]["nodeName"]
         if not problem:
@@ -215,8 +219,11 @@ def _count_desired_pods(kind: str, workload: JsonObject) -> int:
     return int(spec.get("replicas", 1))
 
 
-def _list_volume_paths(spec: JsonObject) -> list[str]:
-    """Return the StatefulSet field path of each volume of its pods, in order."""
+def _list_volume_paths(manifest: Manifest) -> list[str]:
+    """Return the field path of each volume of a StatefulSet's pods, in order. Other kinds need no such list."""
+    if manifest.kind != "StatefulSet":
+        return []
+    spec = manifest.obj["spec"]
     claims = [get_nested(claim, "metadata.name") for claim in spec.get("volumeClaimTemplates") or ()]
     volumes = get_nested(spec, "template.spec.volumes") or ()
     paths = [f"spec.volumeClaimTemplates[{index}]" for index in range(len(claims))]

@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 
 from kube32_controllers.common.scheduler import Scheduler
 
@@ -30,6 +31,7 @@ from kube32_sim.features.preview.direct import admit_pods, are_standalone_pods, 
 from kube32_sim.features.preview.engine import check_manifests, predict
 from kube32_sim.features.preview.live import (
     CapturedState,
+    MayList,
     TranslationCache,
     read_related_state,
     simulate_live,
@@ -75,6 +77,7 @@ class PreviewResource:
         profile: str,
         scheduler_profile: str,
         scheduler_config: ConfigDocument | None,
+        strict: bool,
         admission: AdmissionConfig,
         sandbox_factory: SandboxFactory,
     ) -> None:
@@ -83,6 +86,7 @@ class PreviewResource:
         self._profile = profile
         self._scheduler_profile = scheduler_profile
         self._scheduler_config = scheduler_config
+        self._strict = strict
         self._admission = admission
         self._sandbox_factory = sandbox_factory
         self._translations: TranslationCache | None = None
@@ -95,14 +99,16 @@ class PreviewResource:
             authorize_read(
                 self._registry.authorizer, request, AuthorizationAttributes("list", "", "v1", plural), "a preview"
             )
-        metadata, spec = obj.setdefault("metadata", {}), obj.get("spec") or {}
+        metadata = obj.setdefault("metadata", {})
+        spec = obj.get("spec") or {}
         ensure_namespace_matches(request, metadata)
         name = metadata.get("name", "")
         preview_request = await run_step(_parse_request, name, spec, self._scheduler_profile, size=request.size)
+        may_list = partial(self._may_list, request)
         try:
-            prediction = self._preview_live(preview_request) if request.size < LARGE_INPUT_BYTES else None
+            prediction = self._preview_live(preview_request, may_list) if request.size < LARGE_INPUT_BYTES else None
             if prediction is None:
-                prediction = await self._preview_copy(request, preview_request)
+                prediction = await self._preview_copy(preview_request, may_list)
             if prediction.rejections:
                 raise PreviewError("\n".join(prediction.rejections))
         except PreviewError as error:
@@ -113,28 +119,29 @@ class PreviewResource:
         document = build_document(prediction, preview_request.profile)
         return {**document, "metadata": echoed, "spec": {**spec, "profile": preview_request.profile}}
 
-    def _preview_live(self, request: _PreviewRequest) -> Prediction | None:
+    def _preview_live(self, request: _PreviewRequest, may_list: MayList) -> Prediction | None:
         """Place a single pod on the live scheduler cache. Return None if the request needs more than that."""
         scheduler = self._scheduler
         if scheduler is None or request.profile != self._scheduler_profile or request.profile == KestrelAlgorithm.name:
             return None
         if not are_standalone_pods(request.manifests, request.profile):
             return None
-        state = self._add_settings(read_related_state(self._registry, request.manifests[0], scheduler.cache), request)
+        related = read_related_state(self._registry, request.manifests[0], scheduler.cache, may_list)
+        state = self._add_settings(related, request)
         pods = admit_pods(request.manifests, state, request.profile, self._admission)
         if pods is None:
             return None
         with pause_gc(), simulate_live(scheduler.algorithm, self._registry.store, state) as simulation:
             return place_pods(PodPlacer(simulation), pods, state, details=True, limit=request.limit)
 
-    async def _preview_copy(self, write: WriteRequest, request: _PreviewRequest) -> Prediction:
-        def may_list(resource_type: ResourceType, namespace: str) -> bool:
-            attributes = AuthorizationAttributes(
-                "list", resource_type.group, resource_type.version, resource_type.plural, namespace=namespace
-            )
-            return self._registry.authorizer.decide(write.user, attributes).allowed
+    def _may_list(self, write: WriteRequest, resource_type: ResourceType, namespace: str) -> bool:
+        attributes = AuthorizationAttributes(
+            "list", resource_type.group, resource_type.version, resource_type.plural, namespace=namespace
+        )
+        return self._registry.authorizer.decide(write.user, attributes).allowed
 
-        captured = CapturedState(self._registry, request.manifests, may_list)
+    async def _preview_copy(self, request: _PreviewRequest, may_list: MayList) -> Prediction:
+        captured = CapturedState(self._registry, request.manifests, may_list, blobs=self._strict)
         max_pods = min(MAX_PODS, MAX_NODE_RESULTS // max(1, len(captured.nodes)))
         check_manifests(request.manifests, len(captured.nodes), max_pods)
         if are_standalone_pods(request.manifests, request.profile):
@@ -182,6 +189,7 @@ class PreviewResource:
             state,
             server_profile=self._profile,
             server_scheduler=self._scheduler_profile,
+            server_options={"strict": True} if self._strict else {},
             scheduler_config=config,
         )
 
@@ -192,13 +200,15 @@ class PreviewResource:
 
 def _parse_request(name: str, spec: JsonObject, default_profile: str) -> _PreviewRequest:
     """Parse and validate a spec. Raise ApiError (422) with one cause per invalid field."""
-    profile, limit = spec.get("profile") or default_profile, spec.get("limit") or 0
+    profile = spec.get("profile") or default_profile
+    limit = spec.get("limit") or 0
     field_errors = []
     if profile not in PROFILES:
         field_errors.append(errors.not_supported("spec.profile", profile, sorted(PROFILES)))
     if limit < 0:
         field_errors.append(errors.invalid_value("spec.limit", limit, "must be greater than or equal to 0"))
-    pods, objects = spec.get("pods") or [], spec.get("objects") or []
+    pods = spec.get("pods") or []
+    objects = spec.get("objects") or []
     if not pods and not objects:
         field_errors.append(errors.required("spec.pods", "must specify spec.pods or spec.objects"))
     for index, pod in enumerate(pods):
@@ -240,5 +250,6 @@ def _to_field_errors(error: PreviewError | ManifestError, request: _PreviewReque
         field = location[1] + location[2].replace(", ", ".")
         match = _FIELD_PATTERN.match(detail)
         if match is not None:
-            field, detail = f"{field}.{match[1]}", detail[match.end() :]
+            field = f"{field}.{match[1]}"
+            detail = detail[match.end() :]
         yield FieldError("FieldValueInvalid", field, detail)

@@ -49,6 +49,7 @@ class RunScope:
         failed_nodes: The only nodes whose missing heartbeats are noticed.
         frozen_nodes: Nodes whose taints are not reconciled.
         is_unknown_owner: Returns whether a UID belongs to an owner that was not loaded, but that still exists.
+        runs_scripts: Containers run their commands, and no controller runs.
         events: Receives the controllers' events.
         errors: Receives the current errors of the controllers, by controller and key.
     """
@@ -59,6 +60,7 @@ class RunScope:
     failed_nodes: Collection[str]
     frozen_nodes: Collection[str]
     is_unknown_owner: Callable[[str], bool]
+    runs_scripts: bool
     events: EventSink
     errors: dict[str, dict[str, str]]
 

@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import replace
 
+from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.apply import Applier, list_hook_events
@@ -19,7 +20,7 @@ from kube32_sim.features.preview.kinds import DYNAMIC_ADMISSION_KINDS
 from kube32_sim.features.preview.node_failure import FailureAnalysis, analyze_failures
 from kube32_sim.features.preview.objects import POD, decode_existing
 from kube32_sim.features.preview.placements import CandidatePod, Placement, Prediction, PreviewError
-from kube32_sim.features.preview.simulator import Simulator
+from kube32_sim.features.preview.simulator import Simulator, get_scale_target
 
 ALWAYS_CONFIRMED = 250  # pods; a larger count is simulated only if something besides the scheduler may limit it
 MAX_CONFIRMED = 4000  # pods
@@ -47,6 +48,7 @@ class ScalingAnalysis:
         Raises:
             PreviewError: A manifest is rejected or creates no pods, or `counts` is invalid.
         """
+        self._warn_about_autoscalers(manifests)
         manifests = [
             item for item in manifests if not list_hook_events(item) and item.kind != "HorizontalPodAutoscaler"
         ]
@@ -61,13 +63,24 @@ class ScalingAnalysis:
             self._templates.append(Template(_get_template_name(manifest), await self._create_sample(manifest), count))
         self._has_other_limits |= any(self._simulator.state.objects.get(kind) for kind in DYNAMIC_ADMISSION_KINDS)
 
+    def _warn_about_autoscalers(self, manifests: Sequence[Manifest]) -> None:
+        for workload in filter(is_workload, manifests):
+            name = f"{workload.kind}/{workload.name}"
+            new = [item.obj for item in manifests if item.kind == "HorizontalPodAutoscaler"]
+            autoscalers = [item for item in new if get_scale_target(item) == name] or [
+                stored.get_object() for stored in self._simulator.list_autoscalers((workload.namespace, name))
+            ]
+            for autoscaler in autoscalers:
+                maximum = get_nested(autoscaler, "spec.maxReplicas")
+                self.warnings.append(f"the count ignores that an autoscaler limits {name} to {maximum} replicas")
+
     async def _create_sample(self, manifest: Manifest) -> CandidatePod:
         (sample,) = self._scale(manifest, 1)
         async with self._simulator.trial():
             prediction = await predict(self._simulator, [sample])
         if any(_QUOTA_ERROR not in line for line in prediction.rejections):
             raise PreviewError("\n".join(prediction.rejections))
-        self.warnings += prediction.warnings
+        self.warnings += [*prediction.failures, *prediction.warnings]
         placement = next((item for item in prediction.placements if item.pod.source == sample.display_name), None)
         if placement is not None:
             pod = placement.pod
@@ -109,7 +122,9 @@ class ScalingAnalysis:
     async def _create(self, counts: Sequence[int]) -> tuple[list[int], StopReason | None]:
         """Create pods in the current trial. Return how many of each template run, and why the first other does not."""
         scaled = [self._scale(manifest, count) for manifest, count in zip(self._workloads, counts, strict=True)]
-        prediction = await predict(self._simulator, [manifest for manifests in scaled for manifest in manifests])
+        prediction = await predict(
+            self._simulator, [manifest for manifests in scaled for manifest in manifests], scripts=False
+        )
         running = []
         reason = None
         for template, manifests, count in zip(self._templates, scaled, counts, strict=True):

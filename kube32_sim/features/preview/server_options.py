@@ -1,14 +1,17 @@
-"""Pass the options of a simulator that affect previews to the command line, in an annotation of its Clock."""
+"""Pass the options of a simulator that affect previews to the command line, in an annotation of its Clock.
+
+`snapshot save` copies the annotation to the header of the file.
+"""
 
 from __future__ import annotations
 
 import json
 from dataclasses import fields
 
-from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim import PREVIEW_OPTIONS_ANNOTATION
-from kube32_sim.options import ServeOptions
+from kube32_sim.options import CommandError, ServeOptions
 
 SANDBOX_OPTIONS = (
     "default_toleration_seconds",
@@ -33,7 +36,11 @@ def publish_options(options: ServeOptions) -> dict[str, str]:
     return {PREVIEW_OPTIONS_ANNOTATION: json.dumps(changed)} if changed else {}
 
 
-def read_options(clock: JsonObject) -> JsonObject:
+def read_options(source: JsonObject) -> JsonObject:
     """Return the `ServeOptions` keywords that `publish_options` published, except those unknown to this version."""
-    published = json.loads(get_annotations(clock).get(PREVIEW_OPTIONS_ANNOTATION, "{}"))
+    annotations = get_nested(source, "metadata.annotations") or {}
+    try:
+        published = dict(json.loads(annotations.get(PREVIEW_OPTIONS_ANNOTATION, "{}")))
+    except (AttributeError, TypeError, ValueError):
+        raise CommandError(f"the annotation {PREVIEW_OPTIONS_ANNOTATION} is not a JSON object; remove it") from None
     return {name: published[name] for name in (*_PLAIN_OPTIONS, "scheduler_config") if name in published}

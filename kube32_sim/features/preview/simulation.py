@@ -57,8 +57,11 @@ class SchedulingSimulation:
         list_existing: Callable[[], Iterable[BoundPod]] = tuple,
         pod_limits: Mapping[str, int | None] | None = None,
     ) -> None:
-        self.algorithm, self.cache, self.table = algorithm, algorithm.cache, algorithm.cache.table
-        self.policy, self.resources = self.cache.model.policy, self.cache.model.resources
+        self.algorithm = algorithm
+        self.cache = algorithm.cache
+        self.table = algorithm.cache.table
+        self.policy = self.cache.model.policy
+        self.resources = self.cache.model.resources
         self.admission = admission
         self.is_upstream = isinstance(algorithm, KubernetesAlgorithm)  # Its filters go beyond `policy`.
         self.warnings = tuple(warnings)
@@ -142,7 +145,8 @@ class SchedulingSimulation:
 
 def count_shortages(simulation: SchedulingSimulation, obj: JsonObject) -> dict[str, int]:
     """Count, per resource, the otherwise eligible nodes that have too little of it for a pod."""
-    request, shortages = simulation.get_request(obj), Counter[str]()
+    request = simulation.get_request(obj)
+    shortages = Counter[str]()
     if simulation.is_upstream:
         for reasons in simulation.algorithm.run_filters(
             simulation.get_spec(obj), simulation.table.nodes.values()

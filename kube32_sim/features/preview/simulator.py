@@ -15,6 +15,7 @@ from dataclasses import dataclass, field, replace
 from kube32_controllers.common.util.pod_control import get_controller_ref
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
@@ -45,11 +46,13 @@ from kube32_sim.storage.objects import Event, StoredObject
 
 PODS = ("", "pods")
 NODES = ("", "nodes")
+AUTOSCALERS = ("autoscaling", "horizontalpodautoscalers")
 EVENTS = ("", "events")
 LEASES = ("coordination.k8s.io", "leases")
 
 MAX_PODS = 50_000  # new pods per preview; makes a huge replica count fail instead of hang
 MAX_FAILED_PODS = 5  # per controller, which would otherwise replace pods that a kubelet rejects forever
+MAX_RESTARTS = 3  # after which a container counts as crash-looping
 # All durations are in simulated seconds.
 SETTLE_LIMIT = 7200.0
 STEP = 5.0
@@ -65,6 +68,7 @@ class Experiment:
     """The bookkeeping of a simulation or of one of its trials.
 
     Attributes:
+        watched_pods: The keys of the pods that run their scripts. If there are any, nothing else runs.
         undo: The first version of each object that has changed, or None if it did not exist.
         webhooks: The objects that each admission webhook would have received.
         assumed_owners: The controllers that are not simulated, and whose pods were replaced on their behalf.
@@ -73,6 +77,7 @@ class Experiment:
 
     log: ChangeLog
     failed_nodes: Collection[str] = ()
+    watched_pods: Collection[str] = ()
     undo: dict[tuple[GroupResource, str], StoredObject | None] = field(default_factory=dict)
     webhooks: dict[str, dict[str, None]] = field(default_factory=lambda: defaultdict(dict))
     assumed_owners: dict[str, None] = field(default_factory=dict)
@@ -111,7 +116,7 @@ class _PodLimits(KindHook):
 
 
 class Simulator:
-    """A temporary cluster. Containers start, but their scripts do not run, and only hooks ever finish.
+    """A temporary cluster. Except in a trial that watches them, containers run no scripts, and only hooks finish.
 
     Attributes:
         hooks: The workloads whose pods run to completion.
@@ -147,6 +152,7 @@ class Simulator:
         self._helper: asyncio.Task[None] | None = None
         self._wake_helper = self.clock.new_signal()
         self._nodes_to_start: dict[str, None] = {}
+        self._autoscalers_to_wake: dict[str, None] = {}
         self._orphans: list[JsonObject] = []
         self._changing_pods: dict[str, str] = {}  # the nodes of the pods that are starting or stopping, by key
         self._changed_at = self.clock.now()
@@ -192,21 +198,27 @@ class Simulator:
         previous = self.experiment
         log = ChangeLog(self.store, self.scheduler.algorithm, details, limit)
         self._experiments[-1] = Experiment(
-            log, previous.failed_nodes, previous.undo, next_numbers=previous.next_numbers
+            log, previous.failed_nodes, undo=previous.undo, next_numbers=previous.next_numbers
         )
         return self.experiment
 
     @asynccontextmanager
-    async def trial(self, failed_nodes: Collection[str] = ()) -> AsyncIterator[Experiment]:
+    async def trial(
+        self, failed_nodes: Collection[str] = (), *, watched_pods: Collection[str] = ()
+    ) -> AsyncIterator[Experiment]:
         """Run an experiment, and then restore every object. Trials can be nested.
 
-        The kubelets of `failed_nodes` are silent, as if their machines had lost power.
+        The kubelets of `failed_nodes` are silent, as if their machines had lost power. The pods with the keys
+        `watched_pods` start from the beginning.
         """
         await self._stop()
         log = ChangeLog(self.store, self.scheduler.algorithm)
-        experiment = Experiment(log, failed_nodes, next_numbers=self.experiment.next_numbers.copy())
+        experiment = Experiment(log, failed_nodes, watched_pods, next_numbers=self.experiment.next_numbers.copy())
         active = {group_resource: dict(keys) for group_resource, keys in self.loaded.active.items()}
         self._experiments.append(experiment)
+        for key in watched_pods:
+            if (stored := self.store.get(PODS, key)) is not None:
+                await self.put(PODS, key, {**stored.copy(), "status": {"phase": "Pending"}})
         await self.catch_up()  # The controllers must see the trial's changes as events.
         yield experiment
         await self._stop()
@@ -216,6 +228,7 @@ class Simulator:
         self._experiments.pop()
         self.loaded.active = defaultdict(dict, active)
         self._orphans.clear()
+        self._autoscalers_to_wake.clear()
 
     async def _restore(self, undo: dict[tuple[GroupResource, str], StoredObject | None]) -> None:
         # Boards come last and are always written, because a report includes only the pods with older revisions.
@@ -289,6 +302,7 @@ class Simulator:
                 failed_nodes=self.experiment.failed_nodes,
                 frozen_nodes=self.loaded.unhealthy_nodes,
                 is_unknown_owner=self.loaded.unknown_owners.__contains__,
+                runs_scripts=bool(self.experiment.watched_pods),
                 events=self,
                 errors=self._errors,
             )
@@ -334,6 +348,10 @@ class Simulator:
                 del self._nodes_to_start[name]
                 if self._has_kubelet(name):
                     await self._sandbox.start_kubelet(name)
+            while self._autoscalers_to_wake:
+                key = self._autoscalers_to_wake.popitem()[0]
+                if (autoscaler := self.store.get(AUTOSCALERS, key)) is not None:
+                    await self.put(AUTOSCALERS, key, autoscaler.copy())
             while self._orphans:
                 await self._recreate(self._orphans.pop(0))
             await self._wake_helper.wait()
@@ -361,8 +379,12 @@ class Simulator:
                 yield stored
 
     def _is_frozen(self, pod: JsonObject) -> bool:
+        if watched := self.experiment.watched_pods:
+            return get_pod_key(pod) not in watched or _keeps_failing(pod)
         if is_terminating(pod):
             return False
+        if _keeps_failing(pod):  # The simulation would never settle.
+            return True
         # kube32 moves a pod without changing its UID, and the pod must then start on its new node.
         if self.loaded.frozen_pods.get(pod["metadata"]["uid"]) == pod["spec"].get("nodeName", ""):
             return True
@@ -414,18 +436,31 @@ class Simulator:
                 self.experiment.log.pod_warnings[uid] = f"{obj.get('reason')}: {obj.get('message')}"
             return
         if group_resource == NODES:
-            if event.previous is not None and event.previous.get_object().get("spec") == stored.get_object().get(
-                "spec"
-            ):
+            spec = stored.get_object().get("spec")
+            if event.previous is not None and event.previous.get_object().get("spec") == spec:
                 return  # Kubelets report their status forever.
         elif group_resource == PODS:
             self._observe_pod(event)
         elif group_resource[0] == "apps":
             spec = stored.get_object().get("spec") or {}
             self._min_ready_seconds = max(self._min_ready_seconds, spec.get("minReadySeconds", 0))
+            self._wake_autoscalers(stored)
         self._changed_at = self.clock.now()
         if group_resource != PODS:
             self.loaded.active[group_resource][stored.key] = None
+
+    def list_autoscalers(self, workload: Workload) -> list[StoredObject]:
+        namespace, name = workload
+        autoscalers = self.store.list(AUTOSCALERS, namespace)
+        return [item for item in autoscalers if get_scale_target(item.get_object()) == name]
+
+    def _wake_autoscalers(self, stored: StoredObject) -> None:
+        """Have the idle autoscalers of a changed workload look at it. Real ones poll, but those at rest here do not."""
+        kind = self.registry.table.get_by_group_resource(stored.group_resource).kind
+        for autoscaler in self.list_autoscalers((stored.namespace, f"{kind}/{stored.name}")):
+            if autoscaler.key not in self.loaded.active[AUTOSCALERS]:
+                self._autoscalers_to_wake[autoscaler.key] = None
+                self._wake_helper.set()
 
     def _observe_pod(self, event: Event) -> None:
         stored = event.stored
@@ -470,6 +505,22 @@ class Simulator:
         is_steady = is_finished(pod) or self._is_frozen(pod)
         if stored.deleting or not (is_steady or (is_ready(pod) and pod["spec"].get("restartPolicy") == "Always")):
             self._changing_pods[stored.key] = node
+
+
+def get_scale_target(autoscaler: JsonObject) -> str:
+    """Return the kind and name of an autoscaler's workload, such as `Deployment/web`."""
+    return f"{get_nested(autoscaler, 'spec.scaleTargetRef.kind')}/{get_nested(autoscaler, 'spec.scaleTargetRef.name')}"
+
+
+def _keeps_failing(pod: JsonObject) -> bool:
+    """Return whether a container is waiting to retry a failed pull, or to restart after repeated failures."""
+    status = pod["status"]
+    for container in (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())):
+        reason = get_nested(container, "state.waiting.reason")
+        has_failed = get_nested(container, "lastState.terminated.exitCode")
+        if reason == "ImagePullBackOff" or (reason and has_failed and container.get("restartCount", 0) >= MAX_RESTARTS):
+            return True
+    return False
 
 
 @asynccontextmanager

@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names
 from kube32_sim.apis import sim
 from kube32_sim.apis.core.node_state import reports_free_resources
-from kube32_sim.client import CLOCKS, NODES, PODS, Resource, UnreachableError
+from kube32_sim.client import BLOBS, CLOCKS, NODES, PODS, Resource, UnreachableError
 from kube32_sim.client.manifests import Manifest, decode_manifests, parse_manifests
 from kube32_sim.features.preview.kinds import CLUSTER_WIDE_KINDS, CRD_KIND, get_kind_key, is_custom_group
 from kube32_sim.features.preview.objects import RESOURCE_TYPES, decode_existing, describe_unknown_kind
@@ -121,18 +121,15 @@ async def read_cluster(access: Access, manifests: Sequence[Manifest] = ()) -> Cl
             clock: JsonObject = {"metadata": {}}
             with suppress(ApiError):  # Only a simulator has a Clock.
                 clock = await client.get(CLOCKS, "", "cluster")
+            options = read_options(clock)
+            if options.get("strict"):  # Strict kubelets load the pods' modules.
+                await _list_if_allowed(client, builder, ListRequest(sim.API_VERSION, "Blob", ""), BLOBS)
         except ApiError as error:
             raise PreviewError(f"cannot read the cluster at {access.server}: {error.message}") from error
         except UnreachableError as error:
             raise PreviewError(f"cannot reach the cluster: {error}") from error
     builder.listed.add(("Pod", ""))
     settings = get_labels(clock)
-    options = read_options(clock)
-    if options.pop("strict", False):  # Strict kubelets need the modules, which are not read.
-        builder.warnings.append(
-            "the simulator's --strict limits are not applied, so pods may be rejected or fail to start; "
-            "create a SchedulingPreview to apply them"
-        )
     builder.warnings.sort()  # The responses arrive in any order.
     return replace(
         builder.build(nodes.items, pods.items),
@@ -183,7 +180,7 @@ def read_file(path: str) -> ClusterState:
     nodes = collector.objects.pop("Node", [])
     if not nodes:
         raise PreviewError(f"{path}: the file contains no Node objects")
-    is_complete = bool(header.get("complete"))
+    is_complete = bool(get_nested(header, "spec.complete"))
     # Handwritten objects describe the whole cluster, whereas an export may have left out any kind.
     if not is_complete and "uid" in nodes[0]["metadata"]:
         absent = [kind for kind in ("Pod", *_RESTRICTING_KINDS) if (kind, "") not in collector.listed]
@@ -193,11 +190,16 @@ def read_file(path: str) -> ClusterState:
                 "export the cluster with kube32-sim snapshot save"
             )
     pods = collector.objects.pop("Pod", [])
-    return replace(collector.build(nodes, pods), is_complete=is_complete)
+    return replace(
+        collector.build(nodes, pods),
+        is_complete=is_complete,
+        server_profile=str(get_nested(header, "spec.profile") or ""),
+        server_options=read_options(header),
+    )
 
 
 def _parse_file(path: str) -> tuple[JsonObject, list[Manifest]]:
-    """Return the spec of the file's snapshot header, or `{}` if it has none, and its objects."""
+    """Return the file's snapshot header, or `{}` if it has none, and its objects."""
     name = "standard input" if path == STDIO else path
     data = read_bytes(path)
     lines = split_json_lines(data)
@@ -206,13 +208,17 @@ def _parse_file(path: str) -> tuple[JsonObject, list[Manifest]]:
             values = [(orjson.loads(line), f"{name}, line {number}") for number, line in enumerate(lines, 1) if line]
             if len(values) > 1:
                 header = values.pop(0)[0] if _is_header(values[0][0]) else {}
-                return header.get("spec") or {}, parse_manifests(values)
+                return header, parse_manifests(values)
     if len(data) > LARGE_EXPORT_BYTES:  # The parser for manifests limits the size of a document.
         with suppress(orjson.JSONDecodeError):
             return {}, parse_manifests([(orjson.loads(data), f"{name}, document 1")])
     first, separator, rest = data.removeprefix(b"---\n").partition(b"\n---\n")
     if separator and b"\nkind: Snapshot\n" in first:
-        return {"complete": b"\n  complete: true" in first}, decode_manifests(name, b"---\n" + rest)
+        import yaml  # slow to import
+
+        with suppress(yaml.YAMLError):  # The general parser describes the error.
+            if _is_header(header := yaml.safe_load(first)):
+                return header, decode_manifests(name, b"---\n" + rest)
     return {}, decode_manifests(name, data)
 
 

@@ -54,6 +54,8 @@ class SuggestionTrials:
                 for uid, record in log.created.items()
                 if record.workload != own and (uid not in log.replacements.values() or is_tied_to_node(record.admitted))
             )
+            # A StatefulSet scales down by its last pod, and brings back any other.
+            has_side_effects |= any(simulator.store.get(PODS, get_pod_key(victim)) for victim in state.replaced)
         simulator.loaded.down_nodes |= down_nodes
         return runs and not has_side_effects
 

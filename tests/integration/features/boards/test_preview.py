@@ -1,7 +1,10 @@
 """What previews say about oversized pods, the runtime's overhead and pushed modules."""
 
+import json
+
 import pytest
 
+from kube32_sim.cli import main
 from tests.integration.kube32_api.helpers import WORKER, wasm_pod
 from tests.support import objects
 
@@ -36,3 +39,11 @@ async def test_strict_preview_sees_pushed_modules(api):
     module = b"\0asm\1\0\0\0\7\x0c\1\x08k32_tick\0\0"
     await api("PUT", f"/api/v1/nodes/{WORKER}/proxy/storage/images/app.wasm", module)
     assert "Err" not in str(await preview(api, "Deployment", pod))
+
+
+@pytest.mark.parametrize(("memory", "is_noted"), [("50Ki", True), ("60Ki", False)])
+def test_how_many_notes_if_the_overhead_would_lower_the_count(tmp_path, capsys, memory, is_noted):
+    pod = objects.with_kind("Pod", wasm_pod(requests={"memory": memory}, spec=ON_WORKER))
+    (tmp_path / "pod.json").write_text(json.dumps(pod))
+    assert main.run(["preview", "-f", str(tmp_path / "pod.json"), "--nodes", "2", "--how-many"]) == 0
+    assert ("20Ki more" in capsys.readouterr().err) == is_noted

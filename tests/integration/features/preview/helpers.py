@@ -29,6 +29,17 @@ def web(replicas, **spec):
     return with_kind("Deployment", objects.deployment("web", replicas, template=objects.pod_template("web", **spec)))
 
 
+def autoscaler(minimum, maximum):
+    target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}
+    spec = {"scaleTargetRef": target, "minReplicas": minimum, "maxReplicas": maximum}
+    return {
+        "apiVersion": "autoscaling/v2",
+        "kind": "HorizontalPodAutoscaler",
+        "metadata": {"name": "web"},
+        "spec": spec,
+    }
+
+
 def nodes_of(status):
     return [placement["node"] for placement in status["placements"]]
 

@@ -92,11 +92,3 @@ class RandomCluster:
 def unschedulable_message(pod: JsonObject) -> str:
     conditions = pod.get("status", {}).get("conditions", ())
     return next((c["message"] for c in conditions if c["type"] == "PodScheduled" and c["status"] == "False"), "")
-
-
-def requests_memory(pod: JsonObject) -> bool:
-    """Return whether a pod requests memory. Any other pod occupies a default amount, but only once a kubelet starts it.
-
-    A preview runs kubelets and these clusters have none, so their reasons for an unschedulable pod can then differ.
-    """
-    return "memory" in pod["spec"]["containers"][0]["resources"].get("requests", {})

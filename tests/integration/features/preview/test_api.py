@@ -19,12 +19,7 @@ from kube32_sim.client import DEPLOYMENTS, NODES, PODS, Resource
 from kube32_sim.features.preview.printer import build_document
 from kube32_sim.features.preview.state import read_cluster
 from tests.integration.features.preview.helpers import PREVIEWS, preview, simulate, to_manifests
-from tests.integration.features.preview.random_cluster import (
-    ONLY_SCHEDULER,
-    RandomCluster,
-    requests_memory,
-    unschedulable_message,
-)
+from tests.integration.features.preview.random_cluster import ONLY_SCHEDULER, RandomCluster, unschedulable_message
 from tests.support import objects
 from tests.support.rbac import binding, rule
 from tests.support.seeds import seeds
@@ -94,12 +89,10 @@ async def test_api_preview_matches_cli_and_actual_placement(seed: int) -> None:
         assert fingerprint(cluster) == before
         assert result["placements"] == (await cli_preview(cluster, pods, "kube32"))["placements"]
         assert await preview(cluster, pods=pods) == result, "a preview must not change the cache"
-        pairs = list(zip(result["placements"], pods, strict=True))
-        has_same_memory = all(requests_memory(obj) for placement, obj in pairs if placement["node"])
-        for placement, obj in pairs:
+        for placement, obj in zip(result["placements"], pods, strict=True):
             created = await cluster.client.create(PODS, "default", obj)
             assert created["spec"].get("nodeName") == placement["node"]
-            if placement["node"] is None and has_same_memory:
+            if placement["node"] is None:
                 assert unschedulable_message(created) == placement["message"]
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.cli import main
-from tests.integration.features.preview.helpers import machine, nodes_of, preview, web
+from tests.integration.features.preview.helpers import machine, nodes_of, preview, requesting, web
 from tests.support import objects
 
 CLAIMS = [{"name": "gpu", "resourceClaimTemplateName": "gpu"}]
@@ -61,3 +61,10 @@ async def test_first_pod_with_an_ephemeral_volume_gets_its_claim():
     async with Cluster(profile="kubernetes", nodes=1, clock="virtual") as cluster:
         await cluster.advance(5)
         assert nodes_of(await preview(cluster, objects=[web(1, volumes=[volume])])) == ["linux-0"]
+
+
+def test_explain_works_for_a_pod_that_claims_a_device(preview_files):
+    app = web(1, resourceClaims=CLAIMS, containers=requesting("5"))
+    changes = preview_files(ONE_GPU_NODE, [app], "--explain", "web-0")[1]["changes"]
+    assert [(change["text"], change["nodes"]) for change in changes] == [("request 1 less cpu", ["b"])]
+    assert preview_files(ONE_GPU_NODE, [web(1, resourceClaims=CLAIMS)], "--explain", "web-0")[1]["node"] == "b"

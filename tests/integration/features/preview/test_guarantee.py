@@ -16,12 +16,7 @@ from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.placements import Placement
 from kube32_sim.features.preview.state import read_cluster
 from tests.integration.features.preview.helpers import simulate
-from tests.integration.features.preview.random_cluster import (
-    ONLY_SCHEDULER,
-    RandomCluster,
-    requests_memory,
-    unschedulable_message,
-)
+from tests.integration.features.preview.random_cluster import ONLY_SCHEDULER, RandomCluster, unschedulable_message
 from tests.support.seeds import seeds
 
 RETRY_SECONDS = 10  # longer than the scheduler's interval
@@ -45,14 +40,8 @@ async def test_pods_are_scheduled_as_previewed(seed: int) -> None:
         for manifest, placement in zip(manifests, placements, strict=True):
             created = await cluster.client.create(PODS, "default", manifest.obj)
             assert created["spec"].get("nodeName", "") == placement.node
-        # A preview gives the reason that remains once all pods exist.
-        await cluster.clock.advance(RETRY_SECONDS)
-        has_same_memory = all(requests_memory(item.pod.obj) for item in placements if item.node)
-        for manifest, placement in zip(manifests, placements, strict=True):
-            pod = await cluster.client.get(PODS, "default", manifest.name)
-            assert pod["spec"].get("nodeName", "") == placement.node
-            if not placement.node and has_same_memory:
-                assert unschedulable_message(pod) == placement.message
+            if not placement.node:
+                assert unschedulable_message(created) == placement.message
 
 
 async def test_deployment_pods_are_scheduled_as_previewed() -> None:

@@ -6,7 +6,7 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.cli import main
-from tests.integration.features.preview.helpers import HOSTNAME, WEB, machine, named_pod, requesting, web
+from tests.integration.features.preview.helpers import HOSTNAME, WEB, autoscaler, machine, named_pod, requesting, web
 from tests.support import objects
 
 MACHINES = [machine("a"), machine("b")]
@@ -42,7 +42,8 @@ def quota(**hard):
     ],
 )
 def test_survive_fails_nodes_as_they_really_fail(preview_files, app, survives):
-    assert preview_files(MACHINES, [app], "--survive", "node")[1]["survival"]["survives"] == survives
+    code, status, _ = preview_files(MACHINES, [app], "--survive", "node")
+    assert (status["survival"]["survives"], code) == (survives, 0 if survives else 1)
 
 
 @pytest.mark.parametrize("workload", [objects.pod_manifest(), web(1)])
@@ -85,7 +86,9 @@ def test_pod_of_an_unknown_controller_is_assumed_to_be_replaced(preview_files):
     ],
 )
 def test_drain_reports_what_blocks_it(preview_files, manifests, blocker, stranded):
-    drain = preview_files(MACHINES, manifests, "--drain", "a")[1]["drain"]
+    code, status, _ = preview_files(MACHINES, manifests, "--drain", "a")
+    drain = status["drain"]
+    assert code == (1 if blocker or stranded else 0)
     assert (drain["completes"], len(drain["stranded"])) == (blocker is None, stranded)
     assert all(blocker in item["message"] for item in drain["blocked"])
 
@@ -152,3 +155,40 @@ def test_explain_does_not_suggest_giving_up_nearly_all_of_a_request(preview_file
     pod = objects.pod_manifest(containers=requesting("64"))
     status = preview_files(MACHINES, [pod], "--explain", "p")[1]
     assert (status["fits"], status["changes"]) == (False, [])
+
+
+def test_explain_does_not_suggest_scaling_below_an_autoscalers_minimum(preview_files):
+    existing = [*MACHINES, web(2, containers=requesting("3")), {**autoscaler(2, 2), "status": {"desiredReplicas": 2}}]
+    pod = objects.pod_manifest(containers=requesting("2"))
+    changes = preview_files(existing, [pod], "--explain", "p")[1]["changes"]
+    assert "delete" not in [change["kind"] for change in changes]
+
+
+def test_explain_suggests_deleting_only_the_last_pod_of_a_stateful_set(preview_files):
+    stateful = {**web(2, containers=requesting("3")), "kind": "StatefulSet"}
+    pod = objects.pod_manifest(containers=requesting("2"))
+    changes = preview_files([*MACHINES, stateful], [pod], "--explain", "p")[1]["changes"]
+    assert [change["from"] for change in changes if change["kind"] == "delete"] == ["web-1"]
+
+
+def test_explain_admits_that_it_tried_nothing_for_a_denied_pod(preview_files):
+    out = preview_files([*MACHINES, quota(pods="0")], [web(1)], "--explain", "web-0", output="table")[1]
+    assert "No changes were tried" in out
+
+
+def test_nodes_needed_continues_after_a_hook_that_needs_a_node(preview_files):
+    hook = named_pod("migrate", restartPolicy="Never", containers=requesting("3"))
+    hook["metadata"]["annotations"] = {"helm.sh/hook": "pre-install"}
+    existing = [machine("a"), named_pod("resident", nodeName="a", containers=requesting("3"))]
+    needed = preview_files(existing, [hook, web(3, containers=requesting("3"))], "--nodes-needed")[1]["nodesNeeded"]
+    assert (needed["total"], needed["fits"]) == (3, True)
+
+
+def test_how_many_names_the_maximum_of_an_autoscaler(preview_files):
+    err = preview_files(MACHINES, [web(1, containers=requesting("2")), autoscaler(1, 3)], "--how-many")[2]
+    assert "limits Deployment/web to 3 replicas" in err
+
+
+def test_quota_stops_counting_the_pods_of_a_failed_node(preview_files):
+    code, _, err = preview_files(MACHINES, [quota(pods="2"), web(2)], "--survive", "node")
+    assert (code, "a quota still counts the lost pods at first" in err) == (0, True)

@@ -1,4 +1,4 @@
-"""Test that the command line previews a simulator with that simulator's own options."""
+"""Test that the command line previews a simulator, or its snapshot, with that simulator's own options."""
 
 import json
 
@@ -10,15 +10,26 @@ from tests.integration.features.preview.helpers import named_pod, nodes_of, requ
 from tests.support import objects
 
 
-@pytest.fixture
-def preview_server(tmp_path, capsys):
-    """Return a function that previews manifests on a new simulator and returns the exit code, status and stderr."""
+@pytest.fixture(
+    params=["", *(pytest.param(name, marks=pytest.mark.slow) for name in ("cluster.jsonl", "cluster.yaml"))]
+)
+def preview_server(request, tmp_path, capsys):
+    """Return a function that previews manifests on a new simulator or on its snapshot.
+
+    The function returns the exit code, status and stderr.
+    """
 
     def run(manifests, **options):
         (tmp_path / "app.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": manifests}))
         with Cluster(clock="virtual", **options) as cluster:
             cluster.advance(5)
-            code = main.run(["preview", "--server", cluster.url, "-f", str(tmp_path / "app.json"), "-o", "json"])
+            source = ["--server", cluster.url]
+            if request.param:
+                snapshot = tmp_path / request.param
+                snapshot.unlink(missing_ok=True)
+                assert main.run(["snapshot", "save", str(snapshot), *source]) == 0
+                source = ["--nodes", str(snapshot)]
+            code = main.run(["preview", *source, "-f", str(tmp_path / "app.json"), "-o", "json"])
         out, err = capsys.readouterr()
         return code, json.loads(out)["status"] if out else None, err
 
@@ -56,8 +67,9 @@ def test_admission_plugins_apply(preview_server, disabled, code):
     assert preview_server([pod], profile="kubernetes", disable_admission_plugins=plugins)[0] == code
 
 
-def test_strict_limits_are_reported_as_not_applied(preview_server):
-    assert "--strict limits are not applied" in preview_server([objects.pod_manifest()], strict=True)[2]
+def test_strict_boards_cannot_pull_a_linux_image(preview_server):
+    code, status, _ = preview_server([objects.pod_manifest()], strict=True)
+    assert (code, "ErrImagePull" in status["placements"][0]["note"]) == (1, True)
 
 
 def test_disabled_controllers_are_reported_as_assumed_to_run(preview_server):

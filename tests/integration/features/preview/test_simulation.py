@@ -2,15 +2,28 @@
 
 import asyncio
 import json
+from unittest.mock import Mock
 
 import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.cli import main
 from kube32_sim.client import DEPLOYMENTS, JOBS, Resource
-from kube32_sim.features.preview import simulator
+from kube32_sim.cluster.sandbox import PreviewSandbox
+from kube32_sim.features.preview import resource, simulator
 from kube32_sim.features.preview.apply import LAST_APPLIED
-from tests.integration.features.preview.helpers import machine, named_pod, nodes_of, preview, requesting, web
+from kube32_sim.features.preview.engine import predict
+from kube32_sim.features.preview.placements import ClusterState
+from tests.integration.features.preview.helpers import (
+    autoscaler,
+    machine,
+    named_pod,
+    nodes_of,
+    preview,
+    requesting,
+    to_manifests,
+    web,
+)
 from tests.support import objects
 from tests.support.objects import with_kind
 
@@ -184,18 +197,37 @@ def test_node_under_pressure_keeps_its_taint(preview_files):
 @pytest.mark.parametrize(("pods", "is_delayed"), [("5", True), ("20", False)])
 def test_rollout_that_waits_for_its_quota_is_warned_about(preview_files, pods, is_delayed):
     quota = objects.manifest("ResourceQuota", "q", spec={"hard": {"pods": pods}})
-    code, _, err = preview_files([*MACHINES, quota, web(2)], [web(5, containers=requesting("500m"))])
+    code, _, err = preview_files([*MACHINES, quota, web(5)], [web(5, containers=requesting("500m"))])
     assert (code, "Deployment/web exceeds a quota until other pods are gone" in err) == (0, is_delayed)
 
 
-@pytest.mark.parametrize(("script", "is_suspect"), [("migrate || exit 1", True), ("false", True), ("exit 0", False)])
-def test_command_that_may_fail_is_warned_about(preview_files, script, is_suspect):
-    containers = [objects.container(command=["sh", "-c", script])]
-    hook = job("migrate", "1", "pre-install")
-    hook["spec"]["template"]["spec"]["containers"] = containers
-    for manifest, name in ((hook, "Job/migrate"), (named_pod("p", containers=containers), "Pod/p")):
-        code, _, err = preview_files(MACHINES, [manifest])
-        assert (code, f"{name}: the command of container" in err) == (0, is_suspect)
+def test_rollout_whose_old_pods_compete_for_the_quota_fails(preview_files):
+    quota = objects.manifest("ResourceQuota", "q", spec={"hard": {"pods": "5"}})
+    code, _, err = preview_files([*MACHINES, quota, web(2)], [web(5, containers=requesting("500m"))])
+    assert (code, "which may use up the quota" in err) == (1, True)
+
+
+async def predict_last(*changes):
+    """Apply changes in turn to two machines with four CPUs each, and return the problems of the last."""
+    async with simulator.open_simulator(ClusterState(MACHINES, []), "kubernetes", PreviewSandbox) as running:
+        for change in changes:
+            prediction = await predict(running, to_manifests(change))
+    return "; ".join(prediction.list_problems())
+
+
+async def test_rollback_whose_old_pods_compete_for_the_nodes_fails():
+    small = requesting("800m")
+    problems = await predict_last(
+        web(1, containers=small), web(3, containers=requesting("2")), web(5, containers=small)
+    )
+    assert "which may use up the room on the nodes" in problems
+
+
+async def test_recreating_and_scaling_an_unfinished_rollout_is_stuck():
+    fixed = web(1, containers=requesting("500m"))
+    fixed["spec"]["strategy"] = {"type": "Recreate"}
+    problems = await predict_last(web(2), web(2, containers=requesting("50")), fixed)
+    assert "the rollout of Deployment/web would be stuck" in problems
 
 
 def test_pod_that_its_owner_would_delete_is_named(preview_files):
@@ -203,3 +235,44 @@ def test_pod_that_its_owner_would_delete_is_named(preview_files):
     pod["metadata"]["labels"] = {"app": "web"}
     replica_set = {**web(0), "kind": "ReplicaSet"}
     assert "(Pod extra): creates no pods: a controller deletes it" in preview_files(MACHINES, [replica_set, pod])[2]
+
+
+def test_idle_autoscaler_restores_its_minimum(preview_files):
+    idle = {**autoscaler(3, 3), "status": {"desiredReplicas": 3}}
+    assert preview_files([*MACHINES, web(3), idle], [web(1, containers=requesting("3"))])[0] == 1
+
+
+def test_job_keeps_running_past_its_deadline(preview_files):
+    brief = job("brief", "3")
+    brief["spec"]["activeDeadlineSeconds"] = 5
+    assert nodes_of(preview_files([machine("a")], [brief, web(1, containers=requesting("3"))])[1]) == ["a", None]
+
+
+def test_standalone_pod_that_a_taint_evicts_is_named(preview_files):
+    tainted = machine("a", taints=[{"key": "retired", "effect": "NoExecute"}])
+    err = preview_files([*MACHINES, named_pod("resident", nodeName="a")], [tainted])[2]
+    assert "would be deleted for good: default/resident" in err
+
+
+def test_template_of_a_paused_deployment_is_reported_as_untried(preview_files):
+    paused = web(1, containers=requesting("50"))
+    paused["spec"]["paused"] = True
+    assert "a new one is not tried" in preview_files([*MACHINES, web(1)], [paused])[2]
+
+
+def test_pod_with_an_invalid_image_name_does_not_start(preview_files):
+    pod = named_pod("p", containers=[objects.container(image="Registry App")])
+    assert "InvalidImageName" in preview_files(MACHINES, [pod])[1]["placements"][0]["note"]
+
+
+@pytest.mark.parametrize(("key", "is_simulated"), [("present", False), ("absent", True)])
+async def test_pod_whose_references_exist_needs_no_simulation(monkeypatch, key, is_simulated):
+    opened = Mock(wraps=simulator.open_simulator)
+    monkeypatch.setattr(resource, "open_simulator", opened)
+    variable = {"name": "V", "valueFrom": {"configMapKeyRef": {"name": "settings", "key": key}}}
+    async with Cluster(profile="kubernetes", nodes=1, clock="virtual") as cluster:
+        settings = {"metadata": {"name": "settings"}, "data": {"present": "1"}}
+        await cluster.client.create(Resource("", "v1", "configmaps"), "default", settings)
+        await cluster.advance(5)
+        status = await preview(cluster, pods=[named_pod("p", containers=[objects.container(env=[variable])])])
+    assert (opened.called, "note" in status["placements"][0]) == (is_simulated, is_simulated)

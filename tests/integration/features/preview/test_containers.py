@@ -1,0 +1,89 @@
+"""Test that a preview reports containers that start and then fail."""
+
+import pytest
+
+from tests.integration.features.preview.helpers import machine, named_pod, nodes_of, web
+from tests.support import objects
+
+MACHINES = [machine("a")]
+
+
+def running(script, **fields):
+    return [objects.container(name="main", command=["sh", "-c", script], **fields)]
+
+
+def job(script, hook="", restart_policy="Never"):
+    template = objects.pod_template("migrate", restartPolicy=restart_policy, containers=running(script))
+    obj = objects.with_kind("Job", objects.job("migrate", template))
+    obj["metadata"]["annotations"] = {"helm.sh/hook": hook} if hook else {}
+    return obj
+
+
+def behavior(*runs):
+    metadata = {"name": "b"}
+    return {
+        "apiVersion": "sim.kube32.io/v1alpha1",
+        "kind": "ContainerBehavior",
+        "metadata": metadata,
+        "spec": {"runs": runs},
+    }
+
+
+@pytest.mark.parametrize("restart_policy", ["Never", "OnFailure"])
+def test_failing_hook_ends_the_release(preview_files, restart_policy):
+    code, status, err = preview_files(MACHINES, [job("exit $((1 + 2))", "pre-install", restart_policy), web(1)])
+    assert (code, nodes_of(status)) == (1, ["a"])
+    assert 'Job/migrate: container "main" would exit with code 3' in err
+
+
+@pytest.mark.parametrize("script", ["echo done", "/app/migrate || exit 1"])
+def test_hook_that_succeeds_or_needs_its_image_is_not_reported(preview_files, script):
+    code, _, err = preview_files(MACHINES, [job(script, "pre-install"), web(1)])
+    assert (code, "Warning" in err) == (0, False)
+
+
+def test_hook_that_succeeds_on_a_retry_is_not_reported(preview_files):
+    flaky = behavior({"exitCode": 1}, {"exitCode": 0})
+    assert preview_files([*MACHINES, flaky], [job("true", "pre-install")])[0] == 0
+
+
+def test_failing_job_is_warned_about(preview_files):
+    code, _, err = preview_files(MACHINES, [job("sleep 200; false")])
+    assert (code, 'Warning: Job/migrate: container "main" would exit with code 1' in err) == (0, True)
+
+
+@pytest.mark.parametrize(
+    "manifest", [web(2, containers=running("sleep 40; exit 2")), named_pod("p", containers=running("exit 2"))]
+)
+def test_crashing_script_fails(preview_files, manifest):
+    code, _, err = preview_files(MACHINES, [manifest])
+    assert (code, "would exit with code 2 and keep restarting" in err) == (1, True)
+
+
+@pytest.mark.parametrize("duration", ["1s", "60s"])
+def test_crashing_container_behavior_fails(preview_files, duration):
+    code, _, err = preview_files([*MACHINES, behavior({"duration": duration, "exitCode": 1})], [web(1)])
+    assert (code, "did not settle" in err) == (1, False)
+
+
+def test_failing_readiness_probe_fails(preview_files):
+    containers = running("sleep infinity", readinessProbe={"exec": {"command": ["false"]}})
+    code, _, err = preview_files(MACHINES, [web(1, containers=containers)])
+    assert (code, "Readiness probe failed" in err) == (1, True)
+
+
+def test_hook_that_never_ends_fails(preview_files):
+    code, _, err = preview_files(MACHINES, [job("sleep infinity", "pre-install")])
+    assert (code, "would still be running after 10m" in err) == (1, True)
+
+
+def test_failing_pull_does_not_keep_the_simulation_busy(preview_files):
+    missing = {**behavior(), "spec": {"imagePull": {"error": "not found"}}}
+    code, _, err = preview_files([*MACHINES, missing], [web(1)])
+    assert (code, "did not settle" in err) == (1, False)
+
+
+def test_unchanged_pod_that_is_not_ready_is_warned_about(preview_files):
+    status = {"phase": "Running", "conditions": [{"type": "Ready", "status": "False"}]}
+    err = preview_files([*MACHINES, {**named_pod("p", nodeName="a"), "status": status}], [named_pod("p")])[2]
+    assert "Pod/p keeps pods that are not ready" in err
