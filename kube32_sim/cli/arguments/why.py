@@ -16,7 +16,7 @@ def add_parser(commands: Commands) -> None:
         commands,
         "why",
         "Explain the state of a pod, workload or node",
-        usage="[KIND/]NAME [OPTION]...",
+        usage="([KIND/]NAME | KIND NAME) [OPTION]...",
         details=[SERVER_LOOKUP_HELP],
         examples={
             "Explain the pod blinky": "pod/blinky",
@@ -27,6 +27,7 @@ def add_parser(commands: Commands) -> None:
     )
     parser.add_argument(
         "target",
+        nargs="+",
         metavar="[KIND/]NAME",
         help="The object. KIND is pod (the default), deployment, replicaset, statefulset, daemonset, job or node.",
     )

@@ -31,7 +31,7 @@ MAX_NODES = 10  # above this, nodes are counted by reason instead of listed
 
 def run(parsed: argparse.Namespace) -> int:
     """Print the explanation for an object and return the exit code."""
-    kind, name = _parse_target(parsed.target)
+    kind, name = _parse_target("/".join(parsed.target))  # As in kubectl, `KIND NAME` means `KIND/NAME`.
     access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
     namespace = parsed.namespace or access.namespace or "default"
     target = {"namespace": namespace, "name": name} | ({"uid": parsed.uid} if parsed.uid else {})

@@ -59,11 +59,11 @@ def test_why_command_prints_causal_chain(server: Server, why: Callable[..., Comm
     assert binding.strip().startswith("bound to esp32-node-01 with score ")
 
 
-@pytest.mark.parametrize("name", ["one", "pods/one", "po/one", "Pod/one"])
+@pytest.mark.parametrize("name", ["one", "pods/one", "po/one", "Pod/one", "pod one"])
 def test_why_command_accepts_kubectl_style_pod_references(
     server: Server, why: Callable[..., CommandResult], name: str
 ) -> None:
-    assert why(name, "--server", server.url)[0] == 0
+    assert why(*name.split(), "--server", server.url)[0] == 0
 
 
 def test_json_and_yaml_output_agree(server: Server, why: Callable[..., CommandResult]) -> None:
