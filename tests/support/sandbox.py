@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.client import Client, Resource
 from kube32_sim.kubelet.runtime.container import Container, ProbeResult
 from kube32_sim.kubelet.runtime.shell.process import ShellHost
-from kube32_sim.kubelet.runtime.shell.sandbox import PodSandbox
+from kube32_sim.kubelet.runtime.shell.sandbox import PodSandbox, SandboxLimitError
 from kube32_sim.storage.logs import Stream
 
 
@@ -86,7 +86,11 @@ class FakePod:
         streams = FakeStreams(self.clock, stdin)
 
         async def run() -> None:
-            streams.exit_code = await self.sandbox.exec(self.containers[name], command, streams)
+            try:
+                streams.exit_code = await self.sandbox.exec(self.containers[name], command, streams)
+            except SandboxLimitError as error:
+                streams.exit_code = error.exit_code
+                streams.write_stderr(str(error).encode())
 
         self._tasks.append(self.clock.spawn(run(), "exec"))
         await self.clock.settle()

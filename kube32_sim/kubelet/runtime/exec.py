@@ -61,7 +61,7 @@ class ContainerExecutor:
             result.write_to(streams)
             return result.exit_code
         if is_wasm_container(pod, spec):
-            raise _build_not_found_error(command[0], "a WebAssembly image has no shell")
+            raise _report_missing_program(pod, command, "a WebAssembly image has no shell")
         return await self._run_in_shell(pod, container, command, streams)
 
     def _ask_behavior(self, pod: JsonObject, spec: JsonObject, command: Sequence[str]) -> ExecResult | None:
@@ -71,7 +71,7 @@ class ContainerExecutor:
 
     async def _run_in_shell(self, pod: JsonObject, name: str, command: Sequence[str], streams: ProcessStreams) -> int:
         # Importing the shell and tarfile would slow down the start of every cluster.
-        from kube32_sim.kubelet.runtime.shell.sandbox import UnknownProgramError
+        from kube32_sim.kubelet.runtime.shell.sandbox import SandboxLimitError, UnknownProgramError
         from kube32_sim.kubelet.runtime.tar import parse_tar_command, run_tar
 
         found = self._find_sandbox(pod, name)
@@ -87,7 +87,12 @@ class ContainerExecutor:
         try:
             return await sandbox.exec(container, command, streams)
         except UnknownProgramError:
-            raise _build_not_found_error(command[0], "a simulated container has only standard utilities") from None
+            raise _report_missing_program(pod, command, "a simulated container has only standard utilities") from None
+        except SandboxLimitError as limit:
+            error = _report_limit(pod, command, f"kube32-sim: {limit}", limit.exit_code)
+            if limit.exit_code == 0:
+                return 0  # Some clients merge stderr into the output, which a notice would corrupt.
+            raise error from None
 
     def _find_sandbox(self, pod: JsonObject, name: str) -> tuple[PodSandbox, Container] | None:
         """Return a container and its sandbox, or None if the container has exited since its status was written."""
@@ -131,9 +136,20 @@ class ContainerExecutor:
             await sandbox.forward_stdin(running, streams)
 
 
-def _build_not_found_error(program: str, reason: str) -> RemoteCommandError:
-    return RemoteCommandError(
-        f'exec: "{program}": executable file not found in $PATH: {reason}; '
-        "to answer this command, add an exec entry to a ContainerBehavior, or use the pytest fixture's on_exec",
-        NOT_FOUND_EXIT_CODE,
+def _report_missing_program(pod: JsonObject, command: Sequence[str], reason: str) -> RemoteCommandError:
+    problem = f'exec: "{command[0]}": executable file not found in $PATH: {reason}'
+    return _report_limit(pod, command, problem, NOT_FOUND_EXIT_CODE)
+
+
+def _report_limit(pod: JsonObject, command: Sequence[str], problem: str, exit_code: int) -> RemoteCommandError:
+    """Log that the simulator could not answer a command faithfully, and return the error for the client.
+
+    The log is the only evidence if the client reads neither stderr nor the exit code.
+    """
+    message = (
+        f"{problem}; "
+        "to answer this command, add an exec entry to a ContainerBehavior, or use the pytest fixture's on_exec"
     )
+    metadata = pod["metadata"]
+    log.warning("`%.200s` in pod %s/%s: %s", shlex.join(command), metadata["namespace"], metadata["name"], message)
+    return RemoteCommandError(message, exit_code)

@@ -194,8 +194,6 @@ class ScriptChecker:
         code = "\n".join(_TRAILING_COMMENT.sub("", _QUOTED.sub("_", _COMMENT.sub("", part))) for part in self._scripts)
         if match := _HOST_STATE.search(text) or _TIMED_COMMAND.search(code):
             return f"the sandbox cannot make `{match[match.lastindex or 0]}` reproducible"
-        if _ENDLESS_DEVICE.search(text) and (_LARGE_HEAD.search(text) or not re.search(r"\b(?:head|dd)\b", text)):
-            return "the sandbox's devices hold only 1 MiB"
         # In a script that ends by itself, late output is a smaller error than the default exit code.
         open_ended = _OPEN_ENDED.search(code) is not None
         awaited = _AWAITED_SLEEP if open_ended else _AWAITED_JOB
@@ -208,13 +206,16 @@ class ScriptChecker:
 
     def find_unsupported(self) -> str:
         """Return why the checked script must not run even in `exec`, or "". bashkit would misread it or crash."""
+        text = self.text
+        if _ENDLESS_DEVICE.search(text) and (_LARGE_HEAD.search(text) or not re.search(r"\b(?:head|dd)\b", text)):
+            return "the sandbox's devices hold only 1 MiB"
         code = "\n".join(script.code for script in self.parsed)
         found = self._unsupported + [name for name, pattern in _MISREAD_SYNTAX.items() if pattern.search(code)]
         if _has_quoted_backticks(code):
             found.append('backticks in a quoted part of a word, as in a="`date`"; use $(...)')
         if any(_FILE_REDIRECTING_EXEC.search(script.code) for script in self.parsed[1:]):
             found.append("`exec >FILE` in a nested script")
-        evaluable = "\n".join([self.text, *self._context.variables.values()])
+        evaluable = "\n".join([text, *self._context.variables.values()])
         if self._eval_count and len(_EVAL.findall(evaluable)) > self._eval_count:
             found.append("`eval` inside `eval`")
         return f"the sandbox does not support {found[0]}" if found else ""

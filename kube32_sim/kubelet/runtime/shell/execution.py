@@ -84,6 +84,7 @@ class Execution:
     Attributes:
         container_name: Set only for a container's own command.
         interactive: Someone is watching, as with `exec`. Missing programs and files are then ordinary errors.
+        unknown_path: The first path that an interactive script looked for, and that a real container might have.
         time: The script's Unix time. It can be ahead of the clock, or behind it while a resumed script catches up.
         output: What the script has printed at `time`, and the event loop has not seen yet.
         backlog: The output of earlier times, if the script is ahead of the clock.
@@ -113,6 +114,7 @@ class Execution:
         self.seed = seed
         self.container_name = container_name
         self.interactive = interactive
+        self.unknown_path = ""
         self.has_stdin = has_stdin
         self.stdin = bytearray()
         self.stdin_closed = not has_stdin

@@ -56,6 +56,14 @@ class UnknownProgramError(Exception):
         self.program = program
 
 
+class SandboxLimitError(Exception):
+    """An `exec` might have had another result in a real container. Its exit code can still be 0."""
+
+    def __init__(self, reason: str, exit_code: int) -> None:
+        super().__init__(reason)
+        self.exit_code = exit_code
+
+
 class _InputPipe:
     """Carries the input of attached clients to a container's main process."""
 
@@ -229,6 +237,7 @@ class PodSandbox:
 
         Raises:
             UnknownProgramError: The command starts with neither a standard utility nor a file in the container.
+            SandboxLimitError: The command was stopped, or it depended on files that only a real container has.
         """
         attempt = await self._prepare(container)
         if get_program_name(command[0]) not in PROGRAMS and not await self._has_file(attempt, command[0]):
@@ -238,12 +247,14 @@ class PodSandbox:
             (streams.write_stdout if stream == "stdout" else streams.write_stderr)(data)
 
         read_input = partial(_read_client_input, streams) if streams.has_stdin else None
-        outcome = await self._create_process(attempt, command, write_output, read_input, interactive=True).run()
+        process = self._create_process(attempt, command, write_output, read_input, interactive=True)
+        outcome = await process.run()
         assert outcome is not None
         if isinstance(outcome, Abandoned):
-            streams.write_stderr(f"kube32-sim: {outcome.reason}\n".encode())
-            return 1
+            raise SandboxLimitError(outcome.reason, 1)
         await self._sleep(outcome.delay)
+        if path := process.execution.unknown_path:
+            raise SandboxLimitError(f"the sandbox does not know the contents of {path}", outcome.code)
         return outcome.code
 
     async def _sleep(self, seconds: float) -> None:

@@ -61,12 +61,19 @@ class ScriptFiles:
         return self._random
 
     def check_lookups(self) -> None:
-        """Abandon the script if it has looked for a file that a real container might have."""
+        """Abandon the script if it has looked for a file that a real container might have.
+
+        An interactive script continues, and only records the path.
+        """
         if not self._unknown_paths:
             return
         path = self._unknown_paths[0]
         directory, name = posixpath.split(path)
-        if directory in self._search_path:
+        if self._execution.interactive:
+            self._unknown_paths.clear()
+            if directory not in self._search_path:  # The shell reports a missing program itself.
+                self._execution.unknown_path = self._execution.unknown_path or path
+        elif directory in self._search_path:
             self._execution.abandon(describe_unknown_program(name))
         elif path.startswith(("/dev/tcp", "/dev/udp")):
             self._execution.abandon("the sandbox has no network")
@@ -192,7 +199,7 @@ class ScriptFiles:
         raise create_error(errno.ENOENT, path)
 
     def _note_unknown(self, path: str) -> None:
-        if not self._execution.interactive and path not in self._unknown_paths:
+        if path not in self._unknown_paths:
             self._unknown_paths.append(path)
             if len(self._unknown_paths) > 100:
                 self.check_lookups()
@@ -206,7 +213,7 @@ class ScriptFiles:
             raise create_error(errno.EINTR, path)
         self._execution.changed_files = True
         parent = posixpath.dirname(path)
-        if self.find(parent) is None and not self._execution.interactive and not self._files.is_known(parent):
+        if self.find(parent) is None and not self._files.is_known(parent):
             self._files.make_directory(parent, parents=True)  # The image may have the directory.
         self._unknown_paths = [unknown for unknown in self._unknown_paths if not is_within(path, unknown)]
 

@@ -392,6 +392,25 @@ async def test_tar_stops_at_the_end_of_the_archive(http, options, mode) -> None:
         assert archive.extractfile("a/b").read() == data
 
 
+async def test_exec_reports_that_it_lacks_the_image(cluster, http, caplog) -> None:
+    failed = await run(http, "cat", "/etc/os-release")
+    assert failed.exit_code == 1
+    assert b"does not know the contents of /etc/os-release" in failed.stderr
+    assert "ContainerBehavior" in failed.status["message"]
+
+    assert await run(http, "sh", "-c", "test -f /app/x || echo no") == Output(b"no\n", b"", SUCCESS)
+    assert "in pod default/p: kube32-sim: the sandbox does not know the contents of /app/x" in caplog.text
+
+    await run(http, "psql", stderr=False)
+    assert "`psql` in pod default/p" in caplog.text
+
+    caplog.clear()
+    await start_pod(cluster, "q", command=["sleep", "infinity"])
+    assert (await run(http, "cat", "/tmp/x", name="q")).stderr == b"cat: /tmp/x: No such file or directory\n"
+    await run(http, "sh", "-c", "mkdir -p /a/b; echo a > /c/d; cp /c/d /a/e; mv /a/e /a/f; rm /a/f", name="q")
+    assert "sandbox" not in caplog.text
+
+
 async def test_tar_reports_errors(cluster, http) -> None:
     await start_pod(cluster, "q", command=["sleep", "infinity"])
     assert b"invalid archive" in (await extract(http, b"x" * 512, "xf", "-")).stderr

@@ -388,7 +388,8 @@ async def test_probe_that_depends_on_the_image_succeeds(pod: FakePod, command: l
         (["grep", "-ce", "web", "/etc/hostname"], [], 0, b"1\n"),
         (["sh", "-c", "exec 2>&1; echo a >&2"], None, 0, b"a\n"),
         (["cat", "/etc/hostname"], [], 0, b"web\n"),
-        (["test", "-d", "/app"], None, 1, b""),
+        (["sh", "-c", "echo a > /usr/share/www/index; cat /usr/share/www/index"], None, 0, b"a\n"),
+        (["sh", "-c", "mkdir -p /a/b; touch /c/d; cp /c/d /a/b/e; mv /a/b/e /c/f"], None, 0, b""),
     ],
 )
 async def test_exec_waits_only_for_the_input_that_it_needs(
@@ -405,6 +406,9 @@ async def test_exec_waits_only_for_the_input_that_it_needs(
         (["sh", "-c", "expr 1 + 2 + 3"], None, 1, b"does not support `expr"),
         (["sh"], [b"expr 1 + 2 + 3\n", b"exit\n"], 1, b"does not support `expr"),
         (["sh"], [b"fi\n"], 2, b"syntax error"),
+        (["sh", "-c", "head -c 3000000 /dev/zero | wc -c"], None, 1, b"devices hold only 1 MiB"),
+        (["test", "-d", "/app"], None, 1, b"does not know the contents of /app"),
+        (["cat", "/etc/os-release"], None, 1, b"does not know the contents of /etc/os-release"),
         (["sh", "-c", "grep a | grep b"], [b"ab\n"], 1, b"cannot pass the standard input to `grep`"),
         (["timeout", "5", "cat"], [b"a"], 1, b"cannot pass the standard input to `timeout`"),
         (["sh", "-c", "cp /dev/stdin /tmp/f"], [b"a"], 1, b"does not support `cp /dev/stdin`"),
