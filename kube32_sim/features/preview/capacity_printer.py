@@ -74,6 +74,8 @@ def render_nodes_needed(profile: str, result: NodesNeeded, output: str) -> str:
     }
     if result.unplaced:
         summary = f"More nodes like the existing ones would not help these pods: {format_names(result.unplaced)}."
+        if total:
+            summary += f" All other pods fit with {pluralize(total, 'more node')}."
     elif total:
         summary = f"All pods fit with {pluralize(total, 'more node')}."
     else:

@@ -14,6 +14,7 @@ from kube32_sim.features.preview.printer import NONE, Row, abbreviate_names, ren
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 
 _MAX_WIDTH = 40  # longer values are truncated in tables
+_NOT_TRIED = "Not tried: lowering a request by more than 90%, and changing objects other than pods and nodes."
 
 
 def render(explanation: Explanation, output: str) -> str:
@@ -41,7 +42,7 @@ def _format_explanation(explanation: Explanation, *, wide: bool) -> list[str]:
             "",
             *_format_changes(explanation.change_pair, wide=wide),
         ]
-    return [*lines, "No single change helps, and no pair of changes was found."]
+    return [*lines, _NOT_TRIED, "No single change helps, and no pair of changes was found."]
 
 
 def _format_headroom(explanation: Explanation) -> list[str]:

@@ -16,6 +16,7 @@ from kube32_sim.client import NODES, PODS
 from kube32_sim.features.preview import simulator as resources
 from kube32_sim.features.preview.node_failure import find_stranded_pods, list_movable_pods
 from kube32_sim.features.preview.placements import PreviewError
+from kube32_sim.features.preview.report import PlacementReporter, list_reasons
 from kube32_sim.features.preview.simulator import UNSETTLED_MESSAGE, Simulator
 from kube32_sim.scheduler.cache import get_pod_key
 
@@ -87,6 +88,8 @@ async def drain_nodes(
     if not experiment.is_settled:
         warnings.append(UNSETTLED_MESSAGE)
     stranded = find_stranded_pods(simulator, evicted, nodes)
+    if stranded:
+        warnings += list_reasons(PlacementReporter(simulator, {}).list_placements())
     return DrainResult(nodes, list(map(get_pod_key, evicted)), blocked, stranded, warnings)
 
 

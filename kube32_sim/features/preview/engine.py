@@ -96,7 +96,7 @@ async def predict(
     release = plan_release(manifests, is_upgrade=is_upgrade)
     simulator.reserved_names.update(_iter_fixed_pod_names(manifests))
     blocked_before = dict(simulator.experiment.log.failed_creates)
-    earlier_errors = simulator.list_controller_errors()
+    earlier_errors = set(simulator.list_controller_errors())
     experiment = simulator.start_experiment(details=details, limit=limit)
 
     failures = await _run_hooks(simulator, applier, release.before)
@@ -124,9 +124,10 @@ async def predict(
     warnings += experiment.list_warnings()
     # An error can hide pods that would be needed. If pods are missing anyway, their messages explain it.
     if all(placement.node for placement in placements):
-        errors = simulator.list_controller_errors()
         names = [f"{manifest.namespace}/{manifest.name}" for manifest in workloads.values()]
-        failures += (text for text in errors if text not in earlier_errors or any(name in text for name in names))
+        for (controller, key), message in simulator.list_controller_errors().items():
+            if (controller, key) not in earlier_errors or key.startswith(tuple(names)):
+                failures.append(f"the {controller} controller would keep failing on {key}: {message}")
     failures += _iter_missing_controllers(simulator, workloads.values())
     outcomes = [_summarize_update(simulator, item, placements) for item in accepted]
     warnings += _iter_unready_warnings(outcomes)

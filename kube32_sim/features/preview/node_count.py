@@ -17,7 +17,8 @@ from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.boards import copy_nodes_without_pods
 from kube32_sim.features.preview.engine import predict
-from kube32_sim.features.preview.placements import Prediction
+from kube32_sim.features.preview.placements import Placement, Prediction
+from kube32_sim.features.preview.report import PlacementReporter, list_reasons
 from kube32_sim.features.preview.simulator import NODES, PODS, UNSETTLED_MESSAGE, Simulator
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 
@@ -59,6 +60,8 @@ async def count_needed_nodes(
     counts: Counter[str] = Counter()
     daemon_pods: Counter[str] = Counter()
     warnings: list[str] = []
+    # Without `ignored_failures`, this includes the pods that existing workloads cannot create.
+    denied = [item for item in PlacementReporter(simulator, {}).list_placements() if _is_absent(simulator, item)]
     for _ in range(len(manifests) + 1):
         # No node helps a pod that is not even created.
         hopeless = [key for key in prediction.list_failing_pods() if key not in simulator.scheduler.cache.waiting]
@@ -71,9 +74,11 @@ async def count_needed_nodes(
         # A hook was waiting for a node, so the rest of the release is still to come.
         prediction = await predict(simulator, manifests)
         warnings += [*prediction.rejections, *prediction.warnings]
+    unplaced = [*_list_pending(simulator, daemon_pods=True), *hopeless, *(item.pod.key for item in denied)]
+    warnings += list_reasons(item for item in (*prediction.placements, *denied) if item.pod.key in unplaced)
     return NodesNeeded(
         additions=[NodeAddition(like, number, daemon_pods[like]) for like, number in counts.items()],
-        unplaced=[*_list_pending(simulator, daemon_pods=True), *hopeless],
+        unplaced=list(dict.fromkeys(unplaced)),
         warnings=[*prediction.failures, *warnings],
     )
 
@@ -98,6 +103,10 @@ async def _add_nodes(
         if not experiment.is_settled:
             warnings.append(UNSETTLED_MESSAGE)
     return additions
+
+
+def _is_absent(simulator: Simulator, placement: Placement) -> bool:
+    return not placement.node and simulator.store.get(PODS, placement.pod.key) is None
 
 
 def _list_pending(simulator: Simulator, *, daemon_pods: bool) -> list[str]:

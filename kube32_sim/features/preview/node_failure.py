@@ -12,16 +12,16 @@ from dataclasses import dataclass
 
 from kube32_controllers.common.util.pod_control import get_controller_ref
 
-from kube32_sim.apimachinery.meta import get_labels, get_name, get_nested
+from kube32_sim.apimachinery.meta import get_labels, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.features.preview.placements import ClusterState, PreviewError
 from kube32_sim.features.preview.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.recording import find_workload
-from kube32_sim.features.preview.report import describe_startup_problem
-from kube32_sim.features.preview.simulator import PODS, UNSETTLED_MESSAGE, Simulator
-from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL, get_pod_key
+from kube32_sim.features.preview.report import PlacementReporter, describe_startup_problem, list_reasons
+from kube32_sim.features.preview.simulator import PODS, RETRY_PERIOD, UNSETTLED_MESSAGE, Simulator
+from kube32_sim.scheduler.cache import ZONE_LABEL, get_pod_key
 from kube32_sim.storage.objects import StoredObject
 
 NODE = "node"
@@ -120,9 +120,10 @@ class _Notes:
         self.fenced: dict[str, None] = {}
         self.standalone: dict[str, None] = {}
         self.others: dict[str, None] = {}
+        self.reasons: list[str] = []
 
     def list_warnings(self) -> list[str]:
-        warnings = list(self.others)
+        warnings = [*self.others, *self.reasons]
         if self.fenced:
             warnings.append(
                 "these pods are replaced only after their failed node is deleted or tainted "
@@ -153,10 +154,14 @@ async def _fail_nodes(
                 if (get_controller_ref(pod) or {}).get("kind") not in (None, "ReplicaSet"):
                     notes.fenced[stored.key] = None
         if any("exceeded quota" in message for message in experiment.log.failed_creates.values()):
-            await _release_quota(simulator, pods)
+            # A quota stops charging for a terminating pod when its grace period ends.
+            grace_periods = (pod["spec"].get("terminationGracePeriodSeconds", 30) for pod in pods)
+            await simulator.settle(min(max(grace_periods), MAX_TOLERATION) + RETRY_PERIOD)
             notes.others[_QUOTA_DELAY_WARNING] = None
         await simulator.settle()
         stranded = find_stranded_pods(simulator, pods, nodes)
+        if stranded and not notes.reasons:  # One failure is enough to show the cause.
+            notes.reasons = list_reasons(PlacementReporter(simulator, {}).list_placements())
         notes.others |= dict.fromkeys(experiment.list_warnings())
         if not experiment.is_settled:
             notes.others[UNSETTLED_MESSAGE] = None
@@ -164,22 +169,6 @@ async def _fail_nodes(
         if get_controller_ref(pod) is None and get_pod_key(pod) in stranded:
             notes.standalone[get_pod_key(pod)] = None
     return stranded
-
-
-async def _release_quota(simulator: Simulator, pods: Sequence[JsonObject]) -> None:
-    """Delete terminating pods, for which a real quota stops charging after their grace period.
-
-    Those with anti-affinity stay, because they can keep their replacements out of a zone.
-    """
-    for pod in pods:
-        stored = simulator.store.get_by_uid(pod["metadata"]["uid"])
-        if stored is not None and stored.deleting and not _has_wide_anti_affinity(pod):
-            await simulator.store.delete(PODS, stored.key, lambda current: None)
-
-
-def _has_wide_anti_affinity(pod: JsonObject) -> bool:
-    terms = get_nested(pod, "spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution") or ()
-    return any(term.get("topologyKey") != HOSTNAME_LABEL for term in terms)
 
 
 def _waits_for_deletion(simulator: Simulator, pod: JsonObject) -> bool:

@@ -43,6 +43,10 @@ class CandidatePod:
         return str(self.obj["metadata"]["name"])
 
     @property
+    def key(self) -> str:
+        return f"{self.namespace}/{self.name}"
+
+    @property
     def workload(self) -> tuple[str, str]:
         """The namespace, and the owner or else `Pod/NAME`."""
         return self.namespace, self.owner or f"Pod/{self.name}"
@@ -186,7 +190,7 @@ class Prediction:
 
     def list_failing_pods(self) -> list[str]:
         """Return `namespace/name` of each pod that would not run on the node that it is given, if any."""
-        return [f"{item.pod.namespace}/{item.pod.name}" for item in self.placements if not item.node or item.note]
+        return [item.pod.key for item in self.placements if not item.node or item.note]
 
     def list_problems(self) -> list[str]:
         """Return a summary of everything that would fail, apart from the `rejections`."""

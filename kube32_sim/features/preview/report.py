@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 from itertools import count, islice
 
@@ -21,6 +21,7 @@ from kube32_sim.scheduler.cache import get_pod_key, get_scheduled_condition
 from kube32_sim.storage.objects import StoredObject
 
 _KINDS_BY_RESOURCE = {resource_type.group_resource: kind for kind, resource_type in RESOURCE_TYPES.items()}
+_MAX_REASONS = 5
 _POD_NAME = re.compile(r'(?<=pods ")[^"]*')
 
 
@@ -190,6 +191,12 @@ class PlacementReporter:
         for name in islice(names, max(0, min(missing, self._simulator.max_pods))):
             pod = {"metadata": {**metadata, "name": name}, "spec": template["spec"]}
             yield Placement(self._build_candidate(pod, workload), "", None, _POD_NAME.sub(name, message, count=1))
+
+
+def list_reasons(placements: Iterable[Placement]) -> list[str]:
+    """Return why the pods of each workload would not run, for answers that do not show the placements."""
+    reasons = {item.pod.workload: item.note or item.message for item in placements if not item.node or item.note}
+    return [f"a pod of {name} would not run: {reason}" for (_, name), reason in islice(reasons.items(), _MAX_REASONS)]
 
 
 def describe_startup_problem(pod: JsonObject, warning: str = "") -> str:

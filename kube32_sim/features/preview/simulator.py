@@ -269,13 +269,9 @@ class Simulator:
         key = f"{metadata.get('namespace', '')}/{metadata['name']}".removeprefix("/")
         await self.put(group_resource, key, {**content, "metadata": metadata})
 
-    def list_controller_errors(self) -> list[str]:
-        """Describe what the controllers keep failing to do."""
-        return [
-            f"the {controller} controller would keep failing on {key}: {message}"
-            for controller, by_key in self._errors.items()
-            for key, message in by_key.items()
-        ]
+    def list_controller_errors(self) -> dict[tuple[str, str], str]:
+        """Return the errors that the controllers keep getting, by controller and key."""
+        return {(name, key): message for name, by_key in self._errors.items() for key, message in by_key.items()}
 
     def capture_state(self) -> ClusterState:
         """Return the current objects that affect scheduling."""

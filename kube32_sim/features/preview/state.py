@@ -127,7 +127,7 @@ async def read_cluster(access: Access, manifests: Sequence[Manifest] = ()) -> Cl
         except ApiError as error:
             raise PreviewError(f"cannot read the cluster at {access.server}: {error.message}") from error
         except UnreachableError as error:
-            raise PreviewError(f"cannot reach the cluster: {error}") from error
+            raise PreviewError(f"cannot reach the cluster: {error}; to preview without one, pass --nodes") from error
     builder.listed.add(("Pod", ""))
     settings = get_labels(clock)
     builder.warnings.sort()  # The responses arrive in any order.

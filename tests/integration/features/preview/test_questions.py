@@ -192,3 +192,14 @@ def test_how_many_names_the_maximum_of_an_autoscaler(preview_files):
 def test_quota_stops_counting_the_pods_of_a_failed_node(preview_files):
     code, _, err = preview_files(MACHINES, [quota(pods="2"), web(2)], "--survive", "node")
     assert (code, "a quota still counts the lost pods at first" in err) == (0, True)
+
+
+@pytest.mark.parametrize("question", [["--survive", "node"], ["--drain", "a"]])
+def test_stranded_pod_gets_a_reason(preview_files, question):
+    err = preview_files(MACHINES, [web(2, containers=requesting("3"))], *question)[2]
+    assert "a pod of Deployment/web would not run: 0/2 nodes are available: 1 Insufficient cpu" in err
+
+
+def test_nodes_needed_names_the_missing_pods_of_an_existing_workload(preview_files):
+    _, status, err = preview_files([*MACHINES, quota(pods="1"), web(2)], [], "--nodes-needed")
+    assert (status["nodesNeeded"]["fits"], "exceeded quota" in err) == (False, True)
