@@ -20,7 +20,10 @@ def test_misspelled_annotation_produces_warning_and_event(kubectl):
 
 def test_pod_that_never_completes_produces_warning(kubectl):
     """Without the warning, a command such as `kubectl wait` would hang with no explanation."""
-    warning = "Warning: sim.kube32.io/run-seconds is not set: the containers run until the pod is deleted\n"
+    warning = (
+        "Warning: the containers run until the pod is deleted; "
+        "to end them, use a ContainerBehavior or sim.kube32.io/run-seconds\n"
+    )
     assert kubectl.run("run", "p", "--image=i", "--restart=Never").stderr == warning
     assert kubectl.run("label", "pod", "p", "a=b").stderr == ""
     assert kubectl.run("run", "q", "--image=i").stderr == ""

@@ -103,7 +103,9 @@ def test_pod_template_annotations_are_validated(group_resource: tuple[str, str])
     assert text == f"annotation {PREFIX}log has no effect on a {kind}; move it to {'.'.join(path)}.metadata.annotations"
 
 
-POD_WARNING = f"{PREFIX}run-seconds is not set: the containers run until the pod is deleted"
+POD_WARNING = (
+    f"the containers run until the pod is deleted; to end them, use a ContainerBehavior or {PREFIX}run-seconds"
+)
 
 
 def batch_pod(policy: str = "Never", container: JsonObject | None = None, **annotations: str) -> JsonObject:
