@@ -44,7 +44,8 @@ class RemoteCommandError(Exception):
 class RemoteCommands(Protocol):
     """Runs commands in containers. The API server calls the coroutines in tasks started with `Clock.spawn`.
 
-    It cancels a call when the client disconnects or the pod's status shows that the container has exited.
+    It cancels a call when the pod's status shows that the container has exited. A client that disconnects cancels
+    `forward_stdin`, but only ends the input of `exec`.
     """
 
     async def prepare(self) -> None:

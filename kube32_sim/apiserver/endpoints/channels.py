@@ -105,7 +105,7 @@ class ChannelConnection:
             if message.startswith(b"0"):
                 self._add_input(b64decode(message[1:], validate=True))
         elif self._protocol == V5 and message == bytes((Channel.CLOSE, Channel.STDIN)):
-            self._close_input()
+            self.close_input()
         elif message.startswith(b"\0"):
             self._add_input(message[1:])
 
@@ -119,9 +119,9 @@ class ChannelConnection:
             self._input_bytes += len(data)
             self._input_ready.set()
         if end_key:
-            self._close_input()
+            self.close_input()
 
-    def _close_input(self) -> None:
+    def close_input(self) -> None:
         self._input_closed = True
         self._input_ready.set()
 

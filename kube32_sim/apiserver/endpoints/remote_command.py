@@ -52,14 +52,20 @@ class RemoteCommandHandler:
         # Nothing is awaited between reading the pod and watching it, or the container's exit could be missed.
         watcher = watch_run(self._broadcaster, context, run, session.on_container_exit)
         self._streams.add(connection)
+        command: asyncio.Task[None] | None = None
         try:
             await connection.open()
             if context.info.subresource == "exec":
-                await session.exec(context.query["command"])
+                command = session.start_command(context.query["command"])
+                self._streams.add_detached(command)
+                await session.wait_for_command()
             else:
                 await session.attach(context)
         finally:
-            watcher.stop()
+            if command is None:
+                watcher.stop()
+            else:
+                command.add_done_callback(lambda _: watcher.stop())
             self._streams.discard(connection)
         return connection.socket
 
@@ -120,16 +126,28 @@ class _Session:
         self._run = run
         self._status: JsonObject | None = None
         self._ended = asyncio.Event()
+        self._container_exit: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
     def on_container_exit(self) -> None:
         self._ended.set()
+        if not self._container_exit.done():
+            self._container_exit.set_result(None)
 
-    async def exec(self, command: Sequence[str]) -> None:
+    def start_command(self, command: Sequence[str]) -> asyncio.Task[None]:
+        """Start a command. As in a real container, it outlives a client that disconnects.
+
+        Clients that copy files depend on this: they send an archive and close the connection without waiting.
+        """
         task = self._registry.clock.spawn(self._run_command(command), f"exec in {self._pod['metadata']['name']}")
+        self._container_exit.add_done_callback(lambda _: task.cancel())
+        return task
+
+    async def wait_for_command(self) -> None:
+        """Relay the command's streams until it exits or the client disconnects."""
         try:
             await self._wait_until_ended()
         finally:
-            task.cancel()
+            self._connection.close_input()
         await self._finish(self._status or _build_exit_status(KILLED_EXIT_CODE))
 
     async def _run_command(self, command: Sequence[str]) -> None:

@@ -87,6 +87,7 @@ class StreamTracker:
     def __init__(self, limits: Limits = DEFAULT_LIMITS, rejections: RejectionCounter | None = None) -> None:
         self.rejections = rejections or RejectionCounter()
         self._open: set[ClosableStream] = set()
+        self._detached: set[asyncio.Task[None]] = set()
         self._real_clock = RealClock()  # clients run in real time even if the cluster does not
         self._limits = limits
         self._started_count = 0
@@ -100,6 +101,11 @@ class StreamTracker:
         self._open.discard(stream)
         if self._backlogs:
             self._total_backlog -= self._backlogs.pop(stream, 0)  # type: ignore[call-overload]
+
+    def add_detached(self, task: asyncio.Task[None]) -> None:
+        """Keep a task that may outlive its stream, to cancel it when the server stops."""
+        self._detached.add(task)
+        task.add_done_callback(self._detached.discard)
 
     def __len__(self) -> int:
         return len(self._open)
@@ -167,6 +173,8 @@ class StreamTracker:
     def close(self) -> None:
         for stream in tuple(self._open):
             stream.close()
+        for task in self._detached:
+            task.cancel()
 
 
 def _stop_streams(streams: Iterable[ClosableStream]) -> None:

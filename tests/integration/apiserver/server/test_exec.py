@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import io
 import json
 import tarfile
@@ -208,6 +209,28 @@ async def test_command_is_killed_with_its_container(cluster, http) -> None:
         await cluster.advance("1m")
         assert (await read_output(socket)).exit_code == 137
     cluster.executor.raise_function_error()
+
+
+async def test_command_outlives_its_client_but_not_its_container_or_cluster(cluster, http) -> None:
+    async def send_and_disconnect(name: str, script: str) -> None:
+        async with http.ws_connect(build_path("sh", "-c", script, name=name, stdin=True), protocols=[V4]) as socket:
+            await socket.send_bytes(b"\x00data")
+        await eventually(lambda: cluster.watchers() == 0, "the session ends")
+
+    def list_commands() -> list[str]:
+        return [task.get_name() for task in asyncio.all_tasks() if task.get_name().startswith("exec in")]
+
+    await start_pod(cluster, "q", command=["sleep", "60"])
+    await send_and_disconnect("q", "cat > /tmp/a; sleep 5; mv /tmp/a /tmp/b")
+    await cluster.advance("5s")
+    assert (await run(http, "cat", "/tmp/b", name="q")).stdout == b"data"
+
+    await send_and_disconnect("p", "sleep infinity")
+    await send_and_disconnect("q", "sleep infinity")
+    await cluster.advance("1m")
+    assert list_commands() == ["exec in p"]
+    await cluster.stop()
+    await eventually(lambda: not list_commands(), "the command ends")
 
 
 async def test_disconnecting_ends_the_session(cluster, http) -> None:
