@@ -24,6 +24,9 @@ _TOKEN_RENEWAL_FRACTION = 0.8  # of a token's lifetime, as in the upstream kubel
 
 DataResource = Literal["configmaps", "secrets"]
 
+CLUSTER_DNS = "10.96.0.10"  # as in kubeadm and kind
+MAX_NAMESERVERS = 3
+
 
 def expand_references(text: str, variables: Mapping[str, str]) -> str:
     """Replace `$(NAME)` with the variable's value and `$$` with `$`. Keep references to undefined variables."""
@@ -56,6 +59,28 @@ def format_hosts_file(pod: JsonObject, pod_ip: str) -> str:
     if aliases := spec.get("hostAliases"):
         lines += ["", "# Entries added by HostAliases."]
         lines += ["\t".join([alias["ip"], *(alias.get("hostnames") or ())]) for alias in aliases]
+    return "\n".join(lines) + "\n"
+
+
+def format_resolver_file(pod: JsonObject) -> str | None:
+    """Return the `/etc/resolv.conf` that a kubelet writes for a pod, or None if it copies the node's file."""
+    spec = pod["spec"]
+    policy = spec.get("dnsPolicy") or "ClusterFirst"
+    if policy == "Default" or (policy == "ClusterFirst" and spec.get("hostNetwork")):
+        return None
+    config = spec.get("dnsConfig") or {}
+    searches = config.get("searches") or []
+    servers = config.get("nameservers") or []
+    options = {option["name"]: option.get("value") for option in config.get("options") or ()}
+    if policy != "None":
+        namespace = pod["metadata"]["namespace"]
+        searches = [f"{namespace}.svc.cluster.local", "svc.cluster.local", "cluster.local", *searches]
+        servers = [CLUSTER_DNS, *servers]
+        options = {"ndots": "5", **options}
+    lines = [f"search {' '.join(dict.fromkeys(searches))}"] if searches else []
+    lines += [f"nameserver {server}" for server in dict.fromkeys(servers)][:MAX_NAMESERVERS]
+    if options:
+        lines.append("options " + " ".join(f"{name}:{value}" if value else name for name, value in options.items()))
     return "\n".join(lines) + "\n"
 
 

@@ -12,6 +12,7 @@ from kube32_sim.kubelet.runtime.shell.environment import (
     PodData,
     expand_references,
     format_hosts_file,
+    format_resolver_file,
     get_hostname,
 )
 from kube32_sim.kubelet.runtime.shell.files import (
@@ -55,6 +56,8 @@ class PodVolumes:
         _add_file(root, "etc/hostname", f"{get_hostname(pod)}\n".encode(), 0o644)
         if not pod["spec"].get("hostNetwork"):  # Otherwise it is a copy of the node's file.
             _add_file(root, "etc/hosts", format_hosts_file(pod, self._owner.pod_ip).encode(), 0o644)
+        if resolver := format_resolver_file(pod):
+            _add_file(root, "etc/resolv.conf", resolver.encode(errors="replace"), 0o644)
         read_only = bool((spec.get("securityContext") or {}).get("readOnlyRootFilesystem"))
         termination_log = Node("file", 0o666, container.started_at)
         shared_memory = Node("directory", 0o1777, container.started_at, complete=True)

@@ -16,6 +16,7 @@ import pytest
 from kube32_sim.apimachinery.util.clock import EPOCH, RealClock, yield_to_loop
 from kube32_sim.kubelet.runtime.container import ScriptExit
 from kube32_sim.kubelet.runtime.shell import files, process
+from kube32_sim.kubelet.runtime.shell.environment import format_resolver_file
 from kube32_sim.kubelet.runtime.shell.sandbox import UnknownProgramError
 from tests.support.sandbox import FakePod
 
@@ -77,6 +78,7 @@ def count_shells() -> int:
         ("sleep 5; date +%s; date -Iseconds", 0, 5, "1767225605\n2026-01-01T00:00:05+00:00\n"),
         ("sleep 60; touch /tmp/f; stat -c %Y /tmp/f", 0, 60, "1767225660\n"),
         ("hostname; echo $HOSTNAME; id -u", 0, 0, "web\nweb\n0\n"),
+        ("tail -n 2 /etc/resolv.conf", 0, 0, "nameserver 10.96.0.10\noptions ndots:5\n"),
         ("tail -n 1 /etc/hosts", 0, 0, "10.244.0.5\tweb\n"),
         ("echo a b | awk '{print $2}'; seq 5 | tail -n 1", 0, 0, "b\n5\n"),
         ("mkdir -p /shared/a/b; chmod -R 700 /shared/a; stat -c %a /shared/a/b", 0, 0, "700\n"),
@@ -422,6 +424,23 @@ async def test_exec_fails_instead_of_giving_a_wrong_answer(
     result = await pod.exec(*command, stdin=stdin)
     assert (result.exit_code, result.stdout) == (code, b"")
     assert message in result.stderr
+
+
+@pytest.mark.parametrize(
+    ("spec", "expected"),
+    [
+        ({"dnsPolicy": "Default"}, None),
+        ({"dnsPolicy": "ClusterFirst", "hostNetwork": True}, None),
+        ({"dnsPolicy": "None", "dnsConfig": {"nameservers": ["192.0.2.1"]}}, "nameserver 192.0.2.1\n"),
+        (
+            {"dnsConfig": {"searches": ["x"], "options": [{"name": "ndots", "value": "2"}, {"name": "edns0"}]}},
+            "search a.svc.cluster.local svc.cluster.local cluster.local x\n"
+            "nameserver 10.96.0.10\noptions ndots:2 edns0\n",
+        ),
+    ],
+)
+def test_resolver_file_follows_the_dns_settings(spec: dict[str, object], expected: str | None) -> None:
+    assert format_resolver_file({"metadata": {"namespace": "a"}, "spec": spec}) == expected
 
 
 async def test_exec_of_an_unknown_program_fails(pod: FakePod) -> None:
