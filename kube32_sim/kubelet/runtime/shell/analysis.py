@@ -198,7 +198,7 @@ class ScriptChecker:
         open_ended = _OPEN_ENDED.search(code) is not None
         awaited = _AWAITED_SLEEP if open_ended else _AWAITED_JOB
         if has_waits(text) and _BACKGROUND.search(awaited.sub("", code)):
-            return "the sandbox cannot run background jobs concurrently"
+            self._unsupported.append("background jobs in a script that sleeps")  # An `exec` would hang.
         first_wait = _WAITS.search(code) if open_ended else None
         if first_wait and (_DELAYED_OUTPUT.search(code, first_wait.start()) or re.search(r"\bexec +[1&]?>", code)):
             return "the sandbox cannot redirect the output of a loop or group while it sleeps"

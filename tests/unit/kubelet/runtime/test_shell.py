@@ -409,6 +409,7 @@ async def test_exec_waits_only_for_the_input_that_it_needs(
         (["sh"], [b"expr 1 + 2 + 3\n", b"exit\n"], 1, b"does not support `expr"),
         (["sh"], [b"fi\n"], 2, b"syntax error"),
         (["sh", "-c", "head -c 3000000 /dev/zero | wc -c"], None, 1, b"devices hold only 1 MiB"),
+        (["sh", "-c", "nohup sleep 100 >/dev/null 2>&1 & echo started"], None, 1, b"background jobs"),
         (["test", "-d", "/app"], None, 1, b"does not know the contents of /app"),
         (["cat", "/etc/os-release"], None, 1, b"does not know the contents of /etc/os-release"),
         (["sh", "-c", "grep a | grep b"], [b"ab\n"], 1, b"cannot pass the standard input to `grep`"),
