@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from kube32_controllers.common.util.pod_control import get_controller_ref
@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.util.offload import offload
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.client.manifests import Manifest
-from kube32_sim.features.preview.apply import Applier, list_hook_events, plan_release
+from kube32_sim.features.preview.apply import Applier, Release, list_hook_events, plan_release
 from kube32_sim.features.preview.board_warnings import collect_board_warnings
 from kube32_sim.features.preview.containers import ContainerProblem, find_container_problems
 from kube32_sim.features.preview.kinds import CRD_KIND, WORKLOAD_KINDS, get_kind_key
@@ -99,15 +99,7 @@ async def predict(
     earlier_errors = set(simulator.list_controller_errors())
     experiment = simulator.start_experiment(details=details, limit=limit)
 
-    failures = await _run_hooks(simulator, applier, release.before)
-    if not failures:
-        await simulator.catch_up()
-        await applier.apply(release.main)
-        await _remove_job_deadlines(simulator, applier, release.main)
-        # A controller that was already being denied may not retry for a while.
-        experiment.log.failed_creates |= blocked_before
-        await simulator.settle()
-        failures = await _run_hooks(simulator, applier, release.after)
+    failures = await _run_release(simulator, applier, release, blocked_before)
     is_interrupted = bool(failures)
     if not experiment.is_settled:
         failures.append(UNSETTLED_MESSAGE)
@@ -124,10 +116,7 @@ async def predict(
     warnings += experiment.list_warnings()
     # An error can hide pods that would be needed. If pods are missing anyway, their messages explain it.
     if all(placement.node for placement in placements):
-        names = [f"{manifest.namespace}/{manifest.name}" for manifest in workloads.values()]
-        for (controller, key), message in simulator.list_controller_errors().items():
-            if (controller, key) not in earlier_errors or key.startswith(tuple(names)):
-                failures.append(f"the {controller} controller would keep failing on {key}: {message}")
+        failures += _iter_controller_errors(simulator, workloads.values(), earlier_errors)
     failures += _iter_missing_controllers(simulator, workloads.values())
     outcomes = [_summarize_update(simulator, item, placements) for item in accepted]
     warnings += _iter_unready_warnings(outcomes)
@@ -145,6 +134,16 @@ async def predict(
         unstarted=reporter.unstarted,
         is_interrupted=is_interrupted,
     )
+
+
+def _iter_controller_errors(
+    simulator: Simulator, workloads: Iterable[Manifest], earlier: Collection[tuple[str, str]]
+) -> Iterator[str]:
+    """Describe the errors that are new or that concern the applied workloads."""
+    names = tuple(f"{manifest.namespace}/{manifest.name}" for manifest in workloads)
+    for (controller, key), message in simulator.list_controller_errors().items():
+        if (controller, key) not in earlier or key.startswith(names):
+            yield f"the {controller} controller would keep failing on {key}: {message}"
 
 
 async def _check_containers(simulator: Simulator, placements: Iterable[Placement]) -> list[ContainerProblem]:
@@ -193,6 +192,19 @@ def _iter_fixed_pod_names(manifests: Iterable[Manifest]) -> Iterator[tuple[str, 
             first = start if isinstance(start, int) else 0
             for ordinal in range(first, first + count_requested_pods(manifest, 0)):
                 yield manifest.namespace, f"{manifest.name}-{ordinal}"
+
+
+async def _run_release(simulator: Simulator, applier: Applier, release: Release, blocked: dict[str, str]) -> list[str]:
+    """Apply the phases of a release, and return why a hook stops it. `blocked` holds the earlier failed creations."""
+    if failures := await _run_hooks(simulator, applier, release.before):
+        return failures
+    await simulator.catch_up()
+    await applier.apply(release.main)
+    await _remove_job_deadlines(simulator, applier, release.main)
+    # A controller that was already being denied may not retry for a while.
+    simulator.experiment.log.failed_creates |= blocked
+    await simulator.settle()
+    return await _run_hooks(simulator, applier, release.after)
 
 
 async def _remove_job_deadlines(simulator: Simulator, applier: Applier, manifests: Iterable[Manifest]) -> None:
