@@ -6,9 +6,12 @@ These checks matter for pods that bypass the scheduler by setting `spec.nodeName
 from __future__ import annotations
 
 from collections import Counter
+from fnmatch import fnmatchcase
 
-from kube32_sim.apimachinery.meta import get_name, get_nested
+from kube32_sim.apimachinery.meta import get_annotations, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.validation.security import SAFE_SYSCTLS
+from kube32_sim.apis.sim.annotations import ALLOWED_UNSAFE_SYSCTLS
 from kube32_sim.kubelet.admission import (
     IGNORED_RESOURCES,
     Rejection,
@@ -22,7 +25,7 @@ from kube32_sim.scheduler.kubernetes.requests import parse_amounts
 
 
 class PredicateLedger(ResourceLedger):
-    """A ledger that also checks CPU, ephemeral storage, the pod limit, node affinity and host ports.
+    """A ledger that also checks CPU, ephemeral storage, the pod limit, the OS, sysctls, affinity and host ports.
 
     CPU is counted in millicores.
     """
@@ -51,6 +54,11 @@ class PredicateLedger(ResourceLedger):
         if pod_os and pod_os != (node["metadata"].get("labels") or {}).get("kubernetes.io/os", "linux"):
             message = "Pod was rejected: Failed to admit pod as the OS field doesn't match node OS"
             return Rejection("PodOSNotSupported", message)
+        for sysctl in (pod["spec"].get("securityContext") or {}).get("sysctls") or ():
+            if not _is_sysctl_allowed(name := sysctl["name"].replace("/", "."), node):
+                remedy = f"kube32-sim: to allow it, list it in the node's {ALLOWED_UNSAFE_SYSCTLS} annotation"
+                message = f'Pod was rejected: forbidden sysctl: "{name}" not allowlisted ({remedy})'
+                return Rejection("SysctlForbidden", message)
         allocatable = get_nested(node, "status.allocatable") or {}
         limits = {
             name: allocatable[name] for name in IGNORED_RESOURCES if name in grant.amounts and name in allocatable
@@ -71,6 +79,11 @@ def _read_constraints(pod: JsonObject) -> KubernetesPod:
     constraints = read_pod(pod).spec
     assert isinstance(constraints, KubernetesPod)
     return constraints
+
+
+def _is_sysctl_allowed(name: str, node: JsonObject) -> bool:
+    patterns = get_annotations(node).get(ALLOWED_UNSAFE_SYSCTLS, "").replace("/", ".").split(",")
+    return name in SAFE_SYSCTLS or any(fnmatchcase(name, pattern.strip()) for pattern in patterns)
 
 
 def _matches_node(pod: JsonObject, node: JsonObject) -> bool:

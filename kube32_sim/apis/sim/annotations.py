@@ -23,6 +23,7 @@ MEMORY_USAGE = PREFIX + "memory-usage"
 FAULT = PREFIX + "fault"
 BOARD_DEFINITION = PREFIX + "board-definition"  # fields of a user-defined board type, as JSON
 RUNS_AS = PREFIX + "runs-as"  # node type used to simulate an imported node (see `kubelet/imported_nodes`)
+ALLOWED_UNSAFE_SYSCTLS = PREFIX + "allowed-unsafe-sysctls"  # on a Node: the kubelet flag of the same name
 ASSUME_SECRETS = PREFIX + "assume-secrets"  # on a Namespace: its pods do not wait for missing Secrets
 # Like `assume-secrets`, but only for a comma-separated list of installations (see `get_installation_name`).
 ASSUME_SECRETS_FOR = PREFIX + "assume-secrets-for"
@@ -139,6 +140,7 @@ KNOWN_ANNOTATIONS: Mapping[str, Mapping[str, ValueRule]] = {
         FAULT: ValueRule(lambda text: parse_fault(text) is not None, f"not one of {FAULT_SYNTAX}"),
         BOARD_DEFINITION: ValueRule(bool, "not a board definition"),
         RUNS_AS: ValueRule(bool, "not a node type or a list of resource amounts"),
+        ALLOWED_UNSAFE_SYSCTLS: ValueRule(bool, "not a list of sysctls such as net.core.somaxconn,kernel.msg*"),
         **_USAGE_RULES,
     },
 }

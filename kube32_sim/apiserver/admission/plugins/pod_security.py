@@ -15,6 +15,7 @@ from kube32_sim.apimachinery.errors import FieldError, invalid, invalid_value
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.integers import parse_clamped
+from kube32_sim.apis.core.pod.validation.security import SAFE_SYSCTLS
 from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
 from kube32_sim.apiserver.admission.request import NAMESPACES
 
@@ -30,18 +31,6 @@ def _split_words(*lines: str) -> frozenset[str]:
 _DEFAULT_CAPABILITIES = _split_words(
     "AUDIT_WRITE CHOWN DAC_OVERRIDE FOWNER FSETID KILL MKNOD NET_BIND_SERVICE SETFCAP SETGID SETPCAP SETUID SYS_CHROOT"
 )
-_SAFE_SYSCTLS: dict[int, frozenset[str]] = {
-    0: _split_words(
-        "kernel.shm_rmid_forced net.ipv4.ip_local_port_range net.ipv4.ip_unprivileged_port_start",
-        "net.ipv4.tcp_syncookies net.ipv4.ping_group_range",
-    ),
-    27: _split_words("net.ipv4.ip_local_reserved_ports"),
-    29: _split_words(
-        "net.ipv4.tcp_keepalive_time net.ipv4.tcp_fin_timeout net.ipv4.tcp_keepalive_intvl",
-        "net.ipv4.tcp_keepalive_probes",
-    ),
-    32: _split_words("net.ipv4.tcp_rmem net.ipv4.tcp_wmem"),
-}
 _SAFE_VOLUMES = _split_words(
     "configMap csi downwardAPI emptyDir ephemeral persistentVolumeClaim projected secret image"
 )
@@ -300,7 +289,7 @@ def _select_checks(level: str, version: str) -> tuple[Check, ...]:
     If a restricted check is a stricter form of a baseline check, it replaces the baseline check.
     """
     minor = _LATEST_MINOR if version == "latest" else min(parse_clamped(version.removeprefix("v1.")), _LATEST_MINOR)
-    sysctls = frozenset[str]().union(*(names for since, names in _SAFE_SYSCTLS.items() if since <= minor))
+    sysctls = frozenset(name for name, since in SAFE_SYSCTLS.items() if since <= minor)
     types = (*_SE_LINUX_TYPES, "container_engine_t") if minor >= 31 else _SE_LINUX_TYPES
     restricted = level == "restricted"
     windows = _skip_on_windows if minor >= 25 else _run_always
