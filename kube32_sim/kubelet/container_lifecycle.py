@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import dataclass, field
 from math import inf
 
@@ -21,7 +20,7 @@ from kube32_sim.kubelet.pod_state import (
     Waiting,
     format_pod,
 )
-from kube32_sim.kubelet.restarts import build_backoff_event, compute_next_backoff, should_restart
+from kube32_sim.kubelet.restarts import build_backoff_event, compute_next_backoff, find_restart_action, should_restart
 from kube32_sim.kubelet.runtime.container import START_ERROR
 from kube32_sim.kubelet.runtime.interface import (
     Attempt,
@@ -110,7 +109,7 @@ class ContainerLifecycle:
             image_wait = ensure_image(self.spec, container, pull, now, self.record)
             if image_wait is not None:
                 return container if image_wait is waiting else container._replace(waiting=image_wait)
-        config_error = self.config_error or _check_non_root(self.pod, self.spec) or _check_sub_paths(self.spec)
+        config_error = self.config_error or _check_non_root(self.pod, self.spec)
         if not config_error:
             return self._start(container, now)
         config_wait = Waiting(CONFIG_ERROR, config_error, image)
@@ -200,6 +199,9 @@ class ContainerLifecycle:
             return container.wait_for_restart(terminated, terminated.finished, backoff=None)
         if not self.should_restart(terminated.code):
             return container.end_attempt(terminated)
+        if find_restart_action(self.spec, terminated.code) == "RestartAllContainers":
+            message = "RestartAllContainers is not simulated; only this container restarts"
+            self.record("Warning", "NotSimulated", message)
         delay = compute_next_backoff(container.backoff, terminated)
         if delay:
             self.effects.events.append(build_backoff_event(self.pod, container.name, self._field_path))
@@ -255,10 +257,11 @@ class ContainerLifecycle:
             self.effects.probe_requests.append(ProbeRequest(container.name, probe.kind, probe.due))
             return _with_probe(container, index, probe._replace(requested=True))
         if not result.success:
-            self.record("Warning", "Unhealthy", f"{probe.kind.title()} probe failed: {result.output}")
+            outcome = "errored and resulted in unknown state" if result.errored else "failed"
+            self.record("Warning", "Unhealthy", f"{probe.kind.title()} probe {outcome}: {result.output}")
         probe = probes.apply_result(probe, settings, result.success)
         container = _with_probe(container, index, probe)
-        if probe.kind != "readiness" and probes.has_failed(probe, settings):
+        if probe.kind != "readiness" and not result.errored and probes.has_failed(probe, settings):
             return self._kill_unhealthy(container, probe, settings, now)
         if probe.kind == "startup" and probe.passing:
             others = (self._schedule_first_probe(other, attempt, now) for other in container.probes[1:])
@@ -298,18 +301,6 @@ def _check_non_root(pod: JsonObject, spec: JsonObject) -> str:
     """Return why `runAsNonRoot` keeps a container from starting, or "". The image's own user is unknown."""
     if get_security_setting(pod, spec, "runAsNonRoot") and get_security_setting(pod, spec, "runAsUser") == 0:
         return f"""container's runAsUser breaks non-root policy (pod: "{format_pod(pod)}", container: {spec["name"]})"""
-    return ""
-
-
-def _check_sub_paths(spec: JsonObject) -> str:
-    """Return an error if a `subPathExpr` refers to a variable that the container certainly does not have, or ""."""
-    for mount in spec.get("volumeMounts") or ():
-        if "subPathExpr" in mount and not spec.get("envFrom"):
-            names = set(re.findall(r"(?<!\$)\$\((\w+)\)", mount["subPathExpr"]))
-            names -= {variable["name"] for variable in spec.get("env") or ()}
-            # The other names may be those of a Service's variables.
-            if missing := sorted(name for name in names if "_SERVICE_" not in name and "_PORT" not in name):
-                return f"missing value for {', '.join(missing)}"
     return ""
 
 

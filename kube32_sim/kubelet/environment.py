@@ -12,6 +12,7 @@ from kube32_sim.apis.resource.pod_claims import is_reserved_for, list_claim_refe
 from kube32_sim.apis.sim.annotations import ASSUME_SECRETS, ASSUME_SECRETS_FOR, get_installation_name
 from kube32_sim.client import NAMESPACES, SERVICE_ACCOUNTS, Client, Resource
 from kube32_sim.kubelet.admission import CONFIG_ERROR, FAILED_DEVICES, FAILED_MOUNT, Rejection
+from kube32_sim.kubelet.runtime.pod_runtime import PodRuntime
 
 CERTIFICATES = Resource("cert-manager.io", "v1", "certificates")
 _KINDS = {
@@ -22,35 +23,54 @@ _KINDS = {
 }
 
 
-async def check_environment(client: Client, pod: JsonObject) -> tuple[Rejection, ...]:
-    """Check the ConfigMaps, Secrets and keys that a pod's environment variables require.
+async def check_environment(runtime: PodRuntime, pod: JsonObject) -> tuple[Rejection, ...]:
+    """Check the ConfigMaps, Secrets and keys that a pod's variables require, and the sub-paths that use the variables.
 
-    Return one rejection for each container that needs one that cannot be read. Secrets that the simulator assumes to
-    exist never cause a rejection.
+    Return one rejection for each container that cannot be configured. Secrets that the simulator assumes to exist never
+    cause a rejection. The data that was read becomes `runtime.environment_sources`.
     """
-    objects: dict[tuple[str, str], JsonObject] = {}
-    rejections: dict[str, Rejection] = {}
-    for container, kind, reference in _iter_required_references(pod["spec"]):
-        if container in rejections:
-            continue
-        problem = await _check_reference(client, pod["metadata"]["namespace"], kind, reference, objects)
+    client = runtime.client
+    sources: dict[tuple[str, str], JsonObject] = {}
+    rejections = []
+    for section in ("initContainers", "containers", "ephemeralContainers"):
+        for container in pod["spec"].get(section) or ():
+            problem = ""
+            if "env" in container or "envFrom" in container:
+                problem = await _check_references(client, pod, container, sources)
+            if not problem and any("subPathExpr" in mount for mount in container.get("volumeMounts") or ()):
+                from kube32_sim.kubelet.runtime.shell.environment import PodData  # The shell is slow to import.
+
+                problem = await PodData(runtime, client).check_sub_paths(container)
+            if problem:
+                rejections.append(Rejection(CONFIG_ERROR, problem, container["name"]))
+    runtime.environment_sources = sources or None
+    return tuple(rejections)
+
+
+async def _check_references(
+    client: Client, pod: JsonObject, container: JsonObject, sources: dict[tuple[str, str], JsonObject]
+) -> str:
+    for kind, reference in _iter_required_references(container):
+        problem = await _check_reference(client, pod["metadata"]["namespace"], kind, reference, sources)
         if problem and not (kind == "Secret" and await _is_assumed_secret(client, pod, reference.get("name", ""))):
-            rejections[container] = Rejection(CONFIG_ERROR, problem, container)
-    return tuple(rejections.values())
+            return problem
+    return ""
 
 
 async def _check_reference(
-    client: Client, namespace: str, kind: str, reference: JsonObject, objects: dict[tuple[str, str], JsonObject]
+    client: Client, namespace: str, kind: str, reference: JsonObject, sources: dict[tuple[str, str], JsonObject]
 ) -> str:
-    """Return why an object or one of its keys cannot be read, or "". `objects` caches objects by kind and name."""
+    """Return why an object or one of its keys cannot be read, or "". `sources` caches `data` by resource and name."""
     name = reference.get("name", "")
-    if (kind, name) not in objects:
+    resource = f"{kind.lower()}s"
+    if (resource, name) not in sources:
         try:
-            objects[kind, name] = await client.get(Resource("", "v1", f"{kind.lower()}s"), namespace, name)
+            obj = await client.get(Resource("", "v1", resource), namespace, name)
         except ApiError as error:
             return f'{kind.lower()} "{name}" not found' if error.code == 404 else error.message
+        sources[resource, name] = obj.get("data") or {}
     key = reference.get("key")
-    if key is not None and key not in (objects[kind, name].get("data") or ()):
+    if key is not None and key not in sources[resource, name]:
         return f"couldn't find key {key} in {kind} {namespace}/{name}"
     return ""
 
@@ -177,10 +197,9 @@ async def _check_resource_claim(client: Client, pod: JsonObject, name: str) -> s
     return f"{user} is not allowed to use ResourceClaim {name} ({claim['metadata']['uid']})"
 
 
-def _iter_required_references(spec: JsonObject) -> Iterator[tuple[str, str, JsonObject]]:
-    for container in (*(spec.get("initContainers") or ()), *spec["containers"]):
-        values = [variable.get("valueFrom") or {} for variable in container.get("env") or ()]
-        for source in (*(container.get("envFrom") or ()), *values):
-            for field, reference in source.items():
-                if field in _KINDS and reference and not reference.get("optional"):
-                    yield container["name"], _KINDS[field], reference
+def _iter_required_references(container: JsonObject) -> Iterator[tuple[str, JsonObject]]:
+    values = [variable.get("valueFrom") or {} for variable in container.get("env") or ()]
+    for source in (*(container.get("envFrom") or ()), *values):
+        for field, reference in source.items():
+            if field in _KINDS and reference and not reference.get("optional"):
+                yield _KINDS[field], reference

@@ -301,7 +301,7 @@ class PodManager:
             await self._look_up_volumes(entry)
             if not self._is_tracked(entry):
                 return
-        admit_at = 0.0 if entry.state is None else entry.state.admit_at
+        admit_at = 0.0 if entry.state is None or _may_start_again(entry, entry.state) else entry.state.admit_at
         if admit_at is not None and admit_at <= self._clock.now() and not is_terminating(entry.pod):
             mount_error, config_errors = await self._check_references(entry, node)
             module = LOADED
@@ -374,7 +374,7 @@ class PodManager:
             needs_devices = "resourceClaims" in pod["spec"] and not self._on_board
             if needs_devices and (error := await check_resource_claims(self._client, pod)):
                 return error, ()
-        return None, await check_environment(self._client, pod)
+        return None, await check_environment(entry.runtime, pod)
 
     async def _check_volumes(self, entry: PodEntry, pod: JsonObject, node: JsonObject | None) -> Rejection | None:
         error = await check_volumes(self._client, pod)
@@ -467,6 +467,13 @@ def _create_ledger(node_type: NodeType, rules: KubeletRules) -> ResourceLedger:
     from kube32_sim.kubelet.predicates import PredicateLedger  # Only the `kubernetes` profile needs it.
 
     return PredicateLedger(node_type)
+
+
+def _may_start_again(entry: PodEntry, state: PodState) -> bool:
+    """Return whether a new spec or a pending restart requires another check of an admitted pod's environment."""
+    if state.on_board or state.is_terminal or state.blocked is not None:
+        return False
+    return entry.resize_due or (state.admit_at is None and any(container.waiting for container in state.all_containers))
 
 
 def _holds_resources(state: PodState) -> bool:

@@ -6,6 +6,8 @@ Only kubelet-owned fields change. Other conditions, such as DisruptionTarget and
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import lru_cache
+from operator import itemgetter
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -45,6 +47,8 @@ def generate_pod_status(pod: JsonObject, state: PodState, host_ip: str, pod_ip: 
         if pod_ip:
             status |= {"podIP": pod_ip, "podIPs": [{"ip": pod_ip}]}
         status |= _build_container_lists(pod, state)
+        if "resources" in pod["spec"] and not state.on_board and state.pending_resize is None:
+            status["resources"] = get_resizable_resources(pod["spec"])
     status["conditions"] = _merge_conditions(pod, _build_conditions(pod, state), state.updated_at)
     return status
 
@@ -105,6 +109,9 @@ def _build_container_lists(pod: JsonObject, state: PodState) -> JsonObject:
                 if requests := status["resources"].get("requests"):
                     status["allocatedResources"] = requests
             lists.setdefault(status_field, []).append(status)
+        # Clients that expect the order of the spec fail on a real cluster.
+        if len(containers) > 1 and spec_field != "initContainers":
+            lists[status_field].sort(key=itemgetter("name"))
     return lists
 
 
@@ -115,7 +122,7 @@ def _build_container_status(pod: JsonObject, spec: JsonObject, container: Contai
     status: JsonObject = {
         "name": container.name,
         "image": image,
-        "imageID": f"{image.partition('@')[0]}@sha256:{compute_digest(image)}" if container_id else "",
+        "imageID": _format_image_id(image) if container_id else "",
         "ready": container.ready,
         "restartCount": container.restarts,
         "started": container.started,
@@ -125,6 +132,14 @@ def _build_container_status(pod: JsonObject, spec: JsonObject, container: Contai
     if container_id:
         status["containerID"] = container_id
     return status
+
+
+@lru_cache(maxsize=256)
+def _format_image_id(image: str) -> str:
+    """Return an image's repository and digest. The digest is made up, unless the reference has one."""
+    name, _, digest = image.partition("@")
+    repository, colon, tag = name.rpartition(":")
+    return f"{repository if colon and '/' not in tag else name}@{digest or 'sha256:' + compute_digest(image)}"
 
 
 def _build_container_state(pod: JsonObject, container: ContainerState) -> JsonObject:

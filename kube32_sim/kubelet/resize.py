@@ -38,7 +38,7 @@ def get_allocated_resources(pod: JsonObject) -> dict[str, JsonObject]:
 
 
 def build_allocated_pod(pod: JsonObject) -> JsonObject:
-    """Return the pod with the resources that its containers have now in its spec."""
+    """Return the pod with the resources that it and its containers have now in its spec."""
     allocated = get_allocated_resources(pod)
     spec = dict(pod["spec"])
     for field in spec.keys() & ("initContainers", "containers"):
@@ -46,11 +46,21 @@ def build_allocated_pod(pod: JsonObject) -> JsonObject:
             {**container, "resources": allocated[container["name"]]} if container["name"] in allocated else container
             for container in spec[field]
         ]
+    if "resources" in spec:
+        spec["resources"] = get_nested(pod, "status.resources") or spec["resources"]
     return {**pod, "spec": spec}
 
 
 def is_resize_requested(pod: JsonObject) -> bool:
+    if "resources" in pod["spec"]:
+        current = get_nested(pod, "status.resources")
+        if current and current != get_resizable_resources(pod["spec"]):
+            return True
     return any(changed for _, changed in _iter_changes(pod))
+
+
+def is_resize_pending(pod: JsonObject) -> bool:
+    return any(condition.get("type") == RESIZE_PENDING for condition in get_nested(pod, "status.conditions") or ())
 
 
 def list_containers_to_restart(pod: JsonObject) -> list[str]:

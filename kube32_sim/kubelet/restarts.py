@@ -17,18 +17,19 @@ def should_restart(pod: JsonObject, spec: JsonObject, code: int) -> bool:
     """
     if pod["metadata"].get("deletionTimestamp"):
         return False
-    container_policy = spec.get("restartPolicy")
-    if container_policy is not None and any(_rule_matches(rule, code) for rule in spec.get("restartPolicyRules") or ()):
+    if find_restart_action(spec, code):
         return True
-    policy = container_policy or pod["spec"].get("restartPolicy", "Always")
-    return policy == "Always" or (policy == "OnFailure" and code != 0)
+    policy = spec.get("restartPolicy") or pod["spec"].get("restartPolicy", "Always")
+    return bool(policy == "Always" or (policy == "OnFailure" and code != 0))
 
 
-def _rule_matches(rule: JsonObject, code: int) -> bool:
-    """Return whether a `restartPolicyRules` entry matches the exit code."""
-    codes = rule.get("exitCodes") or {}
-    listed = code in (codes.get("values") or ())
-    return listed if codes.get("operator") == "In" else not listed
+def find_restart_action(spec: JsonObject, code: int) -> str:
+    """Return the action of the first of a container's `restartPolicyRules` that matches the exit code, or ""."""
+    for rule in spec.get("restartPolicyRules") or ():
+        codes = rule.get("exitCodes") or {}
+        if (code in (codes.get("values") or ())) == (codes.get("operator") == "In"):
+            return str(rule["action"])
+    return ""
 
 
 def double_backoff(previous: float) -> float:

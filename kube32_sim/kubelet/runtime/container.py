@@ -12,6 +12,7 @@ from kube32_sim.apis.sim.container_behaviors import ContainerBehavior
 from kube32_sim.storage.logs import Stream
 
 HookKind = Literal["postStart", "preStop"]
+EnvironmentSources = Mapping[tuple[str, str], JsonObject]  # the `data` of ConfigMaps and Secrets, by resource and name
 
 START_ERROR = "StartError"  # the termination reason of a command that cannot be executed
 
@@ -33,11 +34,13 @@ class ProbeResult(NamedTuple):
         output: The text for the Unhealthy Event.
         stable: The answer stays the same until the sandbox calls `PodHandle.notify_files_changed`. The kubelet does not
             repeat a stable probe before then.
+        errored: The probe could not be attempted, which never restarts a container.
     """
 
     success: bool
     output: str = ""
     stable: bool = True
+    errored: bool = False
 
 
 class ScriptExit(NamedTuple):
@@ -86,6 +89,7 @@ class Container:
         resumed: An earlier kubelet started the attempt, before a fork or a restart.
         running: The attempt has not ended.
         behavior: The ContainerBehavior that matched when the attempt started, as it was then.
+        environment_sources: The data that its variables refer to, as it was before the attempt started, if known.
         logged_until: The log already has the output up to this Unix time, so a resumed script must not repeat it.
         runs_script: No other source keeps the command from running, and the sandbox has not fallen back.
         fallback_reason: Why the command is not run, as a clause such as "the sandbox has no program named curl".
@@ -98,6 +102,7 @@ class Container:
         "_stop_callbacks",
         "behavior",
         "container_id",
+        "environment_sources",
         "fallback_reason",
         "fell_back_at",
         "hooks",
@@ -125,6 +130,7 @@ class Container:
         self.runs_script = False
         self.container_id = ""
         self.behavior: ContainerBehavior | None = None
+        self.environment_sources: EnvironmentSources | None = None
         self.hooks = _NO_HOOKS
         self.logged_until = -inf
         self.fallback_reason = ""

@@ -16,7 +16,7 @@ from kube32_sim.kubelet.admission import is_wasm_container
 from kube32_sim.kubelet.cached_pod import CachedPod
 from kube32_sim.kubelet.runtime import sources
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
-from kube32_sim.kubelet.runtime.container import Container, HookKind, HookResult, ProbeResult
+from kube32_sim.kubelet.runtime.container import Container, EnvironmentSources, HookKind, HookResult, ProbeResult
 from kube32_sim.kubelet.runtime.container_ids import format_container_id, is_imported
 from kube32_sim.kubelet.runtime.interface import (
     Attempt,
@@ -85,6 +85,7 @@ class PodRuntime:
     Attributes:
         cached: The latest known revision of the pod.
         containers: The latest attempt of each container that has started, by name and in start order.
+        environment_sources: The data that the kubelet read when it last checked the containers' variables.
     """
 
     __slots__ = (
@@ -95,6 +96,7 @@ class PodRuntime:
         "_sandbox",
         "cached",
         "containers",
+        "environment_sources",
         "key",
         "pod_ip",
         "uid",
@@ -107,6 +109,7 @@ class PodRuntime:
         self.cached = cached
         self.pod_ip = ""
         self.containers: dict[str, Container] = {}
+        self.environment_sources: EnvironmentSources | None = None
         self._node = node
         self._identity: JsonObject | None = None
         self._sandbox: PodSandbox | None = None
@@ -183,7 +186,7 @@ class PodRuntime:
             return ProbeResult(behavior.probes[kind], f"ContainerBehavior {behavior.name} sets probes.{kind} to false")
         command = (spec[f"{kind}Probe"].get("exec") or {}).get("command")
         if not command:
-            return _SUCCESS
+            return _check_probe_port(spec, spec[f"{kind}Probe"])
         if behavior is not None and (answer := behavior.find_exec_answer(command)) is not None:
             return ProbeResult(answer.exit_code == 0, answer.stdout + answer.stderr)
         if self._node.runtime.strict or is_wasm_container(pod, spec):
@@ -269,6 +272,8 @@ class PodRuntime:
             self._stop(previous)
         container = self._describe_attempt(attempt, resumed=resumed)
         self.containers[attempt.name] = container
+        if not attempt.restart_count:  # A restart does not always follow a check.
+            container.environment_sources = self.environment_sources
         logs = self._node.runtime.logs
         if resumed and logs.has_output(self.pod, attempt.name, attempt.restart_count):
             container.logged_until = self.clock.now()  # A fork has inherited the log.
@@ -399,6 +404,14 @@ class PodRuntime:
             if not probe.outdated:
                 probe.outdated = True
                 self.wake()
+
+
+def _check_probe_port(spec: JsonObject, probe: JsonObject) -> ProbeResult:
+    """Answer a network probe, which succeeds unless it names a port that its container does not declare."""
+    port = (probe.get("httpGet") or probe.get("tcpSocket") or {}).get("port")
+    if not isinstance(port, str) or any(declared.get("name") == port for declared in spec.get("ports") or ()):
+        return _SUCCESS
+    return ProbeResult(success=False, output=f'strconv.Atoi: parsing "{port}": invalid syntax', errored=True)
 
 
 def _get_script_outcome(container: Container) -> sources.ScriptOutcome:

@@ -161,6 +161,8 @@ def read_pod(obj: JsonObject, previous: PodInfo | None = None) -> PodRequirement
             _extract_container_fields(entry, by_name.get(entry.get("name"), {}), status, field == "containers")
             for entry in spec.get(field) or ()
         ]
+    if "resources" in fields:
+        fields["resources"] = get_resized_resources(spec, status, status)
     fields["namespace"], fields["labels"] = metadata.get("namespace") or "default", metadata.get("labels") or {}
     fields["claims"] = dict(_iter_claims(metadata.get("name", ""), spec))
     if spec.get("resourceClaims") and not spec.get("nodeName"):  # Bound replicas can share one record.

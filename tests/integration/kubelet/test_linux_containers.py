@@ -14,6 +14,7 @@ from kube32_sim.kubelet.images import check_image_name
 from kube32_sim.kubelet.pod_manager import PodManager
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
 
+CONFIG_MAPS = Resource("", "v1", "configmaps")
 HTTP = {"httpGet": {"port": 80}}
 KEEP = {"finalizers": ["example.com/keep"]}
 
@@ -401,6 +402,115 @@ async def test_sub_path_expression_needs_its_variables(pods: PodCluster) -> None
     waiting = (await pods.get_container("undefined"))["state"]["waiting"]
     assert waiting == {"reason": "CreateContainerConfigError", "message": "missing value for DIR"}
     assert await pods.get_state("defined") == "Running"
+
+
+async def test_sub_path_expression_must_expand_to_a_path_inside_the_volume(pods: PodCluster) -> None:
+    def with_directory(name: str, **variable: Any) -> JsonObject:
+        mounts = [{"name": "data", "mountPath": "/data", "subPathExpr": "$(DIR)/logs"}]
+        return container(name, volumeMounts=mounts, env=[{"name": "DIR", **variable}])
+
+    await pods.create(
+        with_directory("absolute", value="/tmp"),
+        with_directory("address", valueFrom={"fieldRef": {"fieldPath": "status.podIP"}}),
+        with_directory("label", valueFrom={"fieldRef": {"fieldPath": "metadata.labels['dir']"}}),
+        with_directory("parent", value=".."),
+        volumes=[{"name": "data", "emptyDir": {}}],
+    )
+    states = [status["state"] for status in (await pods.get_status())["containerStatuses"]]
+    assert [state.get("waiting", {}).get("message") for state in states] == [
+        "error SubPath `/tmp/logs` must not be an absolute path",
+        None,
+        "missing value for DIR",
+        "unable to provision SubPath `../logs`: must not contain '..'",
+    ]
+    await pods.client.patch(PODS, "default", "p", {"metadata": {"labels": {"dir": "a"}}})
+    await pods.advance(10)
+    assert await pods.get_state("label") == "Running"
+
+
+async def test_later_starts_need_the_objects_of_their_environment(pods: PodCluster) -> None:
+    await pods.client.create(CONFIG_MAPS, "default", {"metadata": {"name": "app"}})
+    env_from = [{"configMapRef": {"name": "app"}}]
+    await pods.create(container(envFrom=env_from), container("untouched", envFrom=env_from))
+    await pods.client.delete(CONFIG_MAPS, "default", "app")
+    await pods.patch({"containers": [{"name": "main", "image": "main:2"}]})
+    await pods.patch({"ephemeralContainers": [container("debug", envFrom=env_from)]}, "ephemeralcontainers")
+    states = [await pods.get_state(name) for name in ("main", "debug", "untouched")]
+    assert states == ["CreateContainerConfigError", "CreateContainerConfigError", "Running"]
+
+
+async def test_variables_keep_their_values_from_the_start_of_the_container(pods: PodCluster) -> None:
+    await pods.client.create(CONFIG_MAPS, "default", {"metadata": {"name": "app"}, "data": {"MODE": "old"}})
+    probe = {"exec": {"command": ["sh", "-c", "test $MODE = old"]}, "initialDelaySeconds": 5}
+    await pods.create(container(envFrom=[{"configMapRef": {"name": "app"}}], readinessProbe=probe))
+    await pods.client.patch(CONFIG_MAPS, "default", "app", {"data": {"MODE": "new"}})
+    await pods.advance(6)
+    assert (await pods.get_container())["ready"]
+
+
+async def test_unsafe_sysctl_needs_the_permission_of_the_node(pods: PodCluster) -> None:
+    sysctls = [{"name": "net/ipv4/tcp_syncookies", "value": "1"}, {"name": "net.core.somaxconn", "value": "1024"}]
+    await pods.create(securityContext={"sysctls": sysctls})
+    status = await pods.get_status()
+    assert (status["phase"], status["reason"]) == ("Failed", "SysctlForbidden")
+    assert '"net.core.somaxconn" not allowlisted' in status["message"]
+    annotations = {"sim.kube32.io/allowed-unsafe-sysctls": "kernel.msgmax,net.core.*"}
+    await pods.client.patch(NODES, "", "linux-0", {"metadata": {"annotations": annotations}})
+    await pods.advance(10)
+    await pods.create(name="allowed", securityContext={"sysctls": sysctls})
+    assert await pods.get_state(name="allowed") == "Running"
+
+
+async def test_probe_of_an_undeclared_port_name_neither_passes_nor_restarts(pods: PodCluster) -> None:
+    probe = {"httpGet": {"port": "web"}}
+    await pods.create(
+        container(readinessProbe=probe, livenessProbe=probe),
+        container("declared", readinessProbe=probe, ports=[{"name": "web", "containerPort": 80}]),
+    )
+    await pods.advance(60)
+    status = await pods.get_container()
+    assert (status["ready"], status["restartCount"]) == (False, 0)
+    assert (await pods.get_container("declared"))["ready"]
+    assert any(text.startswith("Unhealthy: Readiness probe errored") for text in await pods.count_events())
+
+
+async def test_statuses_are_sorted_by_name_and_report_a_pinned_digest(pods: PodCluster) -> None:
+    digest = "sha256:" + "a" * 64
+    await pods.create(
+        container("web", image=f"host:5000/web:1@{digest}"),
+        container("agent", image="host:5000/agent"),
+        initContainers=[container("z"), container("a")],
+    )
+    status = await pods.get_status()
+    agent, web = status["containerStatuses"]
+    assert agent["imageID"].startswith("host:5000/agent@sha256:")
+    assert web["imageID"] == f"host:5000/web@{digest}"
+    assert [init["name"] for init in status["initContainerStatuses"]] == ["z", "a"]
+
+
+async def test_pod_level_resize_takes_effect_only_if_it_fits(pods: PodCluster) -> None:
+    def build(cpu: str) -> JsonObject:
+        return {"limits": {"cpu": cpu}, "requests": {"cpu": cpu}}
+
+    limit = {"name": "CPUS", "valueFrom": {"resourceFieldRef": {"resource": "limits.cpu"}}}
+    probe = {"exec": {"command": ["sh", "-c", "test $CPUS = 2"]}, "initialDelaySeconds": 5}
+    await pods.create(container(env=[limit], readinessProbe=probe), resources=build("1"))
+    await pods.patch({"resources": build("2")}, "resize")
+    await pods.patch({"resources": build("1000")}, "resize")
+    assert (await pods.get_status())["resources"] == build("2")
+    assert (await pods.get_condition("PodResizePending"))["reason"] == "Infeasible"
+    await pods.advance(6)
+    assert (await pods.get_container())["ready"]
+    await pods.create(with_cpu("1"), name="other")
+    assert await pods.get_state(name="other") == "Running"
+
+
+async def test_rule_that_restarts_all_containers_causes_a_warning(pods: PodCluster) -> None:
+    await pods.set_behavior(runs=[{"exitCode": 7}, {}])
+    rule = {"action": "RestartAllContainers", "exitCodes": {"operator": "In", "values": [7]}}
+    await pods.create(container(restartPolicy="Never", restartPolicyRules=[rule]))
+    await pods.advance(2)
+    assert any(text.startswith("NotSimulated: RestartAllContainers") for text in await pods.count_events())
 
 
 async def test_linux_node_rejects_a_windows_pod(pods: PodCluster) -> None:

@@ -34,7 +34,7 @@ def test_running_pod_has_complete_status() -> None:
     status = status_of(obj, simulate(obj, 1).state)
     (container,) = status.pop("containerStatuses")
     assert re.fullmatch("kube32-sim://[0-9a-f]{64}", container.pop("containerID"))
-    assert container.pop("imageID").startswith("app:1@sha256:")
+    assert container.pop("imageID").startswith("app@sha256:")
     assert container == {
         "name": "app",
         "image": "app:1",

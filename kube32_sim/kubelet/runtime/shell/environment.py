@@ -13,7 +13,8 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Client, Resource
-from kube32_sim.kubelet.runtime.container import PodHandle
+from kube32_sim.kubelet.resize import build_allocated_pod, is_resize_pending
+from kube32_sim.kubelet.runtime.container import EnvironmentSources, PodHandle
 from kube32_sim.kubelet.runtime.shell.commands import PROGRAM_DIRECTORIES
 
 _REFERENCE = re.compile(r"\$\$|\$\(([^)]*)\)")
@@ -33,19 +34,24 @@ def expand_references(text: str, variables: Mapping[str, str]) -> str:
     return _REFERENCE.sub(lambda match: "$" if match[1] is None else variables.get(match[1], match[0]), text)
 
 
-def get_hostname(pod: JsonObject) -> str:
+def list_hostnames(pod: JsonObject) -> list[str]:
+    """Return a pod's fully qualified name, if it has one, and then its own name."""
     spec = pod["spec"]
-    if spec.get("hostNetwork"):
-        return str(spec.get("nodeName", ""))
-    return str(spec.get("hostnameOverride") or spec.get("hostname") or get_name(pod))[:63].rstrip("-.")
+    if spec.get("hostNetwork") or spec.get("hostnameOverride"):
+        return [spec.get("hostnameOverride") or spec.get("nodeName", "")]
+    name = (spec.get("hostname") or get_name(pod))[:63].rstrip("-.")
+    if not spec.get("subdomain"):
+        return [name]
+    return [f"{name}.{spec['subdomain']}.{pod['metadata']['namespace']}.svc.cluster.local", name]
+
+
+def get_hostname(pod: JsonObject) -> str:
+    return list_hostnames(pod)[0 if pod["spec"].get("setHostnameAsFQDN") else -1]
 
 
 def format_hosts_file(pod: JsonObject, pod_ip: str) -> str:
     """Return the `/etc/hosts` that a kubelet writes for a pod."""
     spec = pod["spec"]
-    names = hostname = get_hostname(pod)
-    if spec.get("subdomain"):
-        names = f"{hostname}.{spec['subdomain']}.{pod['metadata']['namespace']}.svc.cluster.local\t{hostname}"
     lines = [
         "# Kubernetes-managed hosts file.",
         "127.0.0.1\tlocalhost",
@@ -54,7 +60,7 @@ def format_hosts_file(pod: JsonObject, pod_ip: str) -> str:
         "fe00::0\tip6-mcastprefix",
         "fe00::1\tip6-allnodes",
         "fe00::2\tip6-allrouters",
-        f"{pod_ip}\t{names}",
+        "\t".join([pod_ip, *list_hostnames(pod)]),
     ]
     if aliases := spec.get("hostAliases"):
         lines += ["", "# Entries added by HostAliases."]
@@ -127,11 +133,8 @@ class PodData:
             obj = await self._client.get(Resource("", "v1", resource), self._owner.pod["metadata"]["namespace"], name)
         except ApiError:
             return None
-        data = obj.get("data") or {}
-        if resource == "secrets":
-            return {key: base64.b64decode(value or "") for key, value in data.items()}
         binary = {key: base64.b64decode(value or "") for key, value in (obj.get("binaryData") or {}).items()}
-        return {key: (value or "").encode(errors="replace") for key, value in data.items()} | binary
+        return _decode_data(resource, obj.get("data") or {}) | binary
 
     async def read_downward_value(self, source: JsonObject, container_name: str = "") -> str:
         """Return the value of the `fieldRef` or `resourceFieldRef` in `source`."""
@@ -145,7 +148,7 @@ class PodData:
         if match := _SUBSCRIPT.fullmatch(path):
             return str((pod["metadata"].get(match[1]) or {}).get(match[2], ""))
         if path in ("status.podIP", "status.podIPs"):
-            return self._owner.pod_ip
+            return self._owner.pod_ip or "0.0.0.0"  # Sub-paths are checked before the pod has an address.
         if path in ("status.hostIP", "status.hostIPs"):
             return self._owner.host_ip
         value = get_nested(pod, path) or ""
@@ -155,13 +158,16 @@ class PodData:
 
     async def _read_resource(self, reference: JsonObject, container_name: str) -> str:
         spec = self._owner.pod["spec"]
+        if is_resize_pending(self._owner.pod):
+            spec = build_allocated_pod(self._owner.pod)["spec"]
         name = reference.get("containerName") or container_name
         containers = (*spec["containers"], *(spec.get("initContainers") or ()))
         resources = next((each.get("resources") or {} for each in containers if each["name"] == name), {})
         section, _, resource = reference["resource"].partition(".")
         amount = (resources.get(section) or {}).get(resource)
         if amount is None and section == "limits":
-            amount = await self._read_allocatable(spec["nodeName"], resource)
+            pod_limits = get_nested(spec, "resources.limits") or {}
+            amount = pod_limits.get(resource) or await self._read_allocatable(spec["nodeName"], resource)
         divisor = quantity.parse(reference.get("divisor") or "1").nanos or quantity.parse("1").nanos
         return str(-(-quantity.parse(amount or "0").nanos // divisor))  # rounded up
 
@@ -173,17 +179,39 @@ class PodData:
         allocatable: dict[str, str] = get_nested(node, "status.allocatable") or {}
         return allocatable.get(resource)
 
-    async def read_environment(self, container: JsonObject) -> tuple[dict[str, str], str]:
-        """Return a container's variables, and the name of a required Secret or ConfigMap that is missing, or "".
+    async def check_sub_paths(self, container: JsonObject) -> str:
+        """Return why a `subPathExpr` of a container does not expand to a path inside its volume, or ""."""
+        variables, unknown_source = await self.read_environment(container)
+        for mount in () if unknown_source else container["volumeMounts"]:
+            expression = mount.get("subPathExpr") or ""
+            if missing := {name for name in _REFERENCE.findall(expression) if name and not variables.get(name)}:
+                return f"missing value for {', '.join(sorted(missing))}"
+            path = expand_references(expression, variables)
+            if path.startswith("/"):
+                return f"error SubPath `{path}` must not be an absolute path"
+            if ".." in path.split("/"):
+                return f"unable to provision SubPath `{path}`: must not contain '..'"
+        return ""
 
-        A pod can start without a Secret that the simulator assumes to exist, but then its values are unknown.
+    async def read_environment(
+        self, container: JsonObject, sources: EnvironmentSources | None = None
+    ) -> tuple[dict[str, str], str]:
+        """Return a container's variables, and the name of a Secret, ConfigMap or file whose values are unknown, or "".
+
+        A pod can start without a Secret that the simulator assumes to exist. `sources` overrides the current objects.
         """
+
+        async def read_keys(resource: DataResource, name: str) -> dict[str, bytes] | None:
+            if sources is not None and (resource, name) in sources:
+                return _decode_data(resource, sources[resource, name])
+            return await self.read_keys(resource, name)
+
         variables = await self._read_service_variables()
         missing = ""
         for source in container.get("envFrom") or ():
             reference = source.get("configMapRef") or source.get("secretRef") or {}
             resource: DataResource = "configmaps" if source.get("configMapRef") else "secrets"
-            keys = await self.read_keys(resource, reference.get("name", ""))
+            keys = await read_keys(resource, reference.get("name", ""))
             if keys is None and not reference.get("optional"):
                 missing = reference.get("name", "")
             for key, data in (keys or {}).items():
@@ -194,11 +222,13 @@ class PodData:
                 variables[variable["name"]] = expand_references(variable.get("value") or "", variables)
             elif reference := source.get("configMapKeyRef") or source.get("secretKeyRef"):
                 resource = "configmaps" if source.get("configMapKeyRef") else "secrets"
-                keys = await self.read_keys(resource, reference.get("name", "")) or {}
+                keys = await read_keys(resource, reference.get("name", "")) or {}
                 if reference["key"] in keys:
                     variables[variable["name"]] = keys[reference["key"]].decode(errors="replace")
                 elif not reference.get("optional"):
                     missing = reference.get("name", "")
+            elif reference := source.get("fileKeyRef"):
+                missing = reference["path"]
             else:
                 variables[variable["name"]] = await self.read_downward_value(source, container["name"])
         return variables, missing
@@ -217,6 +247,12 @@ class PodData:
         for service in services:
             variables |= _format_service_variables(service)
         return variables
+
+
+def _decode_data(resource: DataResource, data: JsonObject) -> dict[str, bytes]:
+    if resource == "secrets":
+        return {key: base64.b64decode(value or "") for key, value in data.items()}
+    return {key: (value or "").encode(errors="replace") for key, value in data.items()}
 
 
 def _format_service_variables(service: JsonObject) -> dict[str, str]:
@@ -240,6 +276,6 @@ def _format_service_variables(service: JsonObject) -> dict[str, str]:
     return variables
 
 
-def get_runtime_variables(hostname: str, user: int) -> dict[str, str]:
+def get_runtime_variables(hostname: str, user: int | None) -> dict[str, str]:
     """Return the variables that a container runtime sets unless the container does."""
-    return {"PATH": ":".join(PROGRAM_DIRECTORIES), "HOSTNAME": hostname, "HOME": "/" if user else "/root"}
+    return {"PATH": ":".join(PROGRAM_DIRECTORIES), "HOSTNAME": hostname, "HOME": "/root" if user == 0 else "/"}

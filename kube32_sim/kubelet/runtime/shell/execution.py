@@ -20,13 +20,19 @@ MAX_BACKLOG_BYTES = 16 << 10
 
 @dataclass(frozen=True, slots=True)
 class ProcessContext:
-    """What all processes in one attempt of a container have in common."""
+    """What all processes in one attempt of a container have in common.
+
+    Attributes:
+        user: None if it is only known not to be root.
+        groups: The primary group, followed by the supplemental ones.
+    """
 
     variables: Mapping[str, str]
     files: ContainerFiles
     hostname: str
-    user: int
-    group: int
+    full_hostname: str
+    user: int | None
+    groups: tuple[int, ...]
 
 
 class Sleep(NamedTuple):
@@ -87,6 +93,7 @@ class Execution:
         unknown_path: The first path that an interactive script looked for, and that a real container might have.
         time: The script's Unix time. It can be ahead of the clock, or behind it while a resumed script catches up.
         output: What the script has printed at `time`, and the event loop has not seen yet.
+        log_output: Likewise, what a probe, hook or `exec` has written to the main process's output.
         backlog: The output of earlier times, if the script is ahead of the clock.
         may_run_ahead: Nothing but files can affect the script. Until it uses one, it need not wait when it sleeps.
         sent_signals: The signals that the script has sent to the container's main process, by name.
@@ -119,6 +126,7 @@ class Execution:
         self.stdin = bytearray()
         self.stdin_closed = not has_stdin
         self.output: Output = []
+        self.log_output: Output = []
         self.backlog: list[tuple[float, Output]] = []
         self.may_run_ahead = False
         self.sent_signals: list[str] = []
@@ -138,17 +146,18 @@ class Execution:
         self._loop_turn = threading.Lock()
         self._loop_turn.acquire()
 
-    def print(self, data: bytes, stream: Stream = "stdout") -> None:
+    def print(self, data: bytes, stream: Stream = "stdout", *, to_log: bool = False) -> None:
         if self.outcome is not None or not data:
             return
-        if self.output and self.output[-1][0] == stream:
-            self.output[-1][1].extend(data)
+        output = self.log_output if to_log else self.output
+        if output and output[-1][0] == stream:
+            output[-1][1].extend(data)
         else:
-            self.output.append((stream, bytearray(data)))
+            output.append((stream, bytearray(data)))
         self._printed += len(data)
         self._burst += len(data)
         too_fast = self._burst > MAX_BURST_BYTES and not self.interactive
-        if too_fast or self._printed > MAX_OUTPUT_BYTES or len(self.output) > MAX_BURST_CHUNKS:
+        if too_fast or self._printed > MAX_OUTPUT_BYTES or len(output) > MAX_BURST_CHUNKS:
             self.exceed_limit("output")
 
     def end(self, outcome: Outcome) -> None:

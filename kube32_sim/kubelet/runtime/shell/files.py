@@ -144,6 +144,8 @@ class ContainerFiles:
     def is_known(self, path: str) -> bool:
         """Return whether a missing path, or the listing of a directory, would be the same in a real container."""
         node, missing = self._walk(path)
+        if missing[:1] == ("..data",):  # the link through which a kubelet updates a volume's files
+            return False
         certain = node.complete or node.kind != "directory" or (bool(missing) and missing[0] in node.removed)
         return certain and self.find_mount(path).volume.is_known()
 

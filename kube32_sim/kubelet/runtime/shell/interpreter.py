@@ -155,7 +155,10 @@ class Interpreter:
         self._sleep_is_final = analysis.ends_with_only_sleep(script) and checker.is_self_contained
         self._may_recurse = checker.may_recurse
         script = self._format_prelude() + self._wrap(script, invocation)
-        run_script = partial(self._run_script, script, needs_user_id=bool(_USER_ID.search(checker.text)))
+        needs_user_id = bool(_USER_ID.search(checker.text))
+        if needs_user_id and execution.context.user is None and "UID" not in execution.context.variables:
+            return Abandoned("the image's user is unknown; set runAsUser")
+        run_script = partial(self._run_script, script, needs_user_id=needs_user_id)
         return _call_with_large_stack(run_script) if self._may_recurse else run_script()
 
     def _find_unsupported(self, checker: analysis.ScriptChecker) -> str:
@@ -187,7 +190,8 @@ class Interpreter:
     def _open_main_shell(self, *, needs_user_id: bool) -> AbstractContextManager[bashkit.Bash]:
         context = self._execution.context
         # bashkit's `$UID` is 1000 unless the environment has it, where `env` would show it.
-        user_ids = dict.fromkeys(("UID", "EUID"), str(context.user)) if needs_user_id else {}
+        sets_user_id = needs_user_id and context.user is not None
+        user_ids = dict.fromkeys(("UID", "EUID"), str(context.user)) if sets_user_id else {}
         return self._open_shell({**user_ids, **context.variables}, context.files.working_directory)
 
     def _run_script(self, script: str, *, needs_user_id: bool) -> Outcome:

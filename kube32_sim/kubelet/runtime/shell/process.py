@@ -117,6 +117,7 @@ class Process:
         host: ShellHost,
         clock: Clock,
         write_output: Callable[[bytes, Stream, float], None],
+        write_log: Callable[[bytes, Stream, float], None],
         read_input: Callable[[], Awaitable[bytes]],
         refresh_volume: Callable[[Volume], Awaitable[None]],
         signal_container: Callable[[str], None],
@@ -126,6 +127,7 @@ class Process:
         self._host = host
         self._clock = clock
         self._write_output = write_output
+        self._write_log = write_log
         self._read_input = read_input
         self._refresh_volume = refresh_volume
         self._signal_container = signal_container
@@ -267,6 +269,9 @@ class Process:
         if self._has_waited or execution.interactive or not isinstance(request, Abandoned) or request.endless:
             for stream, data in output:
                 self._write_output(bytes(data), stream, execution.time)
+        for stream, data in execution.log_output:
+            self._write_log(bytes(data), stream, execution.time)
+        execution.log_output = []
         self._has_waited = True
         while execution.sent_signals:
             self._signal_container(execution.sent_signals.pop(0))

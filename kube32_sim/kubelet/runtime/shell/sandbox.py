@@ -31,6 +31,7 @@ from kube32_sim.kubelet.runtime.shell.environment import (
     expand_references,
     get_hostname,
     get_runtime_variables,
+    list_hostnames,
 )
 from kube32_sim.kubelet.runtime.shell.execution import Abandoned, Execution, Exited, Outcome, ProcessContext
 from kube32_sim.kubelet.runtime.shell.files import ContainerFiles, normalize_path
@@ -327,7 +328,7 @@ class PodSandbox:
         attempt.stdin = attempt.stdin or _InputPipe(self._clock.new_signal())
         return attempt.stdin
 
-    async def _prepare(self, container: Container) -> _Attempt:
+    async def _prepare(self, container: Container, *, starting: bool = False) -> _Attempt:
         """Return a container's attempt, reading its environment and mounting its volumes on first use."""
         attempt = self._get_attempt(container)
         if attempt.context is not None:
@@ -335,17 +336,25 @@ class PodSandbox:
         if container.resumed and container.running:
             await self._restore_volumes()
         spec = container.spec
-        attempt.variables, attempt.missing_source = await self._data.read_environment(spec)
+        # A container's variables do not follow updates, however late they are first needed.
+        sources = None if starting else container.environment_sources
+        attempt.variables, attempt.missing_source = await self._data.read_environment(spec, sources)
         files = await self._volumes.mount(container, attempt.variables)
         pod = self._owner.pod
-        user = get_security_setting(pod, spec, "runAsUser") or 0  # The image's own user is unknown.
+        user = get_security_setting(pod, spec, "runAsUser")
+        if user is None and not get_security_setting(pod, spec, "runAsNonRoot"):
+            user = 0  # The image's own user is unknown, but is root in most images.
+        group = get_security_setting(pod, spec, "runAsGroup") or 0
+        security = pod["spec"].get("securityContext") or {}
+        extra_groups = {security.get("fsGroup", group), *(security.get("supplementalGroups") or ())}
         # Another process may have prepared the attempt in the meantime, and may have written to its files.
         attempt.context = attempt.context or ProcessContext(
             variables=get_runtime_variables(get_hostname(pod), user) | attempt.variables,
             files=files,
             hostname=get_hostname(pod),
+            full_hostname=list_hostnames(pod)[0],
             user=user,
-            group=get_security_setting(pod, spec, "runAsGroup") or 0,
+            groups=(group, *sorted(extra_groups - {group})),
         )
         return attempt
 
@@ -378,6 +387,7 @@ class PodSandbox:
             host=self._host,
             clock=self._clock,
             write_output=write_output,
+            write_log=container.write,
             read_input=read_input or _read_nothing,
             refresh_volume=self._volumes.refresh,
             signal_container=lambda name: attempt.process.send_signal(name) if attempt.process else None,
@@ -388,7 +398,7 @@ class PodSandbox:
         self, container: Container, command: Sequence[str], write_output: Callable[[bytes, Stream, float], None]
     ) -> tuple[Outcome, float]:
         """Run a container's own command. Return its outcome and the Unix time of that outcome."""
-        attempt = await self._prepare(container)
+        attempt = await self._prepare(container, starting=True)
         if attempt.missing_source:
             return Abandoned(f'the values in "{attempt.missing_source}" are unknown'), container.started_at
         expanded = [expand_references(word, attempt.variables) for word in command]

@@ -136,7 +136,8 @@ class ScriptFiles:
 
     def write(self, path: str, data: bytes, *, append: bool = False) -> None:
         if path in _STREAM_PATHS:
-            self._execution.print(data, _STREAM_PATHS[path])
+            to_log = path != RAW_OUTPUT and not self._execution.container_name
+            self._execution.print(data, _STREAM_PATHS[path], to_log=to_log)
         elif path not in _DEVICES:
             self._prepare_change(path)
             try:

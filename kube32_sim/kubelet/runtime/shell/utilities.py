@@ -166,6 +166,9 @@ class Utilities:
         if not call.argv or any(word.startswith("-") for word in call.argv):
             return self._reject(call)
         for name in call.argv:
+            if self._execution.context.files.find_mount(_resolve(call, name)).volume.name:
+                # The script may have tested for this marker, which an earlier pod could have left in a claim.
+                self._files.check_lookups()
             try:
                 self._files.write(_resolve(call, name), b"", append=True)
             except IsADirectoryError:
@@ -194,20 +197,23 @@ class Utilities:
         return f"{name}\n"
 
     def _hostname(self, call: BuiltinContext) -> BuiltinResult | str:
-        return f"{self._execution.context.hostname}\n" if call.argv in ([], ["-s"]) else self._reject(call)
+        context = self._execution.context
+        names = {"": context.hostname, "-s": context.hostname.partition(".")[0], "-f": context.full_hostname}
+        name = names.get(" ".join(call.argv))
+        return self._reject(call) if name is None else f"{name}\n"
 
     def _id(self, call: BuiltinContext) -> BuiltinResult | str:
         context = self._execution.context
+        if context.user is None:
+            return self._reject(call)
         if not call.argv:
-            user = context.user or "0(root)"
-            group = context.group or "0(root)"
-            return f"uid={user} gid={group} groups={group}\n"
-        if call.argv in (["-u"], ["-g"]):
-            return f"{context.user if call.argv == ['-u'] else context.group}\n"
-        return self._reject(call)
+            groups = [str(group or "0(root)") for group in context.groups]
+            return f"uid={context.user or '0(root)'} gid={groups[0]} groups={','.join(groups)}\n"
+        numbers = {"-u": (context.user,), "-g": context.groups[:1], "-G": context.groups}.get(" ".join(call.argv))
+        return self._reject(call) if numbers is None else " ".join(map(str, numbers)) + "\n"
 
     def _whoami(self, call: BuiltinContext) -> BuiltinResult | str:
-        return self._reject(call) if self._execution.context.user else "root\n"
+        return "root\n" if self._execution.context.user == 0 else self._reject(call)
 
     def _pgrep(self, call: BuiltinContext) -> BuiltinResult | str:
         """List the container's shell. Which other processes a real container has is unknown."""

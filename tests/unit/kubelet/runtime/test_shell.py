@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.util.clock import EPOCH, RealClock, yield_to_loop
-from kube32_sim.kubelet.runtime.container import ScriptExit
+from kube32_sim.kubelet.runtime.container import ProbeResult, ScriptExit
 from kube32_sim.kubelet.runtime.shell import files, process
 from kube32_sim.kubelet.runtime.shell.environment import format_resolver_file
 from kube32_sim.kubelet.runtime.shell.sandbox import UnknownProgramError
@@ -358,11 +358,61 @@ async def test_volume_of_a_container_that_is_not_run_is_unknown(pod: FakePod, sc
     assert "does not know the contents of /shared/" in container.fallback_reason
 
 
+@pytest.mark.parametrize(
+    ("spec", "log"),
+    [
+        ({"subdomain": "db"}, "web web web.db.default.svc.cluster.local"),
+        ({"subdomain": "db", "hostnameOverride": "a.b"}, "a.b a a.b"),
+        (
+            {"subdomain": "db", "setHostnameAsFQDN": True},
+            "web.db.default.svc.cluster.local web web.db.default.svc.cluster.local",
+        ),
+    ],
+)
+async def test_hostname_follows_the_spec(pod: FakePod, spec: dict[str, Any], log: str) -> None:
+    pod.pod["spec"] |= spec
+    await pod.start("echo $(hostname) $(hostname -s) $(hostname -f)")
+    assert pod.logs["main"] == f"{log}\n"
+
+
+async def test_id_lists_the_groups_of_the_pod(pod: FakePod) -> None:
+    pod.pod["spec"]["securityContext"] = {"runAsUser": 5, "runAsGroup": 8, "fsGroup": 7, "supplementalGroups": [9, 8]}
+    await pod.start("id; id -G")
+    assert pod.logs["main"] == "uid=5 gid=8 groups=8,7,9\n8 7 9\n"
+
+
+@pytest.mark.parametrize(
+    ("script", "spec"),
+    [
+        ("test $(id -u) != 0", {"securityContext": {"runAsNonRoot": True}}),
+        ("test $EUID != 0", {"securityContext": {"runAsNonRoot": True}}),
+        ("test $(whoami) != root", {"securityContext": {"runAsNonRoot": True}}),
+        ('test -n "$A"', {"env": [{"name": "A", "valueFrom": {"fileKeyRef": {"path": "env", "key": "A"}}}]}),
+        ("cat /etc/app/..data/mode", {"volumeMounts": CONFIG}),
+        ("test -f /c/tried || { touch /c/tried; exit 1; }", {"volumeMounts": [{"name": "claim", "mountPath": "/c"}]}),
+    ],
+)
+async def test_script_does_not_fail_for_what_only_a_real_node_knows(
+    pod: FakePod, script: str, spec: dict[str, Any]
+) -> None:
+    container = await pod.start(script, **spec)
+    assert container.script_exit is None
+    assert container.fallback_reason
+
+
+async def test_other_processes_can_write_to_the_log(pod: FakePod) -> None:
+    await pod.start("sleep infinity")
+    streams = await pod.exec("sh", "-c", "echo a; echo b > /proc/1/fd/1")
+    assert streams.stdout == b"a\n"
+    assert pod.logs["main"] == "b\n"
+
+
 async def test_probe_sees_the_files_of_the_script(pod: FakePod) -> None:
     await pod.start("touch /tmp/healthy; sleep 30; rm /tmp/healthy; sleep 600")
-    assert await pod.probe("cat", "/tmp/healthy") == (True, "", True)
+    assert await pod.probe("cat", "/tmp/healthy") == ProbeResult(success=True, output="", stable=True)
     await pod.clock.advance(30)
-    assert await pod.probe("cat", "/tmp/healthy") == (False, "cat: /tmp/healthy: No such file or directory\n", True)
+    output = "cat: /tmp/healthy: No such file or directory\n"
+    assert await pod.probe("cat", "/tmp/healthy") == ProbeResult(success=False, output=output, stable=True)
     assert not (await pod.probe("sh", "-c", "sleep 5")).success
 
 
