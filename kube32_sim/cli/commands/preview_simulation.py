@@ -33,7 +33,7 @@ _EXPECTED_TRIALS = 20  # of a search for the number of nodes, for the progress b
 
 
 class Answer(NamedTuple):
-    """The answer to a question. `is_failure` means that the drain, failure or rollout in question would go wrong."""
+    """The answer to a question. `is_failure` means that the drain or the change in question would go wrong."""
 
     text: str
     warnings: Sequence[str]
@@ -112,7 +112,8 @@ async def _check_survival(parsed: argparse.Namespace, simulator: Simulator, pred
     if pending := set(simulator.scheduler.cache.waiting).difference(failing):
         warnings.append(f"pods that are pending even without a failure: {format_names(sorted(pending))}")
     text = capacity_printer.render(parsed.profile, None, analysis, parsed.output)
-    return Answer(text, warnings, is_failure=bool(problems) or not analysis.is_survivable)
+    # Scripts rely on status 0 for either answer, and read it from the JSON output.
+    return Answer(text, warnings, is_failure=bool(problems))
 
 
 async def _count_pods(parsed: argparse.Namespace, simulator: Simulator, manifests: Sequence[Manifest]) -> Answer:

@@ -258,7 +258,7 @@ def test_how_many_option_reports_unlimited_capacity(files: Path, capsys: pytest.
 @pytest.mark.parametrize("output", ["table", "wide"])
 def test_zone_names_are_escaped_for_terminal(output: str, files: Path, capsys: pytest.CaptureFixture[str]) -> None:
     write(files / "nodes.yaml", node("a", "z\x1b[2J"), node("b", "z\x1b[2J"))
-    assert preview("-f", "db.yaml", "--survive", "zone", "-o", output) == 1
+    assert preview("-f", "db.yaml", "--survive", "zone", "-o", output) == 0
     assert preview("-f", "db.yaml", "--how-many", "--survive", "zone", "-o", output) == 0
     out = capsys.readouterr().out
     assert "\\x1b[2J" in out
@@ -283,7 +283,7 @@ def test_survive_option_reports_whether_pods_fit_after_failure(capsys: pytest.Ca
     assert capsys.readouterr().out.startswith(
         "The cluster survives the loss of any node: all pods fit on the other nodes.\n"
     )
-    assert preview("-f", "web.yaml", "--survive", "zone") == 1
+    assert preview("-f", "web.yaml", "--survive", "zone") == 0
     out = capsys.readouterr().out
     assert out.startswith(
         "Pods that do not fit even without a failure: default/web-3.\n2 of 2 zone failures would leave pods pending"

@@ -90,7 +90,7 @@ def test_preview_of_a_file_subtracts_running_pods(
     code = main.run(["preview", "-f", manifest, "--nodes", nodes, "--profile", profile, *options])
     out = capsys.readouterr().out
     assert expected in out
-    assert code == (("<none>" in out and not options) or "--survive" in options)
+    assert code == ("<none>" in out and not options)
 
 
 @pytest.mark.sample(2)

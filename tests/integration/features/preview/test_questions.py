@@ -43,7 +43,7 @@ def quota(**hard):
 )
 def test_survive_fails_nodes_as_they_really_fail(preview_files, app, survives):
     code, status, _ = preview_files(MACHINES, [app], "--survive", "node")
-    assert (status["survival"]["survives"], code) == (survives, 0 if survives else 1)
+    assert (status["survival"]["survives"], code) == (survives, 0)
 
 
 @pytest.mark.parametrize("workload", [objects.pod_manifest(), web(1)])
