@@ -19,7 +19,7 @@ MAX_INT_DIGITS = 100_000  # in an operations file; parsing an integer takes quad
 
 
 def run(parsed: argparse.Namespace) -> int:
-    """Run the requested preview. Return 1 if the apply, the drain or a node failure would go wrong, or else 0.
+    """Run the requested preview. Return 1 if the apply or the drain would go wrong, or else 0.
 
     Raises ManifestError, PreviewError or KubeconfigError for unusable input, and OptionError for conflicting options.
     """
