@@ -207,6 +207,9 @@ class PodManager:
             entry.resize_due = True
         if entry.state is not None and not entry.resume_due and get_annotations(entry.pod) != get_annotations(pod):
             self._advance(entry, entry.state, self._clock.now())  # The old annotations apply up to now.
+            entry.runtime.cached = cached
+            if not self._on_board:
+                entry.runtime.warn_about_memory_limits()
         entry.runtime.cached = cached
         entry.due = 0.0
 
@@ -402,6 +405,8 @@ class PodManager:
             self._set_grant(entry, grant)
         if self._on_board:
             return self._admit_on_board(entry, state, next(iter(config_errors), None), module, now)
+        if entry.state is None:
+            entry.runtime.warn_about_memory_limits()
         if mount_error is not None:
             return pod_lifecycle.reject_pod(state, mount_error, now)
         if not self._allocate_ip(entry):

@@ -73,6 +73,9 @@ class PodHandle(Protocol):
     def write_log(self, container: Container, data: bytes, stream: Stream, time: float) -> None:
         """Append a script's output to a container's log, unless another source sets the log."""
 
+    def warn(self, text: str) -> None:
+        """Tell the user that a real node would treat the pod differently."""
+
     def wake(self) -> None:
         """Make the kubelet sync the pod."""
 

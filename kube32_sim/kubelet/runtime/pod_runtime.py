@@ -8,8 +8,11 @@ from collections.abc import Callable, Iterable, Sequence
 from math import inf
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
+from kube32_sim.apimachinery.meta import get_annotations, get_nested
+from kube32_sim.apimachinery.quantity import is_quantity, parse_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.apis.sim.annotations import MEMORY_USAGE
 from kube32_sim.apis.sim.container_behaviors import ContainerBehavior, ImagePull, Run
 from kube32_sim.client import Client
 from kube32_sim.kubelet.admission import is_wasm_container
@@ -35,6 +38,7 @@ if TYPE_CHECKING:
     from kube32_sim.kubelet.runtime.shell.sandbox import PodSandbox
 
 MAX_TERMINATION_MESSAGE_LENGTH = 4096
+MIN_MEMORY_LIMIT = 1 << 20  # bytes; the container runtime's own setup needs more
 IMPORTED_REASON = "it was already running when it was imported"
 
 _SUCCESS = ProbeResult(success=True)
@@ -360,11 +364,34 @@ class PodRuntime:
                 # Equal texts are reported once, so the text must tell commands apart.
                 command = textwrap.shorten(" ".join([*spec.get("command", ()), *spec.get("args", ())])[:1000], 80)
                 subject = f"image {spec.get('image')}" + (f", command `{command}`" if command else "")
-                self._node.runtime.warn(
-                    f"pod/{self.key[1]}",
+                self.warn(
                     f'container "{spec["name"]}" ({subject}) succeeded by default, because its command was not run: '
-                    f"{container.fallback_reason}; use a ContainerBehavior to choose its result",
+                    f"{container.fallback_reason}; use a ContainerBehavior to choose its result"
                 )
+
+    def warn_about_memory_limits(self) -> None:
+        """Warn if a real Linux node would kill the pod's containers, because the simulator enforces no limits."""
+        pod = self.pod
+        specs = (*pod["spec"]["containers"], *filter(is_sidecar, pod["spec"].get("initContainers") or ()))
+        limits = []
+        for spec in specs:
+            text = get_nested(spec, "resources.limits.memory")
+            if text and is_quantity(text) and not is_wasm_container(pod, spec) and (limit := parse_value(text)):
+                limits.append(limit)
+                if limit < MIN_MEMORY_LIMIT:
+                    self.warn(
+                        f'container "{spec["name"]}" has a memory limit of {text}, with which it could not start on '
+                        "a real node; check the unit"
+                    )
+        usage = get_annotations(pod).get(MEMORY_USAGE) if len(limits) == len(specs) else None
+        if usage and is_quantity(usage) and parse_value(usage) > sum(limits):
+            self.warn(
+                f"the memory usage of {usage} exceeds the pod's limits, which are not enforced; "
+                "use a ContainerBehavior with the reason OOMKilled"
+            )
+
+    def warn(self, text: str) -> None:
+        self._node.runtime.warn(f"pod/{self.key[1]}", text)
 
     def release(self) -> None:
         """End all attempts and free the pod's files."""

@@ -230,6 +230,33 @@ async def test_job_that_succeeds_without_running_its_command_causes_a_warning(
     assert caplog.messages.count(warning) == 1
 
 
+async def test_memory_limits_that_a_real_node_would_enforce_cause_warnings(pods: PodCluster) -> None:
+    requests = pods.cluster.log_requests()
+    await pods.create(container(resources={"limits": {"memory": "64Mi"}}))
+    await pods.create(container(resources={"limits": {"memory": "128"}}), name="tiny")
+    for usage in ("60Mi", "2Gi"):
+        annotations = {"sim.kube32.io/memory-usage": usage}
+        await pods.client.patch(PODS, "default", "p", {"metadata": {"annotations": annotations}})
+        await pods.cluster.settle()
+    too_small, exceeded = requests.pop_warnings()
+    assert "memory limit of 128," in too_small
+    assert "memory usage of 2Gi exceeds" in exceeded
+
+
+async def test_volume_that_exceeds_its_size_limit_causes_a_warning(pods: PodCluster) -> None:
+    requests = pods.cluster.log_requests()
+    await pods.create(
+        container(
+            command=["sh", "-c", "echo a > /small/f; dd if=/dev/zero of=/large/f bs=1024 count=100"],
+            volumeMounts=[{"name": name, "mountPath": f"/{name}"} for name in ("small", "large")],
+        ),
+        volumes=[{"name": name, "emptyDir": {"sizeLimit": "64Ki"}} for name in ("small", "large")],
+        restartPolicy="Never",
+    )
+    (warning,) = requests.pop_warnings()
+    assert 'volume "large" exceeds its sizeLimit' in warning
+
+
 async def test_init_container_that_is_not_run_causes_a_warning_when_its_pod_succeeds(pods: PodCluster) -> None:
     requests = pods.cluster.log_requests()
     await pods.create(script("true"), initContainers=[script("migrate; exit 1", "init")], restartPolicy="Never")

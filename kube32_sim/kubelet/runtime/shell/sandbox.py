@@ -391,8 +391,12 @@ class PodSandbox:
             read_input=read_input or _read_nothing,
             refresh_volume=self._volumes.refresh,
             signal_container=lambda name: attempt.process.send_signal(name) if attempt.process else None,
-            notify_files_changed=self._owner.notify_files_changed,
+            notify_files_changed=self._on_files_changed,
         )
+
+    def _on_files_changed(self) -> None:
+        self._volumes.warn_about_size_limits()
+        self._owner.notify_files_changed()
 
     async def _run_script(
         self, container: Container, command: Sequence[str], write_output: Callable[[bytes, Stream, float], None]

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from functools import partial
 
+from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.quantity import parse_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kubelet.runtime.container import Container, PodHandle
 from kube32_sim.kubelet.runtime.shell.environment import (
@@ -45,6 +47,7 @@ class PodVolumes:
         self._now = now
         self._is_run = is_run
         self._volumes: dict[str, Volume] = {}
+        self._size_limits: dict[str, int] = {}  # in bytes, of the volumes that have not exceeded theirs yet
         self._usage = DiskUsage()
 
     async def mount(self, container: Container, variables: Mapping[str, str]) -> ContainerFiles:
@@ -76,6 +79,17 @@ class PodVolumes:
         """Give back the space that an ended attempt used outside the pod's volumes."""
         self._usage.used = sum(volume.root.measure() for volume in self._volumes.values() if not volume.projected)
 
+    def warn_about_size_limits(self) -> None:
+        """Warn once about each `emptyDir` that has outgrown its `sizeLimit`."""
+        for name, limit in list(self._size_limits.items()):
+            # The usage of the whole pod is known without a walk through the volume.
+            if self._usage.used > limit and self._volumes[name].root.measure() > limit:
+                del self._size_limits[name]
+                self._owner.warn(
+                    f'volume "{name}" exceeds its sizeLimit, which is not enforced; '
+                    "a real node would evict the pod or fail the write"
+                )
+
     async def refresh(self, volume: Volume) -> None:
         """Fill a projected volume from the current ConfigMaps, Secrets and pod."""
         spec = self._find_spec(volume.name)
@@ -106,6 +120,8 @@ class PodVolumes:
         root = Node("directory", 0o777, self._now())
         if any(spec.get(kind) is not None for kind in _PROJECTED_TYPES):
             return Volume(name, root, projected=True)
+        if limit := parse_value(get_nested(spec, "emptyDir.sizeLimit") or "0"):
+            self._size_limits[name] = limit
         # Claims, host paths and other volumes may hold files from before the pod started.
         root.complete = spec.get("emptyDir") is not None
         return Volume(name, root, partial(self._are_writers_run, name))
