@@ -70,6 +70,9 @@ class FakePod:
 
     def wake(self) -> None: ...
 
+    def warn_if_never_ending(self, container: Container) -> None:
+        pass
+
     def notify_files_changed(self) -> None: ...
 
     async def start(self, script: str | None = None, name: str = "main", **spec: Any) -> Container:

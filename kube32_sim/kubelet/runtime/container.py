@@ -79,6 +79,9 @@ class PodHandle(Protocol):
     def wake(self) -> None:
         """Make the kubelet sync the pod."""
 
+    def warn_if_never_ending(self, container: Container) -> None:
+        """Warn if a pod that is meant to finish never will, because a container's command is not run."""
+
     def notify_files_changed(self) -> None:
         """Report that the pod's files have changed, so that exec probes may have a different answer."""
 
@@ -165,6 +168,7 @@ class Container:
         self.runs_script = False
         self.fallback_reason = reason
         self.fell_back_at = self.owner.clock.now()
+        self.owner.warn_if_never_ending(self)
         self.owner.wake()
 
     def on_stop(self, callback: Callable[[], object]) -> None:

@@ -278,6 +278,7 @@ class PodRuntime:
         self.containers[attempt.name] = container
         if not attempt.restart_count:  # A restart does not always follow a check.
             container.environment_sources = self.environment_sources
+        self.warn_if_never_ending(container)
         logs = self._node.runtime.logs
         if resumed and logs.has_output(self.pod, attempt.name, attempt.restart_count):
             container.logged_until = self.clock.now()  # A fork has inherited the log.
@@ -361,13 +362,29 @@ class PodRuntime:
                 continue
             run = self._get_run(container)
             if run.duration is None and run.exit_code is None:
-                # Equal texts are reported once, so the text must tell commands apart.
-                command = textwrap.shorten(" ".join([*spec.get("command", ()), *spec.get("args", ())])[:1000], 80)
-                subject = f"image {spec.get('image')}" + (f", command `{command}`" if command else "")
-                self.warn(
-                    f'container "{spec["name"]}" ({subject}) succeeded by default, because its command was not run: '
-                    f"{container.fallback_reason}; use a ContainerBehavior to choose its result"
-                )
+                self._warn_about_default(container, "succeeded by default")
+
+    def warn_if_never_ending(self, container: Container) -> None:
+        if container.resumed or self._node.on_board or not container.fallback_reason:
+            return
+        pod = self.pod
+        # Other policies are also those of servers, such as JupyterHub's.
+        if pod["spec"].get("restartPolicy") != "Never" or self._get_run(container).duration is not None:
+            return
+        spec, kind = find_container(pod, container.name)
+        is_endless = kind == "container" and sources.get_default_duration(pod, spec, kind) == inf
+        if is_endless and sources.parse_annotations(pod).duration is None:
+            self._warn_about_default(container, "runs until it is stopped")
+
+    def _warn_about_default(self, container: Container, result: str) -> None:
+        spec = container.spec
+        # Equal texts are reported once, so the text must tell commands apart.
+        command = textwrap.shorten(" ".join([*spec.get("command", ()), *spec.get("args", ())])[:1000], 80)
+        subject = f"image {spec.get('image')}" + (f", command `{command}`" if command else "")
+        self.warn(
+            f'container "{spec["name"]}" ({subject}) {result}, because its command was not run: '
+            f"{container.fallback_reason}; use a ContainerBehavior to choose its result"
+        )
 
     def warn_about_memory_limits(self) -> None:
         """Warn if a real Linux node would kill the pod's containers, because the simulator enforces no limits."""

@@ -257,6 +257,18 @@ async def test_volume_that_exceeds_its_size_limit_causes_a_warning(pods: PodClus
     assert 'volume "large" exceeds its sizeLimit' in warning
 
 
+async def test_pod_that_never_finishes_because_its_command_is_not_run_causes_a_warning(pods: PodCluster) -> None:
+    requests = pods.cluster.log_requests()
+    await pods.create(script("python app.py"), name="server", restartPolicy="OnFailure")
+    await pods.create(script("sleep infinity"), name="idle", restartPolicy="Never")
+    assert not requests.pop_warnings()
+
+    await pods.create(script("python app.py"), container("direct", command=["python"]), restartPolicy="Never")
+    warnings = requests.pop_warnings()
+    assert len(warnings) == 2
+    assert all("runs until it is stopped, because its command was not run" in warning for warning in warnings)
+
+
 async def test_init_container_that_is_not_run_causes_a_warning_when_its_pod_succeeds(pods: PodCluster) -> None:
     requests = pods.cluster.log_requests()
     await pods.create(script("true"), initContainers=[script("migrate; exit 1", "init")], restartPolicy="Never")
