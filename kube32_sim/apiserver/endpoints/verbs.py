@@ -439,7 +439,10 @@ class ResourceHandler:
                 return await self._remote_command_handler(context)
             if self._node_storage_handler.serves(context):
                 return await self._node_storage_handler(context)
-            raise await connections.build_connect_error(self._registry, context.to_write_request())
+            error = await connections.build_connect_error(self._registry, context.to_write_request())
+            # kr8s retries a port forward forever, and never shows the error.
+            self.streams.rejections.log_limit(name, error.message)
+            raise error
         context.accepted = negotiation.negotiate(accept, context.resource_type, table=name in ("status", "scale"))
         if name == "scale":
             return await self._handle_scale(context)

@@ -434,6 +434,13 @@ async def test_exec_reports_that_it_lacks_the_image(cluster, http, caplog) -> No
     assert "sandbox" not in caplog.text
 
 
+async def test_rejected_port_forward_is_logged_once(cluster, caplog) -> None:
+    for _ in range(2):
+        code, message = await get_error(cluster, "/api/v1/namespaces/default/pods/p/portforward?ports=80")
+    assert code == 501
+    assert caplog.text.count(message) == 1
+
+
 async def test_tar_reports_errors(cluster, http) -> None:
     await start_pod(cluster, "q", command=["sleep", "infinity"])
     assert b"invalid archive" in (await extract(http, b"x" * 512, "xf", "-")).stderr
