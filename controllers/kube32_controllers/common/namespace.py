@@ -53,7 +53,10 @@ def reconcile_namespace(namespace: JsonObject, content: Sequence[RemainingObject
     if "deletionTimestamp" not in namespace["metadata"] or FINALIZER not in namespace["spec"].get("finalizers", []):
         return ReconcileResult()
     name = namespace["metadata"]["name"]
-    if not content:
+    # A namespace that other finalizers hold must first stop reporting that it has content.
+    is_held = namespace["metadata"].get("finalizers") or len(namespace["spec"]["finalizers"]) > 1
+    old = namespace.get("status", {}).get("conditions", [])
+    if not content and (not is_held or calculate_conditions(old, content, now) == old):
         return ReconcileResult((_build_finalize_update(namespace),))
     cause = Cause(
         COMPONENT, "NamespaceDeleted", f"namespace {name} is being deleted", build_object_ref("Namespace", namespace)
@@ -65,7 +68,6 @@ def reconcile_namespace(namespace: JsonObject, content: Sequence[RemainingObject
             meta = obj["metadata"]
             if "deletionTimestamp" not in meta:
                 deletes.append(Delete(resource, name, meta["name"], meta["uid"], continue_on_error=True, cause=cause))
-    old = namespace.get("status", {}).get("conditions", [])
     if deletes:  # Successful deletions trigger another pass, so only a failure needs to be reported now.
         on_failure = {"status": {"conditions": calculate_conditions(old, content, now, failed=True)}}
         return ReconcileResult((*deletes, Patch(NAMESPACES, "", name, {}, "status", failure_patch=on_failure)))
@@ -82,6 +84,8 @@ def _build_finalize_update(namespace: JsonObject) -> Update:
 
 
 def _describe_remaining_content(content: Sequence[RemainingObjects]) -> tuple[str, str, str]:
+    if not content:
+        return "False", "ContentRemoved", "All content successfully removed"
     parts = (f"{kind.type_name} has {len(kind.objects) + kind.omitted} resource instances" for kind in content)
     return "True", "SomeResourcesRemain", f"Some resources are remaining: {', '.join(parts)}"
 

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from kube32_controllers.common.job.controller import JobController, find_finished_condition, is_managed, reconcile_job
 from kube32_controllers.common.job.pods import COMPONENT, TRACKING_FINALIZER, has_tracking_finalizer
 from kube32_controllers.common.util.ownership import MIN_AGE, AdoptingController, get_controller_of
-from kube32_controllers.common.util.pod_control import is_namespace_terminating
+from kube32_controllers.common.util.pod_control import get_workload
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import JOBS, PODS, Resource
 from kube32_sim.client.runtime.controller import Lister, Patch, ReconcileResult
@@ -37,14 +37,9 @@ class UpstreamJobController(JobController, AdoptingController):
         )
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        namespace, name, *deleted_uid = key.split("/")  # The key of a deleted Job ends with its UID.
-        job = None if deleted_uid else lister.get(JOBS, namespace, name)
-        if (
-            job is None
-            or find_finished_condition(job)
-            or not is_managed(job)
-            or is_namespace_terminating(lister, namespace)
-        ):
+        deleted_uid = key.split("/")[2:]  # The key of a deleted Job ends with its UID.
+        job = None if deleted_uid else get_workload(JOBS, key, lister)
+        if job is None or find_finished_condition(job) or not is_managed(job):
             uid = job["metadata"]["uid"] if job else "".join(deleted_uid)
             self._failed_pods.pop(uid, None)
             return super().reconcile(key, lister, now)

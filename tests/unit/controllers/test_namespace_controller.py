@@ -51,7 +51,10 @@ def test_terminating_namespace_content_is_deleted():
 
 
 def test_empty_namespace_loses_only_kubernetes_finalizer():
-    (update,) = reconcile_namespace(make_namespace(finalizers=["kubernetes", "example.com/x"]), [], NOW).actions
+    namespace = make_namespace(finalizers=["kubernetes", "example.com/x"])
+    (report,) = reconcile_namespace(namespace, [], NOW).actions
+    assert {condition["status"] for condition in report.patch["status"]["conditions"]} == {"False"}
+    (update,) = reconcile_namespace(namespace | report.patch, [], NOW).actions
     assert isinstance(update, Update)
     assert update.subresource == "finalize"
     assert update.obj["spec"]["finalizers"] == ["example.com/x"]

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 import orjson
 
+from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
 from kube32_sim.apimachinery.util.clock import parse_time
@@ -152,9 +153,17 @@ def is_namespace_terminating(lister: Lister, namespace: str) -> bool:
 
 
 def get_workload(resource: Resource, key: str, lister: Lister) -> JsonObject | None:
-    """Return the object with the key `namespace/name`, or None if it is missing or its namespace is terminating."""
+    """Return the object with the key `namespace/name`, or None if it is missing.
+
+    In a terminating namespace, the object is returned with the namespace's deletionTimestamp. Its controller then
+    updates the status, but does not attempt creations that would be rejected.
+    """
     namespace, _, name = key.partition("/")
-    return None if is_namespace_terminating(lister, namespace) else lister.get(resource, namespace, name)
+    workload = lister.get(resource, namespace, name)
+    deleted = get_nested(lister.get(NAMESPACES, "", namespace) or {}, "metadata.deletionTimestamp")
+    if workload is None or not deleted:
+        return workload
+    return {**workload, "metadata": {"deletionTimestamp": deleted, **workload["metadata"]}}
 
 
 def find_earliest_after(now: float, times: Iterable[float | None]) -> float | None:

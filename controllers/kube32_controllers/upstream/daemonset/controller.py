@@ -24,8 +24,8 @@ from kube32_controllers.common.util.pod_control import (
     compute_template_hash,
     find_earliest_after,
     get_creation_time,
-    get_workload,
     is_available,
+    is_namespace_terminating,
     resolve_int_or_percent,
 )
 from kube32_controllers.common.util.status import build_status_patch
@@ -279,11 +279,18 @@ class DaemonSetController(AdoptingController):
         return super().map_to_keys(resource, obj, lister)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        owner = get_workload(DAEMONSETS, key, lister)
+        namespace, _, name = key.partition("/")
+        owner = lister.get(DAEMONSETS, namespace, name)
         if owner is None or is_terminating(owner):
             self._backoffs.pop(key, None)
             return ReconcileResult()
         history = RevisionHistory(DAEMONSETS, self.kind, owner, lister, HASH_LABEL)
+        if is_namespace_terminating(lister, namespace):  # Pods can no longer be created, so only update the status.
+            pods = self.list_controlled(owner, lister)
+            nodes = self._nodes.list_nodes(lister)
+            plan = reconcile_daemonset(owner, pods, nodes, now, _get_revision_hash(history.latest))
+            patches = (action for action in plan.actions if isinstance(action, Patch))
+            return ReconcileResult(tuple(patch for patch in patches if patch.resource == DAEMONSETS))
         # Pods are labeled with the hash of the latest revision, so that revision must exist first.
         if actions := history.sync():
             return ReconcileResult(tuple(actions))
