@@ -282,11 +282,6 @@ def method_not_supported(group: str, plural: str, verb: str, reason: str = "") -
     return ApiError(405, "MethodNotAllowed", message, _build_status_details(group, plural, ""))
 
 
-def build_crd_terminating_error(group: str, plural: str, reason: str) -> ApiError:
-    """Return a 405 for creating a custom resource while its CRD is terminating."""
-    return ApiError(405, "MethodNotAllowed", reason, _build_status_details(group, plural, ""))
-
-
 def build_scale_missing_error(group: str, plural: str, name: str, path: str) -> ApiError:
     """Return a 404 for the scale subresource of a custom resource that has no replicas field (a 500 upstream)."""
     message = f'the spec replicas field "{path}" does not exist'

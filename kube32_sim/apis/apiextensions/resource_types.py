@@ -144,8 +144,8 @@ class CustomResourceStrategy(Strategy):
         if custom_type.deleted:
             raise errors.path_not_found()
         if custom_type.terminating:
-            raise errors.build_crd_terminating_error(
-                context.resource_type.group, context.resource_type.plural, TERMINATING_MSG
+            raise errors.forbidden(
+                context.resource_type.group, context.resource_type.plural, context.name, TERMINATING_MSG
             )
 
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:

@@ -37,8 +37,7 @@ async def evict(registry: Registry, request: WriteRequest, eviction: JsonObject)
     The pod is normally deleted. If `registry.moves_evicted_pods` is set, an eligible Wasm pod is migrated instead.
 
     Raises:
-        ApiError: 429 if the budget allows no disruption, or 400 if several budgets match the pod (upstream returns
-            500).
+        ApiError: 429 if the budget allows no disruption, or 500 if several budgets match the pod.
     """
     if (eviction.get("metadata") or {}).get("name", "") != request.name:
         raise errors.bad_request("name in URL does not match name in Eviction object")
@@ -117,7 +116,8 @@ async def _consume_budget(registry: Registry, request: WriteRequest, pod: JsonOb
         if compile_label_selector(budget.get("spec", {}).get("selector")).matches(labels)
     ]
     if len(budgets) > 1:
-        raise errors.bad_request(MULTIPLE_BUDGETS_MESSAGE)
+        # The Eviction API documents this code, and drain tools recognize the misconfiguration by it.
+        raise errors.ApiError(500, "", MULTIPLE_BUDGETS_MESSAGE)
     if not budgets or (not is_ready(pod) and _allows_unhealthy_eviction(budgets[0])):
         return
 

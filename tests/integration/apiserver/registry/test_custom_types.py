@@ -59,8 +59,8 @@ async def test_terminating_crd_is_removed_with_its_last_object(cluster: Cluster)
 
     error = await expect_error(cluster.client.create(WIDGETS, "default", custom_object("late")))
     assert (error.code, error.message) == (
-        405,
-        "create not allowed while custom resource definition is terminating",
+        403,
+        'widgets.example.com "late" is forbidden: create not allowed while custom resource definition is terminating',
     )
     await cluster.client.patch(WIDGETS, "default", "held", {"metadata": {"finalizers": None}})
     await cluster.settle()

@@ -181,12 +181,12 @@ async def test_eviction_is_rejected_when_disrupted_pods_map_is_too_big(cluster: 
     assert "DisruptedPods map too big" in error.message
 
 
-async def test_pod_with_two_budgets_returns_400(cluster: Cluster) -> None:
+async def test_pod_with_two_budgets_returns_500(cluster: Cluster) -> None:
     await create_pods_with_budget(cluster, allowed=3)
     select_all: JsonObject = {"metadata": {"name": "all"}, "spec": {"selector": {}, "minAvailable": 0}}
     await cluster.client.create(BUDGETS, "default", select_all)
     error = await expect_error(evict(cluster, "p0"))
-    assert (error.code, error.reason) == (400, "BadRequest")
+    assert (error.code, error.reason) == (500, "")
     assert "more than one PodDisruptionBudget" in error.message
     await cluster.client.delete(BUDGETS, "default", "all")
     await cluster.client.create(BUDGETS, "default", {**select_all, "spec": {"minAvailable": 0}})  # selects nothing
