@@ -84,6 +84,22 @@ def _get_account_name(secret: JsonObject) -> str:
     return name
 
 
+def _get_token_key(secret: JsonObject) -> str:
+    """Return `namespace/name/account`. The key names the account because a deleted Secret no longer can."""
+    return f"{secret['metadata']['namespace']}/{secret['metadata']['name']}/{_get_account_name(secret)}"
+
+
+def _plan_reference_removal(account: JsonObject | None, secret_name: str) -> ReconcileResult:
+    """Return a result that removes a deleted token Secret from its ServiceAccount's `secrets`."""
+    references = (account or {}).get("secrets", [])
+    others = [reference for reference in references if reference.get("name") != secret_name]
+    if account is None or others == references:
+        return ReconcileResult()
+    metadata = account["metadata"]
+    patch = {"metadata": {"resourceVersion": metadata["resourceVersion"]}, "secrets": others or None}
+    return ReconcileResult((Patch(SERVICE_ACCOUNTS, metadata["namespace"], metadata["name"], patch),))
+
+
 class ServiceAccountTokenController(Controller):
     """Populates ServiceAccount token Secrets, and deletes those whose ServiceAccount no longer exists.
 
@@ -99,16 +115,18 @@ class ServiceAccountTokenController(Controller):
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         metadata = obj["metadata"]
         if resource == SECRETS:
-            return (f"{metadata['namespace']}/{metadata['name']}",) if obj.get("type") == TOKEN_SECRET_TYPE else ()
+            return (_get_token_key(obj),) if obj.get("type") == TOKEN_SECRET_TYPE else ()
         secrets = lister.list(SECRETS, metadata["namespace"])
         return [
-            f"{metadata['namespace']}/{secret['metadata']['name']}"
+            _get_token_key(secret)
             for secret in secrets
             if secret.get("type") == TOKEN_SECRET_TYPE and _get_account_name(secret) == metadata["name"]
         ]
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        namespace, _, name = key.partition("/")
+        namespace, name, last_account = key.split("/", 2)
         secret = lister.get(SECRETS, namespace, name)
-        account = lister.get(SERVICE_ACCOUNTS, namespace, _get_account_name(secret)) if secret is not None else None
+        if secret is None:
+            return _plan_reference_removal(lister.get(SERVICE_ACCOUNTS, namespace, last_account), name)
+        account = lister.get(SERVICE_ACCOUNTS, namespace, _get_account_name(secret))
         return reconcile_token(secret, account, self._ca, self._key)

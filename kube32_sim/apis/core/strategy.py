@@ -13,7 +13,7 @@ from kube32_sim.apis.core.event_strategy import EventStrategy
 
 NAME_LABEL = "kubernetes.io/metadata.name"
 KUBERNETES_FINALIZER = "kubernetes"
-_ENFORCE_MOUNTABLE_SECRETS = "kubernetes.io/enforce-mountable-secrets"
+ENFORCE_MOUNTABLE_SECRETS = "kubernetes.io/enforce-mountable-secrets"
 
 
 class NodeStrategy(Strategy):
@@ -142,11 +142,11 @@ class ServiceAccountStrategy(Strategy):
         _clean_secret_references(obj)
 
     def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        was_annotated = old is not None and _ENFORCE_MOUNTABLE_SECRETS in (old["metadata"].get("annotations") or {})
-        if was_annotated or _ENFORCE_MOUNTABLE_SECRETS not in (obj["metadata"].get("annotations") or {}):
+        was_annotated = old is not None and ENFORCE_MOUNTABLE_SECRETS in (old["metadata"].get("annotations") or {})
+        if was_annotated or ENFORCE_MOUNTABLE_SECRETS not in (obj["metadata"].get("annotations") or {}):
             return []
         reason = "deprecated in v1.32+; prefer separate namespaces to isolate access to mounted secrets"
-        return [f"metadata.annotations[{_ENFORCE_MOUNTABLE_SECRETS}]: {reason}"]
+        return [f"metadata.annotations[{ENFORCE_MOUNTABLE_SECRETS}]: {reason}"]
 
 
 def _clean_secret_references(account: JsonObject) -> None:

@@ -73,9 +73,9 @@ def test_token_secret_is_deleted_without_matching_account() -> None:
 def test_account_event_enqueues_its_token_secrets() -> None:
     lister = FakeLister({SECRETS: [secret(), {"metadata": {"name": "other", "namespace": "ns"}, "type": "Opaque"}]})
     controller = ServiceAccountTokenController("", KEY)
-    assert list(controller.map_to_keys(SERVICE_ACCOUNTS, ACCOUNT, lister)) == ["ns/s"]
-    assert list(controller.map_to_keys(SECRETS, secret(), lister)) == ["ns/s"]
-    assert controller.reconcile("ns/s", lister, NOW).actions == (Delete(SECRETS, "ns", "s", "s1"),)
+    assert list(controller.map_to_keys(SERVICE_ACCOUNTS, ACCOUNT, lister)) == ["ns/s/sa"]
+    assert list(controller.map_to_keys(SECRETS, secret(), lister)) == ["ns/s/sa"]
+    assert controller.reconcile("ns/s/sa", lister, NOW).actions == (Delete(SECRETS, "ns", "s", "s1"),)
 
 
 async def test_token_authenticates_only_while_stored_in_secret(virtual_cluster: Cluster) -> None:

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import zlib
+from collections.abc import Iterator
 
+from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import ALPHABET
 from kube32_sim.apis.core.pod.token_volume import TOKEN_MOUNT_PATH, TOKEN_VOLUME_PREFIX, build_token_volume
+from kube32_sim.apis.core.strategy import ENFORCE_MOUNTABLE_SECRETS
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
 
@@ -36,8 +39,37 @@ def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteCon
             )
     elif account.get("imagePullSecrets") and not spec.get("imagePullSecrets"):
         spec["imagePullSecrets"] = [dict(secret) for secret in account["imagePullSecrets"]]
+    if account and get_annotations(account).get(ENFORCE_MOUNTABLE_SECRETS, "").lower() in ("true", "t", "1"):
+        _check_secret_references(obj, account, context)
     if config.token_volumes and _should_mount_token(spec, account or {}):
         _mount_token(obj, context.namespace)
+
+
+def _check_secret_references(pod: JsonObject, account: JsonObject, context: WriteContext) -> None:
+    """Reject a pod that uses a Secret that its service account does not list."""
+    reason = f"is not allowed because service account {account['metadata']['name']} does not reference that"
+    listed = {secret.get("name") for secret in account.get("secrets") or ()}
+    for use, name in _iter_secret_uses(pod["spec"]):
+        if name and name not in listed:
+            raise build_forbidden_error(context, pod, f'{use} secret.secretName="{name}" {reason} secret')
+    for index, secret in enumerate(pod["spec"].get("imagePullSecrets") or ()):
+        if secret not in (account.get("imagePullSecrets") or ()):
+            use = f'imagePullSecrets[{index}].name="{secret.get("name", "")}"'
+            raise build_forbidden_error(context, pod, f"{use} {reason} imagePullSecret")
+
+
+def _iter_secret_uses(spec: JsonObject) -> Iterator[tuple[str, str | None]]:
+    """Yield a description of each volume and environment source, and the name of its Secret if it has one."""
+    for volume in spec.get("volumes") or ():
+        yield "volume with", get_nested(volume, "secret.secretName")
+    for field, label in (("initContainers", "init container"), ("containers", "container")):
+        for container in spec.get(field) or ():
+            subject = f"{label} {container.get('name', '')} with"
+            for variable in container.get("env") or ():
+                name = get_nested(variable, "valueFrom.secretKeyRef.name")
+                yield f"{subject} envVar {variable.get('name', '')} referencing", name
+            for source in container.get("envFrom") or ():
+                yield f"{subject} envFrom referencing", get_nested(source, "secretRef.name")
 
 
 def _should_mount_token(spec: JsonObject, account: JsonObject) -> bool:
