@@ -1,4 +1,4 @@
-"""Remove the protection finalizers that admission adds to storage objects, once they are unused.
+"""Keep a protection finalizer on each storage object until it is terminating and unused.
 
     PersistentVolumeClaim     in use while a scheduled pod refers to it
     PersistentVolume          in use while it is Bound
@@ -33,9 +33,23 @@ def _is_deletion_candidate(resource: Resource, obj: JsonObject | None) -> bool:
 
 
 def _plan_finalizer_removal(resource: Resource, obj: JsonObject) -> ReconcileResult:
+    others = [name for name in obj["metadata"]["finalizers"] if name != _FINALIZERS[resource]]
+    return _plan_finalizers(resource, obj, others)
+
+
+def _plan_finalizer_restoration(resource: Resource, obj: JsonObject | None) -> ReconcileResult:
+    """Return a result that adds the protection finalizer again if a client removed it, as a replace does."""
+    if obj is None or is_terminating(obj):
+        return ReconcileResult()
+    finalizers = obj["metadata"].get("finalizers", [])
+    if _FINALIZERS[resource] in finalizers:
+        return ReconcileResult()
+    return _plan_finalizers(resource, obj, [*finalizers, _FINALIZERS[resource]])
+
+
+def _plan_finalizers(resource: Resource, obj: JsonObject, finalizers: list[str]) -> ReconcileResult:
     metadata = obj["metadata"]
-    others = [name for name in metadata["finalizers"] if name != _FINALIZERS[resource]]
-    changes = {"uid": metadata["uid"], "resourceVersion": metadata["resourceVersion"], "finalizers": others}
+    changes = {"uid": metadata["uid"], "resourceVersion": metadata["resourceVersion"], "finalizers": finalizers}
     return ReconcileResult((Patch(resource, metadata.get("namespace", ""), metadata["name"], {"metadata": changes}),))
 
 
@@ -102,7 +116,7 @@ def _uses_claim(pod: JsonObject, claim: JsonObject) -> bool:
 def reconcile_claim(claim: JsonObject | None, pods: Iterable[JsonObject]) -> ReconcileResult:
     """Return a result that removes a terminating claim's protection finalizer if no scheduled pod uses the claim."""
     if claim is None or not _is_deletion_candidate(CLAIMS, claim):
-        return ReconcileResult()
+        return _plan_finalizer_restoration(CLAIMS, claim)
     used = any(pod["spec"].get("nodeName") and _uses_claim(pod, claim) for pod in pods)
     return ReconcileResult() if used else _plan_finalizer_removal(CLAIMS, claim)
 
@@ -110,7 +124,7 @@ def reconcile_claim(claim: JsonObject | None, pods: Iterable[JsonObject]) -> Rec
 def reconcile_volume(volume: JsonObject | None) -> ReconcileResult:
     """Return a result that removes a terminating volume's protection finalizer if the volume is not Bound."""
     if volume is None or not _is_deletion_candidate(VOLUMES, volume):
-        return ReconcileResult()
+        return _plan_finalizer_restoration(VOLUMES, volume)
     used = (volume.get("status") or {}).get("phase") == "Bound"
     return ReconcileResult() if used else _plan_finalizer_removal(VOLUMES, volume)
 
@@ -184,5 +198,5 @@ class AttributesClassProtectionController(Controller):
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         volume_class = lister.get(ATTRIBUTES_CLASSES, "", key)
         if not _is_deletion_candidate(ATTRIBUTES_CLASSES, volume_class):
-            return ReconcileResult()
+            return _plan_finalizer_restoration(ATTRIBUTES_CLASSES, volume_class)
         return reconcile_attributes_class(volume_class, (*lister.list(CLAIMS), *lister.list(VOLUMES)))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from tests.conformance.controllers.lockstep import Lockstep, scenario
-from tests.support.objects import claim_manifest, manifest, pod
+from tests.support.objects import claim_manifest, manifest, pod, workload
 
 
 def volume(name: str, size: str = "1Gi", **spec):
@@ -159,3 +159,29 @@ async def attributes_class_protection(both: Lockstep) -> None:
     await both.delete("VolumeAttributesClass", "$NS-old")
     await both.delete("VolumeAttributesClass", "$NS-new")
     await both.delete("PersistentVolumeClaim", "a")
+
+
+@scenario
+async def volume_protection_is_restored(both: Lockstep) -> None:
+    await both.create("PersistentVolume", csi_volume("disk", persistentVolumeReclaimPolicy="Recycle"))
+    await both.create("PersistentVolumeClaim", claim("a"))
+    await both.patch("PersistentVolume", "$NS-disk", metadata={"finalizers": None})
+    await both.patch("PersistentVolumeClaim", "a", metadata={"finalizers": None})
+    await both.delete("PersistentVolumeClaim", "a")
+
+
+@scenario
+async def stateful_set_waits_for_terminating_claim(both: Lockstep) -> None:
+    await both.create("PersistentVolumeClaim", claim("data-web-0"))
+    await both.patch("PersistentVolumeClaim", "*", metadata={"finalizers": ["example.com/hold"]})
+    await both.delete("PersistentVolumeClaim", "*")
+    await both.create("StatefulSet", workload("web", volumeClaimTemplates=[claim("data")]))
+
+
+@scenario
+async def stateful_set_keeps_surplus_claim_while_unhealthy(both: Lockstep) -> None:
+    policy = {"whenScaled": "Delete"}
+    owner = workload("web", volumeClaimTemplates=[claim("data")], persistentVolumeClaimRetentionPolicy=policy)
+    await both.create("StatefulSet", owner)
+    await both.run_pods()
+    await both.patch("StatefulSet", "web", spec={"ordinals": {"start": 1}})

@@ -115,6 +115,7 @@ class _StatefulSetSync:
         self._ordinals = get_desired_ordinals(owner)
         self._condemned = sorted((ordinal for ordinal in pods if ordinal not in self._ordinals), reverse=True)
         self._min_ready = spec.get("minReadySeconds", 0)
+        self._parallel = spec.get("podManagementPolicy") == "Parallel"
         self._rolling = spec["updateStrategy"]["type"] == "RollingUpdate"
         self._partition = spec["updateStrategy"].get("rollingUpdate", {}).get("partition")
         self._templates = {
@@ -130,15 +131,24 @@ class _StatefulSetSync:
         pods = list(self._pods.values())
         actions: list[Action] = [status] if status.patch else []
         if not is_terminating(self._owner):
-            for ordinal, pod in self._pods.items():
-                actions += self._plan_identity_repair(ordinal, pod)
-            parallel = self._owner["spec"].get("podManagementPolicy") == "Parallel"
-            actions += self._sync_in_parallel() if parallel else self._sync_in_order()
+            for ordinal in self._list_repairable_ordinals():
+                actions += self._plan_identity_repair(ordinal, self._pods[ordinal])
+            actions += self._sync_in_parallel() if self._parallel else self._sync_in_order()
             live = {self._current, *map(get_revision, pods)}
             actions += self._history.truncate(lambda revision: revision["metadata"]["name"] in live)
         due = [compute_available_time(pod, self._min_ready) for pod in pods]
         due += [get_creation_time(pod) + MIN_AGE for pod in pods if is_finished(pod)]
         return ReconcileResult(tuple(actions), find_earliest_after(self._now, due))
+
+    def _list_repairable_ordinals(self) -> Iterable[int]:
+        """Return the ordinals whose labels and claim owners may be corrected now.
+
+        Under OrderedReady, upstream stops at a pod that is not healthy. So the claims of surplus pods are not yet given
+        up, and scaling up again does not save the claims of a pod that is already terminating.
+        """
+        if self._parallel or all(map(self._is_healthy, self._ordinals)):
+            return self._pods
+        return [ordinal for ordinal, pod in self._pods.items() if ordinal in self._ordinals and not is_terminating(pod)]
 
     def _sync_in_order(self) -> Iterable[Action]:
         for ordinal in self._ordinals:
@@ -215,7 +225,12 @@ class _StatefulSetSync:
         name = format_pod_name(self._owner, ordinal)
         if claims := list(self._plan_claim_creations(name)):
             return claims
-        if self._lister.get(PODS, self._namespace, name) or any(map(_awaits_deletion, self._list_claims(name))):
+        succeeded, failed = self._build_events("Create", f"Pod {name}")
+        existing = self._list_claims(name)
+        if claim := next(filter(is_terminating, existing), None):
+            error = f"pvc {claim['metadata']['name']} is being deleted"
+            return [replace(failed, message=failed.message.format(error=error))]
+        if self._lister.get(PODS, self._namespace, name) or any(map(_is_owned_by_pod, existing)):
             return []
         # A pod that the rolling update has not reached is recreated from the old template.
         held = self._status.get("currentReplicas", 0) if self._partition is None else self._partition
@@ -225,7 +240,6 @@ class _StatefulSetSync:
         cause = self._build_cause(
             "Missing" if revision == self._current else "RolledOut", f"has no pod with ordinal {ordinal}"
         )
-        succeeded, failed = self._build_events("Create", f"Pod {name}")
         return [Create(PODS, self._namespace, pod, succeeded, failed, rejection=rejection, cause=cause)]
 
     def _plan_claim_creations(self, pod: str) -> Iterator[Action]:
@@ -298,6 +312,6 @@ class _StatefulSetSync:
         )
 
 
-def _awaits_deletion(claim: JsonObject) -> bool:
-    """Return whether a deleted pod's claim is terminating, or will be garbage collected because a pod owns it."""
-    return is_terminating(claim) or (get_controller_of(claim) or {}).get("kind") == "Pod"
+def _is_owned_by_pod(claim: JsonObject) -> bool:
+    """Return whether a claim will be garbage collected with its pod."""
+    return (get_controller_of(claim) or {}).get("kind") == "Pod"

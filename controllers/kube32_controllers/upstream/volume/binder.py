@@ -201,7 +201,8 @@ def _sync_bound_claim(claim: JsonObject, lister: Lister) -> Iterator[Action]:
         yield build_status_patch(CLAIMS, claim, phase="Lost", accessModes=None, capacity=None)
         if volume is None:
             reason = "ClaimLost"
-            message = "Bound claim has lost its PersistentVolume. Data on the volume is lost!"
+            lost = "its" if claim["spec"].get("volumeName") else "reference to"
+            message = f"Bound claim has lost {lost} PersistentVolume. Data on the volume is lost!"
         else:
             reason = "ClaimMisbound"
             message = "Two claims are bound to the same volume, this one is bound incorrectly"
@@ -259,19 +260,24 @@ def _reclaim_volume(volume: JsonObject, provisioners: Collection[str]) -> Iterat
     provisioner = get_annotations(volume).get(PROVISIONED_BY)
     if _get_phase(volume) not in ("Released", "Failed"):
         yield build_status_patch(VOLUMES, volume, phase="Released")
-    elif policy == "Recycle":
+    elif policy == "Recycle" and ("hostPath" in spec or "nfs" in spec):
         yield _build_unbind_patch(volume)
+    elif policy == "Recycle":
+        yield from _fail_volume(volume, "VolumeFailedRecycle", "No recycler plugin found for the volume!")
     elif policy == "Delete":
         # A volume that is neither static nor simulated is left to its external provisioner.
         static = provisioner is None and "csi" not in spec
         in_tmp = spec.get("hostPath", {}).get("path", "").startswith("/tmp/")
         if is_simulated(provisioner or "", provisioners) or (static and in_tmp):
             yield from plan_volume_deletion(volume)
-        elif static and _get_phase(volume) != "Failed" and not is_terminating(volume):
-            message = _format_deletion_error(volume)
-            yield build_status_patch(VOLUMES, volume, phase="Failed", message=message)
-            reference = build_object_reference("v1", "PersistentVolume", volume)
-            yield Emit(reference, "Warning", "VolumeFailedDelete", message, COMPONENT)
+        elif static and not is_terminating(volume):
+            yield from _fail_volume(volume, "VolumeFailedDelete", _format_deletion_error(volume))
+
+
+def _fail_volume(volume: JsonObject, reason: str, message: str) -> Iterator[Action]:
+    if _get_phase(volume) != "Failed":
+        yield build_status_patch(VOLUMES, volume, phase="Failed", message=message)
+        yield Emit(build_object_reference("v1", "PersistentVolume", volume), "Warning", reason, message, COMPONENT)
 
 
 def _format_deletion_error(volume: JsonObject) -> str:
