@@ -105,6 +105,8 @@ class GarbageCollector(SweepingController):
             yield from self._iter_terminating_owners(stored.owners)
             return
         yield from self._iter_affected_keys(stored)
+        if stored.owners and (previous is None or previous.owners != stored.owners) and self._misnames_owner(stored):
+            yield stored.uid
         # An owner in foreground deletion may have been waiting for a reference that this write removed or unblocked.
         if previous is not None and previous.owners:
             deleting = list(self._iter_terminating_owners(previous.owners))
@@ -126,6 +128,16 @@ class GarbageCollector(SweepingController):
             return
         if stored.deleting or not all(self._is_solid_owner(uid, stored.namespace) for uid in stored.owners):
             yield stored.uid
+
+    def _misnames_owner(self, stored: ObjectRevision) -> bool:
+        """Return whether a reference has an existing owner's UID but not its kind or name, without decoding."""
+        for uid in stored.owners:
+            owner = self._store.get_by_uid(uid)
+            if owner is not None and (owner_type := self._find_resource_type(owner)) is not None:
+                fields = f'"kind":"{owner_type.kind}"', f'"name":"{owner.name}"'
+                if any(text.encode() not in stored.raw for text in fields):
+                    return True
+        return False
 
     def _is_solid_owner(self, uid: str, namespace: str) -> bool:
         owner = self._store.get_by_uid(uid)
@@ -257,10 +269,10 @@ class GarbageCollector(SweepingController):
             classified.invalid_namespace.append(owner)
             classified.solid.append(owner)
             return
-        if actual is None or actual.group_resource != kind.group_resource or actual.name != owner["name"]:
-            classified.dangling.append(owner)
-        elif kind.namespaced and actual.namespace != stored.namespace:
+        if actual is not None and actual.namespace not in ("", stored.namespace):
             classified.invalid_namespace.append(owner)
+            classified.dangling.append(owner)
+        elif actual is None or actual.group_resource != kind.group_resource or actual.name != owner["name"]:
             classified.dangling.append(owner)
         elif is_deleting_dependents(actual):
             classified.waiting.append(owner)

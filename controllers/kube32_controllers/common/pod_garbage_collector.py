@@ -42,7 +42,9 @@ def plan_orphaned_pod_cleanup(pods: Iterable[JsonObject], missing_since: float, 
     actions: list[Action] = []
     for pod in bound:
         if not is_finished(pod):  # Fail the pod first, so that a Job sees how it ended.
-            actions.append(_build_failed_status_patch(pod, now))
+            target = build_disruption_condition(REASON, MESSAGE, format_rfc3339(now), pod["metadata"].get("generation"))
+            conditions = with_condition(pod.get("status") or {}, target)["conditions"]
+            actions.append(build_failed_status_patch(pod, conditions=conditions))
         if not _is_force_deleted(pod):
             node = pod["spec"]["nodeName"]
             actions.append(
@@ -56,12 +58,12 @@ def _is_force_deleted(pod: JsonObject) -> bool:
     return is_terminating(pod) and pod["metadata"].get("deletionGracePeriodSeconds") == 0
 
 
-def _build_failed_status_patch(pod: JsonObject, now: float) -> Patch:
+def build_failed_status_patch(pod: JsonObject, **status: object) -> Patch:
+    """Build the patch that marks a pod as Failed in place of its kubelet, and sets the given status fields."""
     metadata = pod["metadata"]
-    target = build_disruption_condition(REASON, MESSAGE, format_rfc3339(now), metadata.get("generation"))
-    conditions = with_condition(pod.get("status") or {}, target)["conditions"]
+    status |= {"phase": "Failed", "observedGeneration": metadata.get("generation")}
     # The UID guards against a recreated pod of the same name.
-    patch = {"metadata": {"uid": metadata["uid"]}, "status": {"phase": "Failed", "conditions": conditions}}
+    patch = {"metadata": {"uid": metadata["uid"]}, "status": status}
     return Patch(PODS, metadata["namespace"], metadata["name"], patch, "status")
 
 
@@ -72,10 +74,14 @@ def _build_force_deletion(pod: JsonObject, reason: str, message: str, trigger: O
 
 
 def plan_unscheduled_pod_cleanup(pod: JsonObject | None) -> ReconcileResult:
-    """Return a result that force-deletes the pod if it is terminating, unscheduled and not yet force-deleted."""
-    if pod is None or not is_terminating(pod) or _is_force_deleted(pod) or pod["spec"].get("nodeName"):
+    """Return a result that fails and force-deletes the pod if it is terminating and unscheduled."""
+    if pod is None or not is_terminating(pod) or pod["spec"].get("nodeName"):
         return ReconcileResult()
-    return ReconcileResult((_build_force_deletion(pod, "NeverBound", "the pod was terminating and had no node"),))
+    # A controller may keep its finalizer on the pod until the pod has finished.
+    actions: list[Action] = [] if is_finished(pod) else [build_failed_status_patch(pod)]
+    if not _is_force_deleted(pod):
+        actions.append(_build_force_deletion(pod, "NeverBound", "the pod was terminating and had no node"))
+    return ReconcileResult(tuple(actions))
 
 
 def plan_terminated_pod_cleanup(excess: Iterable[JsonObject], threshold: int) -> ReconcileResult:

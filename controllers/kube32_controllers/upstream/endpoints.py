@@ -45,6 +45,7 @@ from kube32_sim.client.runtime.lister import prefetch_summaries
 ENDPOINTS = Resource("", "v1", "endpoints")
 SLICES = Resource("discovery.k8s.io", "v1", "endpointslices")
 MIRRORING_MANAGER = "endpointslicemirroring-controller.k8s.io"
+MISSING_NODE_RETRY = 5.0  # seconds
 MAX_ADDRESSES = 1000  # in an Endpoints object, and in a mirrored slice
 _HINTS_ENABLED = "Topology Aware Hints has been enabled"
 _HINTS_DISABLED = "Topology Aware Hints has been disabled"
@@ -163,6 +164,7 @@ class EndpointsController(Controller):
             return self._clean_up(namespace, name, endpoints)
         selection = self._get_endpoint_cache(service, lister)
         actions: list[Action] = []
+        requeue_at = None
         if selects_pods(service):
 
             def is_taken(slice_name: str) -> bool:
@@ -171,7 +173,10 @@ class EndpointsController(Controller):
             entries, actions = selection.add_hints(service, selection.list_entries(lister), lister)
             if self._writes_slices:
                 slices = _list_owned_slices(service, MANAGER, lister)
-                actions += _plan_writes(SLICES, slices, build_slices(service, entries, slices, is_taken))
+                listed = entries if service["spec"].get("publishNotReadyAddresses") else _drop_nodeless(entries, lister)
+                if len(listed) < len(entries):  # Nodes are not watched. The pod garbage collector ends the retries.
+                    requeue_at = now + MISSING_NODE_RETRY
+                actions += _plan_writes(SLICES, slices, build_slices(service, listed, slices, is_taken))
             existing = [endpoints] if endpoints else []
             actions += _plan_writes(ENDPOINTS, existing, [_build_endpoints(service, entries, endpoints)])
         if endpoints is not None and self._mirrors:
@@ -182,7 +187,7 @@ class EndpointsController(Controller):
         owners = (service, endpoints, lister.get(NAMESPACES, "", namespace))
         if any(owner and is_terminating(owner) for owner in owners):
             actions = [action for action in actions if not isinstance(action, Create)]
-        return ReconcileResult(tuple(actions))
+        return ReconcileResult(tuple(actions), requeue_at)
 
     def _clean_up(self, namespace: str, name: str, endpoints: JsonObject | None) -> ReconcileResult:
         """Forget a Service that does not exist, and delete its Endpoints. The garbage collector deletes the slices."""
@@ -215,6 +220,13 @@ def _list_owned_slices(owner: JsonObject, manager: str, lister: Lister) -> list[
     return [
         obj for obj in lister.list_owned(SLICES, owner["metadata"]["uid"]) if get_labels(obj).get(MANAGED_BY) == manager
     ]
+
+
+def _drop_nodeless(entries: list[PodEndpoint], lister: Lister) -> list[PodEndpoint]:
+    """Return the endpoints except those of pods whose node does not exist."""
+    nodes = {entry.endpoint.get("nodeName") for entry in entries}
+    missing = {name for name in nodes if name and not lister.exists(NODES, "", name)}
+    return [entry for entry in entries if entry.endpoint.get("nodeName") not in missing] if missing else entries
 
 
 def _build_pod_endpoints(service: JsonObject, pod: JsonObject, lister: Lister) -> Iterator[PodEndpoint]:

@@ -22,11 +22,12 @@ from kube32_controllers.common.node_monitor import (
     get_ready_condition,
     is_marked_unknown,
 )
+from kube32_controllers.common.pod_garbage_collector import build_failed_status_patch
 from kube32_controllers.common.util.pod_conditions import build_disruption_condition, with_condition
 from kube32_controllers.common.util.pod_control import build_pod_deletion
 from kube32_controllers.common.util.taints import NO_EXECUTE, NO_SCHEDULE, UNREACHABLE, compute_tolerated_seconds
 from kube32_controllers.upstream.node_zones import ZoneRateLimiter
-from kube32_sim.apimachinery.meta import get_conditions, get_name
+from kube32_sim.apimachinery.meta import get_conditions, get_labels, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time
@@ -61,6 +62,7 @@ _CONDITION_TAINTS = {
     ("PIDPressure", "True"): "node.kubernetes.io/pid-pressure",
     ("NetworkUnavailable", "True"): "node.kubernetes.io/network-unavailable",
 }
+_BETA_LABELS = {"kubernetes.io/os": "beta.kubernetes.io/os", "kubernetes.io/arch": "beta.kubernetes.io/arch"}
 _MANAGED_TAINTS = {
     *((key, NO_SCHEDULE) for key in (*_CONDITION_TAINTS.values(), UNSCHEDULABLE)),
     (NOT_READY, NO_EXECUTE),
@@ -164,6 +166,8 @@ def _mark_pods_not_ready(pods: Iterable[JsonObject], lost_at: float, now: float)
 class NodeTaintController(Controller):
     """Adds and removes node taints to match each node's conditions and `spec.unschedulable`.
 
+    It also copies the OS and architecture labels to their beta names, on which old charts select.
+
     NoExecute taints are added after `timeouts.eviction` seconds, at a limited rate. If no node is ready, the control
     plane has probably lost connectivity, so no node is tainted NoExecute.
     """
@@ -188,6 +192,14 @@ class NodeTaintController(Controller):
         node = lister.get(NODES, "", key)
         if node is None:
             return ReconcileResult()
+        labels = get_labels(node)
+        stale = {
+            beta: labels[name]
+            for name, beta in _BETA_LABELS.items()
+            if name in labels and labels.get(beta) != labels[name]
+        }
+        if stale:  # The write triggers another reconciliation.
+            return ReconcileResult((Patch(NODES, "", key, {"metadata": {"labels": stale}}),))
         states = {(condition.get("type"), condition.get("status")) for condition in get_conditions(node)}
         desired = [(taint, NO_SCHEDULE) for state, taint in _CONDITION_TAINTS.items() if state in states]
         if (node.get("spec") or {}).get("unschedulable"):
@@ -292,7 +304,7 @@ def _plan_force_deletion(pod: JsonObject, node: JsonObject) -> Iterator[Action]:
     """Yield the actions that fail and remove a terminating pod on an out-of-service node."""
     meta = pod["metadata"]
     if not pod_state.is_finished(pod):
-        yield Update(PODS, meta["namespace"], {**pod, "status": {**pod.get("status", {}), "phase": "Failed"}}, "status")
+        yield build_failed_status_patch(pod)
     if meta.get("deletionGracePeriodSeconds") != 0:
         message = f"the pod was terminating, and node {get_name(node)} is out of service"
         yield replace(

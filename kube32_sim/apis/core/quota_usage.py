@@ -49,6 +49,8 @@ _intern_usage = lru_cache(maxsize=1024)(ObjectUsage)  # Most pods share their us
 
 def find_group_resource(name: str) -> GroupResource | None:
     """Return the group-resource that a quota resource name applies to, or None if the name is unknown."""
+    if name in ("count/events", "count/events.events.k8s.io"):  # Upstream never counts Events.
+        return None
     if name.startswith("count/"):
         plural, _, group = name.removeprefix("count/").partition(".")
         return group, plural

@@ -92,7 +92,7 @@ async def quota_usage(both: Lockstep) -> None:
     await both.run_pods()
     await both.exit_pod(0)
     await both.delete("Pod", "p")
-    await both.patch("ResourceQuota", "all", spec={"hard": {"services": None, "secrets": "1"}})
+    await both.patch("ResourceQuota", "all", spec={"hard": {"services": None, "secrets": "1", "count/events": "99"}})
 
 
 @scenario
@@ -198,3 +198,52 @@ async def autoscaler_with_metrics(both: Lockstep) -> None:
         HPA, "web", wait=30, spec={"metrics": [{"type": "ContainerResource", "containerResource": source}]}
     )
     await both.patch(HPA, "web", wait=30, spec={"behavior": {"scaleDown": {"stabilizationWindowSeconds": 0}}})
+
+
+@scenario
+async def garbage_collection_of_misnamed_owner(both: Lockstep) -> None:
+    def misname(**fields):
+        def build(side: Side):
+            obj = dependent("child", "owner")(side)
+            obj["metadata"]["ownerReferences"][0] |= fields
+            return obj
+
+        return build
+
+    await both.create("ConfigMap", dependent("owner"))
+    await both.create("Secret", misname(kind="Secret"), misname(name="other"))
+
+
+@scenario
+async def workload_status_in_terminating_namespace(both: Lockstep) -> None:
+    await both.create("Deployment", deployment("web"))
+    await both.create("StatefulSet", workload("db"))
+    await both.run_pods()
+    both.ignored = ["Namespace/"]  # Upstream does not list the remaining pods.
+    await both.delete("Namespace", "$NS", wait=10)
+
+
+@scenario
+async def deleted_token_leaves_its_account(both: Lockstep) -> None:
+    await both.patch("ServiceAccount", "default", secrets=[{"name": "token"}, {"name": "other"}])
+    metadata = {"name": "token", "annotations": {"kubernetes.io/service-account.name": "default"}}
+    await both.create("Secret", {"metadata": metadata, "type": "kubernetes.io/service-account-token"})
+    await both.delete("Secret", "token")
+
+
+@scenario
+async def node_beta_labels(both: Lockstep) -> None:
+    await both.patch("Node", "$NS-a", metadata={"labels": {"kubernetes.io/os": "linux", "kubernetes.io/arch": "arm64"}})
+
+
+@scenario
+async def endpoint_without_node(both: Lockstep) -> None:
+    await both.create("Service", service("web", WEB))
+    await both.create("Pod", pod("p", labels=WEB, spec={"nodeName": "$NS-missing"}))
+    await both.run_pods()
+
+
+@scenario
+async def cron_job_that_is_never_due(both: Lockstep) -> None:
+    template = {"spec": {"template": pod_template("work", restartPolicy="Never")}}
+    await both.create("CronJob", named("manual", schedule="0 0 31 2 *", jobTemplate=template))

@@ -87,7 +87,8 @@ def test_a_terminating_pod_without_a_node_is_removed():
     terminating = pod(deleting=True)
     lister, collector = FakeLister({PODS: [terminating]}), PodGarbageCollector()
     (key,) = collector.map_to_keys(PODS, terminating, lister)
-    (delete,) = collector.reconcile(key, lister, NOW).actions
+    fail, delete = collector.reconcile(key, lister, NOW).actions
+    assert fail.patch["status"]["phase"] == "Failed"
     assert delete.grace_period_seconds == 0
     assert plan_unscheduled_pod_cleanup(pod()).actions == ()
     assert plan_unscheduled_pod_cleanup(pod(deleting=True, nodeName="a")).actions == ()

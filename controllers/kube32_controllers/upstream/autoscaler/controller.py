@@ -260,6 +260,7 @@ class AutoscalerController(Controller):
         )
         if len(owners) > 1:
             detail = f"pods by selector {text} are controlled by multiple HPAs: [{' '.join(owners)}]"
+            run.emit("Warning", "FailedComputeMetricsReplicas", detail)
             raise ScalingError("ScalingActive", "AmbiguousSelector", detail)
         return pods
 

@@ -32,6 +32,7 @@ COMPONENT = "cronjob-controller"
 SCHEDULED_TIMESTAMP = "batch.kubernetes.io/cronjob-scheduled-timestamp"
 MAX_MISSED_TIMES = 100
 _HISTORY_LIMITS = {"Complete": "successfulJobsHistoryLimit", "Failed": "failedJobsHistoryLimit"}
+_NEVER_DUE_MSG = "time difference between two schedules is less than 1 second"
 _TOO_MANY_MSG = "too many missed start times. Set or decrease .spec.startingDeadlineSeconds or check clock skew"
 _FORBID_MSG = "Not starting job because prior execution is running and concurrency policy is Forbid"
 
@@ -82,7 +83,10 @@ class CronJobController(Controller):
         next_time = schedule(due or last)
         if next_time <= now:  # The starting deadline of that time has passed.
             next_time = schedule(now)
-        return ReconcileResult(tuple(actions), None if next_time == inf else next_time)
+        if next_time == inf:  # A date that does not exist, such as February 31
+            message = f"invalid schedule: {spec['schedule']} : {_NEVER_DUE_MSG}"
+            return ReconcileResult((*actions, _build_event(cron_job, "InvalidSchedule", message, "Warning")))
+        return ReconcileResult(tuple(actions), next_time)
 
 
 def _plan_status_update(cron_job: JsonObject, jobs: Sequence[JsonObject], due: float | None) -> list[Action]:
