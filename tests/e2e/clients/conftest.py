@@ -1,4 +1,4 @@
-"""Run each test with several kubectl versions. The default suite uses only the newest."""
+"""Run each test with several kubectl versions: the newest by default, also the oldest in CI, and all in long runs."""
 
 from __future__ import annotations
 
@@ -9,11 +9,13 @@ import pytest
 
 from tests.support import programs
 from tests.support.kubectl import Kubectl
+from tests.support.seeds import choose_size
 from tests.support.servers import FAST, Server, running_server
 
 VERSIONS = [
     pytest.param(minor, id=f"1.{minor}", marks=() if program is programs.DEFAULT_KUBECTL else pytest.mark.slow)
     for minor, program in programs.KUBECTL.items()
+    if minor in choose_size((min(programs.KUBECTL), max(programs.KUBECTL)), long=programs.KUBECTL.keys())
 ]
 
 

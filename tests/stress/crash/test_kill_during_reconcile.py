@@ -27,6 +27,7 @@ from kube32_sim.client.kubeconfig import Access
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.objects import service
 from tests.support.scenario import template, workload
+from tests.support.seeds import choose_size
 from tests.support.servers import killable_server, running_server
 from tests.support.waiting import eventually
 
@@ -36,6 +37,7 @@ FAST = ("--reconcile-interval", "50ms", "--lease-check-interval", "100ms", "--no
 LINUX_SELECTOR = {"kubernetes.io/os": "linux"}
 DEPLOYMENT_NAMES, JOB_NAMES = [f"d{number}" for number in range(4)], [f"j{number}" for number in range(4)]
 COMPLETIONS = 4
+KILLS = choose_size(12, long=25)
 
 
 @dataclass
@@ -225,6 +227,6 @@ def assert_store_consistent(path: Path) -> None:
 
 
 async def test_workloads_converge_after_many_crashes(tmp_path: Path) -> None:
-    desired = await crash_repeatedly(tmp_path, 25)
+    desired = await crash_repeatedly(tmp_path, KILLS)
     assert desired.actions > 20
-    assert len(desired.pods) > 100
+    assert len(desired.pods) > 4 * KILLS

@@ -1,6 +1,6 @@
 """Soak tests that churn does not leak memory, tasks, connections or internal state.
 
-The virtual clock runs a week in minutes. `tests/support/churn.py` drives the cluster and `memory_usage.py` measures it.
+The virtual clock runs days in seconds. `tests/support/churn.py` drives the cluster and `memory_usage.py` measures it.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from tests.support.waiting import WORKLOAD_TIMEOUT
 
 pytestmark = pytest.mark.slow
 
-WEEK = 7 * 24 * 3600.0
+DURATION = choose_size(2, long=7) * 24 * 3600.0
 WARM_UP = 10  # rounds until memory usage is stable
 PAUSE = "6h"
 
@@ -95,13 +95,13 @@ async def test_churn_leaks_no_state(profile: str, store: str, tmp_path: Path) ->
     assert not leaked, f"internal state leaked: {leaked}"
 
 
-async def run_week(profile: str, store: str, folder: Path) -> None:
-    """Churn for a virtual week, and print the changed counts and the memory usage before and after."""
+async def run_soak(profile: str, store: str, folder: Path) -> None:
+    """Churn for `DURATION`, and print the changed counts and the memory usage before and after."""
     async with cluster(profile, store, folder) as sim:
         await churn(sim, range(1000, 1000 + WARM_UP), PAUSE)
         before, memory = await take_idle_census(sim), [*in_use(), resident_bytes()]
         start, number = sim.clock.now(), 2000
-        while sim.clock.now() < start + WEEK:
+        while sim.clock.now() < start + DURATION:
             await churn(sim, range(number, number + 1), PAUSE)
             number += 1
         print(json.dumps([changed_counts(before, await take_idle_census(sim)), memory, [*in_use(), resident_bytes()]]))
@@ -111,7 +111,7 @@ async def run_week(profile: str, store: str, folder: Path) -> None:
     ("profile", "store"),
     [("kube32", "sqlite"), ("kubernetes", "memory"), *choose_size([], long=[("kube32", "memory")])],
 )
-def test_week_of_churn_keeps_memory_stable(profile: str, store: str, tmp_path: Path) -> None:
+def test_days_of_churn_keep_memory_stable(profile: str, store: str, tmp_path: Path) -> None:
     """Runs in a dedicated process, on the same event loop implementation as `serve`."""
     command = [sys.executable, "-m", "tests.stress.soak.test_churn", profile, store, str(tmp_path)]
     result = subprocess.run(
@@ -132,4 +132,4 @@ def test_week_of_churn_keeps_memory_stable(profile: str, store: str, tmp_path: P
 
 if __name__ == "__main__":
     with asyncio.Runner(loop_factory=_get_loop_factory()) as runner:
-        runner.run(run_week(sys.argv[1], sys.argv[2], Path(sys.argv[3])))
+        runner.run(run_soak(sys.argv[1], sys.argv[2], Path(sys.argv[3])))
