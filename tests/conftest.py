@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import os
 import signal
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import AbstractContextManager
@@ -17,7 +18,12 @@ from hypothesis import HealthCheck, given, settings, strategies
 from kube32_sim.storage import gc_pause
 from tests.support.etcd import Etcd, running_etcd
 from tests.support.servers import ADMIN_TOKEN, Server, admin_token_file, running_server
-from tests.support.suites import is_default_suite, pytest_collection_modifyitems, pytest_ignore_collect  # noqa: F401
+from tests.support.suites import (  # noqa: F401 - hooks
+    is_default_suite,
+    pytest_collection_modifyitems,
+    pytest_ignore_collect,
+    pytest_make_collect_report,
+)
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.cluster import Cluster  # Slow to import.
@@ -33,6 +39,7 @@ settings.register_profile("quick", settings.get_profile("reproducible"), max_exa
 settings.load_profile("reproducible")
 # A collection mostly frees the clusters of earlier tests. The running one survives it, and must be scanned again.
 gc.set_threshold(100_000, 20, 50)
+os.environ.setdefault("GOGC", "400")  # With Go's default, each kubectl command takes a quarter more CPU time.
 
 
 def pytest_configure(config: pytest.Config) -> None:

@@ -7,10 +7,12 @@ import zlib
 from collections import defaultdict
 from collections.abc import Generator
 from pathlib import Path
+from random import Random
 
 import pytest
 
 _SLOW_MODULE = b"\npytestmark = pytest.mark.slow\n"
+_WORKER = os.environ.get("PYTEST_XDIST_WORKER", "")
 
 
 def is_default_suite(config: pytest.Config) -> bool:
@@ -26,7 +28,20 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 
 
 @pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report(
+    collector: pytest.Collector,
+) -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
+    """Let each xdist worker import the modules in another order, so that in a new clone only one compiles each."""
+    report = yield
+    if _WORKER and isinstance(collector, pytest.Directory):
+        Random(_WORKER).shuffle(report.result)
+    return report
+
+
+@pytest.hookimpl(wrapper=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> Generator[None, None, None]:
+    if _WORKER:  # All workers must agree on the order of the tests.
+        items.sort(key=lambda item: item.path.parts)
     mark_unsampled_cases(items)
     yield  # Pytest deselects tests here.
     _interleave_for_workers(items)
@@ -47,13 +62,13 @@ def mark_unsampled_cases(items: list[pytest.Item]) -> None:
 
 
 def _interleave_for_workers(items: list[pytest.Item]) -> None:
-    """Give each xdist worker a share of the stress tests, then of the end-to-end tests, and then of the short tests.
+    """Give each xdist worker a share of the stress, conformance and end-to-end tests, and then of the short tests.
 
     Workers start with equal, consecutive parts of the list, and an idle worker steals from the end of another's part.
     A long test that started late would finish while the other workers are idle.
     """
     workers = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
-    groups: dict[str, list[pytest.Item]] = {"tests/stress/": [], "tests/e2e/": [], "": []}
+    groups: dict[str, list[pytest.Item]] = {"tests/stress/": [], "tests/conformance/": [], "tests/e2e/": [], "": []}
     for item in items:
         groups[next(filter(item.nodeid.startswith, groups))].append(item)
     items[:] = [
