@@ -17,6 +17,8 @@ from tests.support.kubectl import Kubectl
 from tests.support.replicas import STABLE, Replica, Replicas, running_replicas
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.slow
+
 DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 PODS = "/api/v1/namespaces/default/pods"
 OPEN_SCHEMA = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
@@ -221,7 +223,6 @@ def test_exactly_one_replica_reports_leadership(clients: list[Http]) -> None:
     assert [match and match[1] for match in matches] == ["0", "0", "1"]
 
 
-@pytest.mark.slow
 def test_kubectl_works_with_any_replica(replicas: Replicas, tmp_path: Path) -> None:
     tools = [Kubectl(replica.kubeconfig, tmp_path) for replica in replicas]
     tools[0]("create", "deployment", "web", "--image=i", "--replicas=3")
