@@ -74,7 +74,9 @@ _TERM = re.compile(r"(.*?)(!=|==|=)(.*)", re.DOTALL).fullmatch
 
 def _split_terms(text: str) -> list[str]:
     """Split a selector at unescaped commas."""
-    terms, start, position = [], 0, 0
+    terms = []
+    start = 0
+    position = 0
     while position < len(text):
         if text[position] == "\\":
             position += 1
@@ -89,7 +91,8 @@ def _unescape_value(value: str) -> str:
     """Resolve backslash escapes, raising a 400 `ApiError` if the value is malformed."""
     if not any(special in value for special in "\\,="):
         return value
-    unescaped, characters = [], iter(value)
+    unescaped = []
+    characters = iter(value)
     for character in characters:
         if character in ",=":
             raise bad_request(f"invalid field selector: unescaped character in value: {ord(character)}")

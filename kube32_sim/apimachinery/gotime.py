@@ -116,7 +116,8 @@ def _parse_zone(text: str, layout: str, rest: str) -> tuple[timedelta, str]:
     match = re.match(r"([+-])([0-9]{2}):([0-9]{2})", rest)
     if match is None:
         raise _build_parse_error(text, layout, rest, "Z07:00")
-    hours, minutes = int(match[2]), int(match[3])
+    hours = int(match[2])
+    minutes = int(match[3])
     if hours > 24:
         raise TimeParseError(f"parsing time {_quote(text)}: time zone offset hour out of range")
     if minutes > 60:

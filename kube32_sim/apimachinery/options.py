@@ -175,7 +175,8 @@ def parse_list_options(
     """
     if not query and not name and not watch:
         return DEFAULT_LIST_OPTIONS
-    limit, timeout = _parse_int_param(query, "limit"), _parse_int_param(query, "timeoutSeconds")
+    limit = _parse_int_param(query, "limit")
+    timeout = _parse_int_param(query, "timeoutSeconds")
     labels = parse_label_selector(_get_first_param(query, "labelSelector"))
     version, match, continue_ = (
         _get_first_param(query, key) for key in ("resourceVersion", "resourceVersionMatch", "continue")
@@ -288,7 +289,8 @@ def _validate_printable(manager: str) -> list[FieldError]:
     """Report each character that Go's unicode.IsPrint rejects, with its byte offset."""
     if manager.isprintable():
         return []
-    errors, offset = [], 0
+    errors = []
+    offset = 0
     for character in manager:
         if not character.isprintable():
             reason = f"invalid character U+{ord(character):04X} (at position {offset})"
@@ -381,7 +383,8 @@ def _parse_delete_body(body: JsonObject) -> tuple[list[str], int | None, str | N
 
 
 def _check_kind(body: JsonObject) -> None:
-    kind, version = body.get("kind") or "DeleteOptions", body.get("apiVersion") or "v1"
+    kind = body.get("kind") or "DeleteOptions"
+    version = body.get("apiVersion") or "v1"
     if not isinstance(kind, str) or not isinstance(version, str):
         raise bad_request("couldn't get version/kind; json parse error: kind and apiVersion must be strings")
     if kind != "DeleteOptions":
@@ -422,5 +425,6 @@ def _build_delete_options(
     _raise_if_invalid("DeleteOptions", errors)
     if orphan is not None:
         policy = "Orphan" if orphan else "Background"
-    uid, version = preconditions.get("uid"), preconditions.get("resourceVersion")
+    uid = preconditions.get("uid")
+    version = preconditions.get("resourceVersion")
     return DeleteOptions(bool(dry_run), grace, policy, uid, version, orphan)

@@ -113,7 +113,8 @@ def parse_query(raw: str) -> Query:
             if "%" in pair or "+" in pair:
                 if _INVALID_ESCAPE(pair):
                     continue
-                key, value = unquote_plus(key), unquote_plus(value)
+                key = unquote_plus(key)
+                value = unquote_plus(value)
             params.setdefault(key, []).append(value)
     return params
 

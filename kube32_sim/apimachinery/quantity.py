@@ -104,7 +104,8 @@ def _parse(text: str) -> Quantity:
     if not text or match is None:
         raise QuantityError(INVALID_FORMAT_MSG)
     sign, whole, _, fraction, suffix = match.groups()
-    whole, fraction = whole or "0", fraction or ""
+    whole = whole or "0"
+    fraction = fraction or ""
     base, exponent, form = _parse_suffix(suffix)
     if len(whole) + len(fraction) > _MAX_DIGITS or abs(exponent) > _MAX_EXPONENT:
         raise QuantityError(INVALID_NUMBER_MSG)

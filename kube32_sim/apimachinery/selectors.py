@@ -70,7 +70,8 @@ def _build_predicates(requirements: Iterable[Requirement]) -> list[Callable[[Lab
         elif operator in ("!=", "notin"):
             excluded.update((key, value) for value in values)
         elif operator in (">", "<"):
-            threshold, strictest = parse_clamped(values[0]), max if operator == ">" else min
+            threshold = parse_clamped(values[0])
+            strictest = max if operator == ">" else min
             thresholds[key, operator] = strictest(threshold, thresholds.get((key, operator), threshold))
         else:
             (present if operator == "exists" else absent).add(key)

@@ -82,7 +82,9 @@ def format_human_duration(seconds: float) -> str:
         return "<invalid>"
     if whole_seconds < 120:
         return f"{max(whole_seconds, 0)}s"
-    minutes, hours, days = whole_seconds // 60, whole_seconds // 3600, whole_seconds // 86400
+    minutes = whole_seconds // 60
+    hours = whole_seconds // 3600
+    days = whole_seconds // 86400
     if minutes < 10:
         return _format_two_units(minutes, "m", whole_seconds % 60, "s")
     if minutes < 180:

@@ -15,7 +15,8 @@ from kube32_sim.apis.validation import validate_format
 
 def validate_api_service(obj: JsonObject) -> list[FieldError]:
     spec = obj["spec"]
-    group, version = spec.get("group", ""), spec.get("version", "")
+    group = spec.get("group", "")
+    version = spec.get("version", "")
     errors: list[FieldError] = []
     for field in ("generateName", "name"):
         name = obj["metadata"].get(field)
@@ -31,7 +32,9 @@ def validate_api_service(obj: JsonObject) -> list[FieldError]:
         value = spec.get(field, 0)
         if not 0 < value <= maximum:
             errors.append(invalid_value(f"spec.{field}", value, f"must be positive and less than {maximum}"))
-    service, insecure, bundle = spec.get("service"), spec.get("insecureSkipTLSVerify"), spec.get("caBundle") or ""
+    service = spec.get("service")
+    insecure = spec.get("insecureSkipTLSVerify")
+    bundle = spec.get("caBundle") or ""
     if service is None:
         return errors + _validate_local_service(bundle, bool(insecure))
     errors += [required(f"spec.service.{field}") for field in ("namespace", "name") if not service.get(field)]

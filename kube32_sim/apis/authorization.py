@@ -23,12 +23,14 @@ def validate_subject_access_review(obj: JsonObject) -> list[FieldError]:
 
 
 def validate_local_access_review(obj: JsonObject) -> list[FieldError]:
-    spec, namespace = obj.get("spec") or {}, obj["metadata"].get("namespace", "")
+    spec = obj.get("spec") or {}
+    namespace = obj["metadata"].get("namespace", "")
     without_namespace = {"metadata": {**obj["metadata"], "namespace": ""}}
     errors = [*_validate_attributes(spec), *_validate_subject(spec), *_validate_selectors(spec)]
     if _validate_metadata(without_namespace, ""):
         errors += _validate_metadata(obj, "must be empty except for namespace")
-    resource, non_resource = spec.get("resourceAttributes"), spec.get("nonResourceAttributes")
+    resource = spec.get("resourceAttributes")
+    non_resource = spec.get("nonResourceAttributes")
     if resource is not None and resource.get("namespace", "") != namespace:
         field_path = "spec.resourceAttributes.namespace"
         errors.append(invalid_value(field_path, resource.get("namespace", ""), "must match metadata.namespace"))
@@ -45,7 +47,8 @@ def _format_non_resource_attributes(attributes: JsonObject) -> JsonObject:
 
 
 def _validate_attributes(spec: JsonObject) -> list[FieldError]:
-    resource, non_resource = spec.get("resourceAttributes"), spec.get("nonResourceAttributes")
+    resource = spec.get("resourceAttributes")
+    non_resource = spec.get("nonResourceAttributes")
     if resource is not None and non_resource is not None:
         reason = "cannot be specified in combination with resourceAttributes"
         return [invalid_value("spec.nonResourceAttributes", _format_non_resource_attributes(non_resource), reason)]
@@ -80,7 +83,8 @@ def _validate_selectors(spec: JsonObject) -> list[FieldError]:
 
 def _validate_selector(selector: JsonObject, path: str, *, is_label_selector: bool) -> list[FieldError]:
     errors = []
-    raw, requirements = selector.get("rawSelector", ""), selector.get("requirements") or []
+    raw = selector.get("rawSelector", "")
+    requirements = selector.get("requirements") or []
     if raw and requirements:
         errors.append(invalid_value(f"{path}.rawSelector", raw, "may not specified at the same time as requirements"))
     if not raw and not requirements:
@@ -96,7 +100,8 @@ def _validate_selector(selector: JsonObject, path: str, *, is_label_selector: bo
 def _validate_requirement(requirement: JsonObject, path: str, *, is_label_selector: bool) -> list[FieldError]:
     """Validate a selector requirement. Unknown operators are allowed, to support newer clients."""
     errors = []
-    key, operator = requirement.get("key", ""), requirement.get("operator", "")
+    key = requirement.get("key", "")
+    operator = requirement.get("operator", "")
     values = requirement.get("values") or []
     if not key and not is_label_selector:
         errors.append(required(f"{path}.key", "must be specified"))

@@ -17,7 +17,8 @@ def reset_non_status_fields(obj: JsonObject, old: JsonObject, *metadata_keys: st
     for key in old.keys() - {"metadata", "status", "apiVersion", "kind"}:
         obj[key] = old[key]
     obj.setdefault("status", {})
-    metadata, old_metadata = obj["metadata"], old["metadata"]
+    metadata = obj["metadata"]
+    old_metadata = old["metadata"]
     for key in ("generation", *metadata_keys):
         if key in old_metadata:
             metadata[key] = old_metadata[key]

@@ -172,13 +172,16 @@ def validate_signing_request_update(new: JsonObject, old: JsonObject, subresourc
     Approved, Denied and Failed conditions cannot be removed. Only `/approval` can add Approved and Denied.
     The certificate can be set only once, through `/status`.
     """
-    path, errors = "status.conditions", []
-    status, old_status = new.get("status") or {}, old.get("status") or {}
+    path = "status.conditions"
+    errors = []
+    status = new.get("status") or {}
+    old_status = old.get("status") or {}
     for kind in _FINAL_CONDITIONS:
         if len(_select_conditions_of_type(status, kind)) < len(_select_conditions_of_type(old_status, kind)):
             errors.append(forbidden_field(path, f"updates may not remove a condition of type {format_go_value(kind)}"))
     for kind in _DECISIONS if subresource != "approval" else ():
-        current, previous = _select_conditions_of_type(status, kind), _select_conditions_of_type(old_status, kind)
+        current = _select_conditions_of_type(status, kind)
+        previous = _select_conditions_of_type(old_status, kind)
         if len(current) > len(previous):
             errors.append(forbidden_field(path, f"updates may not add a condition of type {format_go_value(kind)}"))
     if status.get("certificate") != old_status.get("certificate"):

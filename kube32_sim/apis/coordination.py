@@ -45,7 +45,8 @@ class LeaseStrategy(Strategy):
 
 
 def _drop_disabled_fields(obj: JsonObject, old: JsonObject) -> None:
-    spec, old_spec = obj.get("spec") or {}, old.get("spec") or {}
+    spec = obj.get("spec") or {}
+    old_spec = old.get("spec") or {}
     if dropped := [key for key in ("strategy", "preferredHolder") if key in spec and key not in old_spec]:
         obj["spec"] = {key: value for key, value in spec.items() if key not in dropped}
 

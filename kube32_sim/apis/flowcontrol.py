@@ -30,8 +30,10 @@ EXEMPT = "exempt"
 
 
 def validate_flow_schema(obj: JsonObject) -> list[FieldError]:
-    spec, path = obj["spec"], "spec"
-    precedence, subpath = spec.get("matchingPrecedence", 0), f"{path}.matchingPrecedence"
+    spec = obj["spec"]
+    path = "spec"
+    precedence = spec.get("matchingPrecedence", 0)
+    subpath = f"{path}.matchingPrecedence"
     errors: list[FieldError] = []
     if precedence <= 0:
         errors.append(invalid_value(subpath, precedence, "must be a positive value"))
@@ -90,7 +92,8 @@ def _validate_subject_name(identity: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_service_account(identity: JsonObject, path: str) -> list[FieldError]:
-    name, namespace = identity.get("name", ""), identity.get("namespace", "")
+    name = identity.get("name", "")
+    namespace = identity.get("namespace", "")
     errors = _validate_subject_name(identity, path)
     if name not in ("", "*"):
         errors += validate_format(name, names.validate_dns1123_subdomain, f"{path}.name")
@@ -109,7 +112,8 @@ def _validate_verbs(rule: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_url_rule(rule: JsonObject, path: str) -> list[FieldError]:
-    urls, subpath = rule.get("nonResourceURLs") or [], f"{path}.nonResourceURLs"
+    urls = rule.get("nonResourceURLs") or []
+    subpath = f"{path}.nonResourceURLs"
     errors = _validate_verbs(rule, path)
     if not urls:
         return [*errors, required(subpath, "nonResourceURLs must contain at least one value")]
@@ -143,7 +147,8 @@ def _validate_resource_rule(rule: JsonObject, path: str) -> list[FieldError]:
         if not items:
             errors.append(required(f"{path}.{field}", f"resource rules must supply at least one {singular}"))
         errors += validate_lone_wildcard(items, f"{path}.{field}", plural)
-    namespaces, subpath = rule.get("namespaces") or [], f"{path}.namespaces"
+    namespaces = rule.get("namespaces") or []
+    subpath = f"{path}.namespaces"
     if not namespaces and not rule.get("clusterScope"):
         reason = "resource rules that are not cluster scoped must supply at least one namespace"
         return [*errors, required(subpath, reason)]
@@ -162,7 +167,8 @@ def validate_flow_control_status(obj: JsonObject) -> list[FieldError]:
     errors: list[FieldError] = []
     seen: set[str] = set()
     for index, condition in enumerate((obj.get("status") or {}).get("conditions") or ()):
-        path, kind = f"status.conditions[{index}].type", condition.get("type", "")
+        path = f"status.conditions[{index}].type"
+        kind = condition.get("type", "")
         if kind in seen:
             errors.append(duplicate(path, kind))
         seen.add(kind)
@@ -172,8 +178,12 @@ def validate_flow_control_status(obj: JsonObject) -> list[FieldError]:
 
 
 def validate_priority_level(obj: JsonObject) -> list[FieldError]:
-    spec, name, path = obj["spec"], obj["metadata"].get("name", ""), "spec"
-    kind, limited, exempt = spec.get("type", ""), spec.get("limited"), spec.get("exempt")
+    spec = obj["spec"]
+    name = obj["metadata"].get("name", "")
+    path = "spec"
+    kind = spec.get("type", "")
+    limited = spec.get("limited")
+    exempt = spec.get("exempt")
     errors: list[FieldError] = []
     if (name == EXEMPT) != (kind == "Exempt"):
         errors.append(invalid_value(f"{path}.type", kind, "must be 'Exempt' if and only if `name` is 'exempt'"))
@@ -220,7 +230,8 @@ def _validate_limited_config(limited: JsonObject, path: str) -> list[FieldError]
 
 
 def _validate_limit_response(response: JsonObject, path: str) -> list[FieldError]:
-    kind, queuing = response.get("type", ""), response.get("queuing")
+    kind = response.get("type", "")
+    queuing = response.get("queuing")
     if kind == "Reject":
         reason = "must be nil if limited.limitResponse.type is not Limited"
         return [forbidden_field(f"{path}.queuing", reason)] if queuing is not None else []
@@ -276,7 +287,8 @@ class PriorityLevelConfigurationStrategy(SpecStrategy):
     status_reset_metadata = (*ALL_METADATA, "uid", "deletionGracePeriodSeconds")
 
     def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
-        exempt, limited = spec.get("exempt"), spec.get("limited")
+        exempt = spec.get("exempt")
+        limited = spec.get("limited")
         if exempt is not None:
             exempt.setdefault("nominalConcurrencyShares", 0)
             exempt.setdefault("lendablePercent", 0)

@@ -57,7 +57,9 @@ def validate_ingress(ingress: JsonObject, *, is_create: bool, skip_secret_names:
     disables validation of the TLS secret names.
     """
     spec = ingress["spec"]
-    rules, backend, path = spec.get("rules"), spec.get("defaultBackend"), "spec"
+    rules = spec.get("rules")
+    backend = spec.get("defaultBackend")
+    path = "spec"
     errors: list[FieldError] = []
     if not rules and backend is None:
         errors.append(invalid_value(path, rules, "either `defaultBackend` or `rules` must be specified"))
@@ -113,7 +115,8 @@ def _validate_host(host: str, path: str) -> list[FieldError]:
 
 
 def _validate_ingress_rule(rule: JsonObject, path: str) -> list[FieldError]:
-    host, http = rule.get("host", ""), rule.get("http")
+    host = rule.get("host", "")
+    http = rule.get("http")
     errors: list[FieldError] = []
     if host:
         if parse_ip_sloppy(host) is not None:
@@ -132,7 +135,8 @@ _INVALID_PATH_SUFFIXES = ("/..", "/.")
 
 
 def _validate_ingress_path(entry: JsonObject, path: str) -> list[FieldError]:
-    kind, text = entry.get("pathType"), entry.get("path", "")
+    kind = entry.get("pathType")
+    text = entry.get("path", "")
     subpath = f"{path}.path"
     errors: list[FieldError] = []
     if kind is None:
@@ -159,7 +163,8 @@ def _validate_ingress_path(entry: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_backend(backend: JsonObject, path: str) -> list[FieldError]:
-    service, resource = backend.get("service"), backend.get("resource")
+    service = backend.get("service")
+    resource = backend.get("resource")
     if resource is not None and service is not None:
         return [invalid_value(path, "", "cannot set both resource and service backends")]
     if resource is not None:
@@ -185,9 +190,12 @@ def _validate_path_segment_fields(parent: JsonObject, path: str, *fields: str) -
 
 def _validate_service_backend(service: JsonObject, path: str) -> list[FieldError]:
     """Validate the service of the Ingress backend at `path`."""
-    name, port, subpath = service.get("name", ""), service.get("port") or {}, f"{path}.service"
+    name = service.get("name", "")
+    port = service.get("port") or {}
+    subpath = f"{path}.service"
     errors = validate_required(name, names.validate_dns1123_label, f"{subpath}.name")
-    port_name, number = port.get("name", ""), port.get("number", 0)
+    port_name = port.get("name", "")
+    number = port.get("number", 0)
     if port_name and number:
         errors.append(invalid_value(path, "", "cannot set both port name & port number"))
     elif port_name:
@@ -203,7 +211,8 @@ _MAX_CONTROLLER_LENGTH = 250
 
 
 def validate_ingress_class(spec: JsonObject) -> list[FieldError]:
-    controller, path = spec.get("controller", ""), "spec.controller"
+    controller = spec.get("controller", "")
+    path = "spec.controller"
     errors = (
         [too_long(path, _MAX_CONTROLLER_LENGTH)] if names.count_utf8_bytes(controller) > _MAX_CONTROLLER_LENGTH else []
     )
@@ -247,7 +256,9 @@ def validate_network_policy(spec: JsonObject, old_cidrs: frozenset[str] = frozen
 
 
 def _validate_policy_port(port: JsonObject, path: str) -> list[FieldError]:
-    protocol, number, end = port.get("protocol"), port.get("port"), port.get("endPort")
+    protocol = port.get("protocol")
+    number = port.get("port")
+    end = port.get("endPort")
     errors: list[FieldError] = []
     if protocol is not None and protocol not in _PROTOCOLS:
         errors.append(not_supported(f"{path}.protocol", protocol, _PROTOCOLS))
@@ -273,7 +284,8 @@ def _validate_policy_peer(peer: JsonObject, path: str, old_cidrs: frozenset[str]
     errors: list[FieldError] = []
     for field in ("podSelector", "namespaceSelector"):
         errors += validate_label_selector(peer.get(field), f"{path}.{field}")
-    block, populated = peer.get("ipBlock"), [field for field in _PEERS if peer.get(field) is not None]
+    block = peer.get("ipBlock")
+    populated = [field for field in _PEERS if peer.get(field) is not None]
     if block is not None:
         errors += _validate_ip_block(block, f"{path}.ipBlock", old_cidrs)
     if not populated:
@@ -293,7 +305,8 @@ def _validate_ip_block(block: JsonObject, path: str, old_cidrs: frozenset[str]) 
     if outer is None:
         return errors
     for index, excepted in enumerate(block.get("except") or ()):
-        subpath, inner = f"{path}.except[{index}]", parse_cidr_sloppy(excepted)
+        subpath = f"{path}.except[{index}]"
+        inner = parse_cidr_sloppy(excepted)
         errors += [] if excepted in old_cidrs else validate_cidr(excepted, subpath)
         if inner is not None and not _is_strict_subnet(inner, outer):
             errors.append(invalid_value(subpath, excepted, "must be a strict subset of `cidr`"))
@@ -326,10 +339,12 @@ def validate_ip_address_name(name: str) -> list[str]:
 
 
 def validate_ip_address(obj: JsonObject) -> list[FieldError]:
-    reference, path = obj["spec"].get("parentRef"), "spec.parentRef"
+    reference = obj["spec"].get("parentRef")
+    path = "spec.parentRef"
     if reference is None:
         return [required(path)]
-    group, namespace = reference.get("group", ""), reference.get("namespace", "")
+    group = reference.get("group", "")
+    namespace = reference.get("namespace", "")
     errors: list[FieldError] = []
     if group:
         errors += validate_format(group, names.validate_dns1123_subdomain, f"{path}.group")
@@ -348,7 +363,8 @@ def validate_ip_address_update(new: JsonObject, old: JsonObject) -> list[FieldEr
 
 
 def validate_service_cidr(spec: JsonObject) -> list[FieldError]:
-    cidrs, path = spec.get("cidrs") or [], "spec.cidrs"
+    cidrs = spec.get("cidrs") or []
+    path = "spec.cidrs"
     if not cidrs:
         return [required(path, "at least one CIDR required")]
     if len(cidrs) > 2:
@@ -363,7 +379,9 @@ def validate_service_cidr(spec: JsonObject) -> list[FieldError]:
 
 def validate_service_cidr_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
     """Reject changes to `spec.cidrs`, except for adding a CIDR of the other IP family."""
-    cidrs, old_cidrs, path = new.get("cidrs") or [], old.get("cidrs") or [], "spec.cidrs"
+    cidrs = new.get("cidrs") or []
+    old_cidrs = old.get("cidrs") or []
+    path = "spec.cidrs"
     if (len(old_cidrs), len(cidrs)) != (1, 2) and len(old_cidrs) != len(cidrs):
         return [invalid_value(path, cidrs or None, IMMUTABLE_MSG)]
     errors = [

@@ -20,7 +20,8 @@ def validate_runtime_class(obj: JsonObject) -> list[FieldError]:
         errors += validate_resources({"limits": obj["overhead"].get("podFixed")}, (), "overhead")
     scheduling = obj.get("scheduling") or {}
     errors += validate_labels(scheduling.get("nodeSelector") or {}, "scheduling.nodeSelector")
-    tolerations, path = scheduling.get("tolerations") or [], "scheduling.tolerations"
+    tolerations = scheduling.get("tolerations") or []
+    path = "scheduling.tolerations"
     errors += validate_tolerations(tolerations, path)
     keys = [tuple(item.get(field, "") for field in ("key", "operator", "value", "effect")) for item in tolerations]
     return errors + [

@@ -20,7 +20,8 @@ _BUDGET_COUNTS = ("disruptionsAllowed", "currentHealthy", "desiredHealthy", "exp
 
 
 def validate_disruption_budget(spec: JsonObject) -> list[FieldError]:
-    min_available, max_unavailable = spec.get("minAvailable"), spec.get("maxUnavailable")
+    min_available = spec.get("minAvailable")
+    max_unavailable = spec.get("maxUnavailable")
     errors: list[FieldError] = []
     if min_available is not None and max_unavailable is not None:
         formatted = {

@@ -53,9 +53,11 @@ def _validate_topologies(terms: Sequence[JsonObject]) -> list[FieldError]:
     errors: list[FieldError] = []
     seen: list[dict[str, set[str]]] = [{}] * len(terms)  # As in upstream, an empty term always counts as a duplicate.
     for index, term in enumerate(terms):
-        path, values = f"allowedTopologies[{index}].matchLabelExpressions", {}
+        path = f"allowedTopologies[{index}].matchLabelExpressions"
+        values = {}
         for position, expression in enumerate(term.get("matchLabelExpressions") or ()):
-            key, field_path = expression.get("key", ""), f"{path}[{position}]"
+            key = expression.get("key", "")
+            field_path = f"{path}[{position}]"
             errors += _validate_topology(expression, field_path)
             if key in values:
                 errors.append(duplicate(f"{field_path}.key", key))
@@ -66,7 +68,8 @@ def _validate_topologies(terms: Sequence[JsonObject]) -> list[FieldError]:
 
 
 def _validate_topology(expression: JsonObject, path: str) -> list[FieldError]:
-    values, key = expression.get("values") or [], expression.get("key", "")
+    values = expression.get("values") or []
+    key = expression.get("key", "")
     errors = [] if values else [required(f"{path}.values")]
     errors += [
         duplicate(f"{path}.values[{index}]", value) for index, value in enumerate(values) if value in values[:index]
@@ -101,7 +104,8 @@ def validate_volume_attachment(spec: JsonObject) -> list[FieldError]:
 
 
 def _validate_attachment_source(source: JsonObject, path: str) -> list[FieldError]:
-    inline, volume = source.get("inlineVolumeSpec"), source.get("persistentVolumeName")
+    inline = source.get("inlineVolumeSpec")
+    volume = source.get("persistentVolumeName")
     if inline is not None and volume is not None:
         return [forbidden_field(path, _ONE_SOURCE_MSG)]
     if inline is not None:
@@ -116,7 +120,8 @@ def validate_attachment_status(status: JsonObject) -> list[FieldError]:
     if _count_total_bytes(status.get("attachmentMetadata") or {}) > _MAX_BYTES:
         errors.append(too_long("status.attachmentMetadata", _MAX_BYTES))
     for field in ("attachError", "detachError"):
-        error, path = status.get(field) or {}, f"status.{field}"
+        error = status.get(field) or {}
+        path = f"status.{field}"
         if names.count_utf8_bytes(error.get("message", "")) > _MAX_ERROR_LENGTH:
             errors.append(too_long(f"{path}.message", _MAX_BYTES))
         code = error.get("errorCode")
@@ -140,19 +145,22 @@ def validate_attachment_update(new: JsonObject, old: JsonObject) -> list[FieldEr
 
 _FS_GROUP_POLICIES = ("File", "None", "ReadWriteOnceWithFSType")
 _LIFECYCLES = ("Persistent", "Ephemeral")
-_MIN_EXPIRATION_SECONDS, _MAX_EXPIRATION_SECONDS = 600, 1 << 32
+_MIN_EXPIRATION_SECONDS = 600
+_MAX_EXPIRATION_SECONDS = 1 << 32
 
 
 def _validate_token_requests(requests: Sequence[JsonObject]) -> list[FieldError]:
     errors: list[FieldError] = []
     seen: set[str] = set()
     for index, request in enumerate(requests):
-        path, audience = f"spec.tokenRequests[{index}]", request.get("audience", "")
+        path = f"spec.tokenRequests[{index}]"
+        audience = request.get("audience", "")
         if audience in seen:
             errors.append(duplicate(f"{path}.audience", audience))
             continue
         seen.add(audience)
-        seconds, field_path = request.get("expirationSeconds"), f"{path}.expirationSeconds"
+        seconds = request.get("expirationSeconds")
+        field_path = f"{path}.expirationSeconds"
         if seconds is not None and seconds < _MIN_EXPIRATION_SECONDS:
             errors.append(invalid_value(field_path, seconds, "may not specify a duration less than 10 minutes"))
         if seconds is not None and seconds > _MAX_EXPIRATION_SECONDS:
@@ -205,7 +213,8 @@ def _validate_empty_class_name() -> list[FieldError]:
 
 
 def validate_csi_storage_capacity_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
-    topology, previous = new.get("nodeTopology"), old.get("nodeTopology")
+    topology = new.get("nodeTopology")
+    previous = old.get("nodeTopology")
     errors = validate_immutable(topology, previous, "nodeTopology", format_selector(topology))
     return errors + validate_immutable(new.get("storageClassName"), old.get("storageClassName"), "storageClassName")
 
@@ -302,7 +311,8 @@ class CsiDriverStrategy(ConditionalUpdateStrategy):
             obj["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
 
     def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        requests, old_requests = obj["spec"].get("tokenRequests"), old and old["spec"].get("tokenRequests")
+        requests = obj["spec"].get("tokenRequests")
+        old_requests = old and old["spec"].get("tokenRequests")
         if not requests or requests == old_requests or "serviceAccountTokenInSecrets" in obj["spec"]:
             return []
         return [
@@ -320,7 +330,8 @@ class CsiDriverStrategy(ConditionalUpdateStrategy):
         for mode in spec.get("volumeLifecycleModes") or ():
             if mode not in _LIFECYCLES:
                 errors.append(not_supported("spec.volumeLifecycleModes", mode, _LIFECYCLES))
-        period, path = spec.get("nodeAllocatableUpdatePeriodSeconds"), "spec.nodeAllocatableUpdatePeriodSeconds"
+        period = spec.get("nodeAllocatableUpdatePeriodSeconds")
+        path = "spec.nodeAllocatableUpdatePeriodSeconds"
         if period is not None and period < 10:
             errors.append(invalid_value(path, period, "must be greater than or equal to 10 seconds"))
         if (in_secrets := spec.get("serviceAccountTokenInSecrets")) is not None and not spec.get("tokenRequests"):
@@ -342,7 +353,9 @@ class CsiNodeStrategy(ConditionalUpdateStrategy):
         errors: list[FieldError] = []
         seen: set[str] = set()
         for index, driver in enumerate(spec.get("drivers") or ()):
-            path, name, node = f"spec.drivers[{index}]", driver.get("name", ""), driver.get("nodeID", "")
+            path = f"spec.drivers[{index}]"
+            name = driver.get("name", "")
+            node = driver.get("nodeID", "")
             errors += validate_driver_name(name, f"{path}.name")
             if not node:
                 errors.append(required(f"{path}.nodeID"))
@@ -369,7 +382,8 @@ class CsiStorageCapacityStrategy(Strategy):
     allow_unconditional_update = False
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        name, capacity = obj.get("storageClassName", ""), obj.get("capacity")
+        name = obj.get("storageClassName", "")
+        capacity = obj.get("capacity")
         errors = validate_label_selector(obj.get("nodeTopology"), "nodeTopology")
         errors += validate_class_name(name, "storageClassName") if name else _validate_empty_class_name()
         return errors + (validate_non_negative_quantity(capacity, "capacity") if capacity is not None else [])

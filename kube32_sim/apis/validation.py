@@ -168,7 +168,8 @@ def validate_requirement(
     requirement: Mapping[str, Any], path: str, *, allow_comparison: bool = False, check_values: bool = True
 ) -> list[FieldError]:
     """Validate an item of `matchExpressions`. `allow_comparison` permits Gt and Lt, which node selectors support."""
-    key, operator = requirement.get("key", ""), requirement.get("operator", "")
+    key = requirement.get("key", "")
+    operator = requirement.get("operator", "")
     values = requirement.get("values") or ()
     errors: list[FieldError] = []
     if operator in ("In", "NotIn"):

@@ -32,7 +32,8 @@ def show_progress_bar(total: int, description: str, delay: float = 0.5) -> Itera
         return
     progress = _create_progress()
     task = progress.add_task(escape_unprintable(description), total=total)
-    completed, refresh_at = 0, progress.get_time() + delay
+    completed = 0
+    refresh_at = progress.get_time() + delay
 
     with ExitStack() as stack:
 

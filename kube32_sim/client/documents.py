@@ -65,7 +65,8 @@ def _parse_json_document(data: bytes) -> Document:
 
 def _find_json_spans(text: str) -> Iterator[tuple[int, int]]:
     """Yield the start and end offsets of concatenated JSON values."""
-    decoder, offset = json.JSONDecoder(), _skip_whitespace(text, 0)
+    decoder = json.JSONDecoder()
+    offset = _skip_whitespace(text, 0)
     while offset < len(text):
         end = decoder.raw_decode(text, offset)[1]
         yield offset, end
@@ -79,13 +80,15 @@ def _skip_whitespace(text: str, offset: int) -> int:
 
 def _split_yaml_stream(data: bytes) -> Iterator[tuple[int, bytes]]:
     """Yield the line offset and the content of each document in a YAML stream."""
-    first_line, lines = 0, list[bytes]()
+    first_line = 0
+    lines = list[bytes]()
     for number, line in enumerate(data.splitlines(keepends=True)):
         if _DOCUMENT_MARKER.match(line):
             yield first_line, _strip_directives(lines)
             # Drop a "..." line, but keep a "---" line because content may follow the marker.
             ends = line.startswith(b"...")
-            first_line, lines = number + ends, [] if ends else [line]
+            first_line = number + ends
+            lines = [] if ends else [line]
         else:
             lines.append(line)
     yield first_line, _strip_directives(lines)

@@ -48,7 +48,8 @@ class FailoverClient:
     """
 
     def __init__(self, clients: Sequence[HttpClient], clock: Clock) -> None:
-        self._clients, self._clock = clients, clock
+        self._clients = clients
+        self._clock = clock
         self._unavailable: set[int] = set()  # replicas that failed since the last successful write
         self._switch_to(0)
 
@@ -69,7 +70,8 @@ class FailoverClient:
     async def _call(self, call: Callable[[HttpClient], Awaitable[T]], *, is_read: bool = False) -> T:
         broken: set[int] = set()
         for _ in range(2 * len(self._clients) - 1):
-            index, started = self._index, self._clock.monotonic()
+            index = self._index
+            started = self._clock.monotonic()
             try:
                 response = await call(self._clients[index])
             except (ApiError, UnreachableError) as error:
@@ -128,11 +130,13 @@ class FailoverClient:
 
     def _fail_over(self, reason: str) -> None:
         """Switch to the next replica and close the watches on the current one."""
-        index, next_index = self._index, (self._index + 1) % len(self._clients)
+        index = self._index
+        next_index = (self._index + 1) % len(self._clients)
         if index not in self._unavailable:
             self._unavailable.add(index)
             if len(self._unavailable) < len(self._clients):
-                url, next_url = self._clients[index].url, self._clients[next_index].url
+                url = self._clients[index].url
+                next_url = self._clients[next_index].url
                 log.warning("%s is unavailable: %s; failing over to %s", url, reason, next_url)
             else:
                 log.warning("all %d servers are unavailable: %s; retrying", len(self._clients), reason)

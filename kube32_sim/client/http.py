@@ -57,7 +57,8 @@ class HttpClient:
         self._plugin_tls: dict[bytes, ssl.SSLContext] = {}
         self._timeout = timeout
         self._watches: set[aiohttp.ClientResponse] = set()
-        self._log_reachability, self._reachable = log_reachability, True
+        self._log_reachability = log_reachability
+        self._reachable = True
         headers = {"User-Agent": f"{program}/{VERSION} (kube32-sim)", "Accept": JSON}
         if access.token:
             headers["Authorization"] = f"Bearer {access.token}"
@@ -107,7 +108,8 @@ class HttpClient:
             query |= {"resourceVersion": at, "resourceVersionMatch": "Exact"}
         path = build_path(resource, namespace)
         result = await self.request("GET", path, query)
-        items, metadata = result.get("items") or [], result.get("metadata")
+        items = result.get("items") or []
+        metadata = result.get("metadata")
         version = metadata.get("resourceVersion") if isinstance(metadata, dict) else None
         if not isinstance(version, str) or not isinstance(items, list) or not all(map(_is_api_object, items)):
             raise UnreachableError(f"GET {self._base}{path}: the response is not a list of {resource.plural}")
@@ -225,7 +227,8 @@ class HttpClient:
             allow_redirects=False,
             server_hostname=self._server_name,
         )
-        plugin, credential = self._access.exec_plugin, None
+        plugin = self._access.exec_plugin
+        credential = None
         try:
             for may_retry in (True, False):
                 headers = {} if body is None else {"Content-Type": media}
@@ -259,7 +262,8 @@ class HttpClient:
         return self._plugin_tls[credential.certificate]
 
     def _set_reachable(self, reachable: bool, reason: str = "") -> None:
-        was_reachable, self._reachable = self._reachable, reachable
+        was_reachable = self._reachable
+        self._reachable = reachable
         if self._log_reachability and was_reachable and not reachable:
             log.warning("%s is unreachable: %s; retrying", self._base, reason)
         elif self._log_reachability and reachable and not was_reachable:

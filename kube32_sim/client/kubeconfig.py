@@ -290,7 +290,8 @@ def _read_exec_config(config: object, directory: Path, source: str) -> JsonObjec
             raise KubeconfigError(f"{prefix}.{name} must be a non-empty string")
     if config.get("interactiveMode") not in (None, "", "Never", "IfAvailable", "Always"):
         raise KubeconfigError(f"{prefix}.interactiveMode must be one of Never, IfAvailable, Always")
-    args, env = config.get("args") or [], config.get("env") or []
+    args = config.get("args") or []
+    env = config.get("env") or []
     if not isinstance(args, list) or not all(isinstance(arg, str) for arg in args):
         raise KubeconfigError(f"{prefix}.args must be a list of strings")
     if not isinstance(env, list) or not all(

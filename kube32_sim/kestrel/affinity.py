@@ -216,7 +216,8 @@ class AffinityIndex:
         return min((self._by_label.get(item, []) for item in match), key=len)
 
     def add(self, affinity_info: PodAffinityInfo, node: Node) -> None:
-        zone, name = node.zone, node.name
+        zone = node.zone
+        name = node.name
         affinity_info.label_set.counts.add(zone, name)
         for selected in affinity_info.label_set.selected_by:
             selected.counts.add(zone, name)
@@ -224,7 +225,8 @@ class AffinityIndex:
             selector.anti_affinity_counts[topology].add(zone, name)
 
     def remove(self, affinity_info: PodAffinityInfo, node: Node) -> None:
-        zone, name = node.zone, node.name
+        zone = node.zone
+        name = node.name
         affinity_info.label_set.counts.remove(zone, name)
         for selected in affinity_info.label_set.selected_by:
             selected.counts.remove(zone, name)

@@ -55,7 +55,8 @@ class CandidateIndex:
 
     def _insert_rows(self, changed: Iterable[str]) -> bool:
         """Insert rows for a few new nodes. Return False if a full rebuild is needed."""
-        layout, rows = self._columns.layout, self._columns.rows
+        layout = self._columns.layout
+        rows = self._columns.rows
         if self._layout == layout:
             return True
         added = sorted(rows[name] for name in changed if name in rows and name not in self._indexed_nodes)
@@ -73,7 +74,8 @@ class CandidateIndex:
     def _build(self, width: int) -> None:
         self._layout = self._columns.layout
         self._indexed_nodes = set(self._columns.names)
-        names, resources = self._columns.names, self._bindings.table.policy.fitted
+        names = self._columns.names
+        resources = self._bindings.table.policy.fitted
         counts = [len(self._bindings.get_pods_on_node(name)) for name in names]
         width_limit = max(MIN_WIDTH_LIMIT, 4 * sum(counts) // len(names))
         self._max_width = max(1, min(width_limit, MAX_CELLS // len(names)))
@@ -122,7 +124,8 @@ class CandidateIndex:
         Nodes on which preemption is known not to help are omitted. `sensitive` names the nodes whose affinity result
         can change when their pods are evicted.
         """
-        priority, request = pod.spec.priority, pod.spec.request
+        priority = pod.spec.priority
+        request = pod.spec.request
         eligible = self._priority[:, 0] < priority
         if eligible.any():
             eligible &= self._columns.compute_static_feasibility_mask(request)
@@ -140,7 +143,8 @@ class CandidateIndex:
         unknown = self._truncated[rows] & ~found & (self._priority[rows, -1] < priority)
         last[unknown] = self._width - 1
         chosen = np.flatnonzero(found | unknown)
-        rows, last = rows[chosen], last[chosen]
+        rows = rows[chosen]
+        last = last[chosen]
         counts = np.ones(len(rows), np.int64)
         for index, deficit in deficits:
             remaining = deficit[chosen]

@@ -84,7 +84,8 @@ class NodeColumns:
         if changed is None or not self._insert_rows(changed):
             self._build()
         else:
-            nodes, rows = table.nodes, self.rows
+            nodes = table.nodes
+            rows = self.rows
             for name in changed:
                 self._write_row(rows[name], nodes[name])
         self._position = table.position
@@ -203,7 +204,8 @@ class NodeColumns:
         return scores
 
     def _compute_scores(self, request: Request) -> IntArray:
-        (first, second), amounts = self._policy.scored_indexes, request.amounts
+        (first, second) = self._policy.scored_indexes
+        amounts = request.amounts
         remaining = self.free[first] - amounts[first], self.free[second] - amounts[second]
         scores: IntArray
         if self._policy.scores_by_allocatable:

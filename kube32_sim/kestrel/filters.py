@@ -79,7 +79,8 @@ def evaluate_node(policy: SchedulingPolicy, request: Request, node: Node) -> int
 def compute_free_percentages(policy: SchedulingPolicy, request: Request, node: Node) -> tuple[int, int]:
     """Return the percentages of the two scored resources that would remain free after binding."""
     first, second = policy.scored_indexes
-    free, requested = node.free, request.amounts
+    free = node.free
+    requested = request.amounts
     share, total = (
         (compute_percent_of_allocatable, node.allocatable)
         if policy.scores_by_allocatable
@@ -97,10 +98,12 @@ def rank_fitting_nodes(policy: SchedulingPolicy, request: Request, nodes: Iterab
             build_rank_key(node.name, compute_mean(*compute_free_percentages(policy, request, node))) for node in nodes
         ]
     first, second = policy.scored_indexes
-    first_amount, second_amount = request.amounts[first], request.amounts[second]
+    first_amount = request.amounts[first]
+    second_amount = request.amounts[second]
     keys = []
     for node in nodes:  # The functions of `score` are inlined, because the calls cost more than the arithmetic.
-        free, capacity = node.free, node.capacity
+        free = node.free
+        capacity = node.capacity
         first_share = (free[first] - first_amount) * 100 // capacity[first] if capacity[first] > 0 else 0
         second_share = (free[second] - second_amount) * 100 // capacity[second] if capacity[second] > 0 else 0
         keys.append((-((first_share + second_share) // 2), node.name))

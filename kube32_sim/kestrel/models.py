@@ -9,7 +9,8 @@ from typing import NamedTuple
 Amounts = tuple[int, ...]  # one amount per resource, in the order of `SchedulingPolicy.fitted`
 Labels = tuple[tuple[str, str], ...]  # sorted key-value pairs: hashable labels or a selector
 
-NODE, ZONE = "node", "zone"
+NODE = "node"
+ZONE = "zone"
 TOPOLOGIES = (NODE, ZONE)
 
 

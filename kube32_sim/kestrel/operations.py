@@ -15,9 +15,12 @@ ProgressCallback = Callable[[int], None]  # receives the number of steps complet
 
 INVALID_ARGUMENTS = "error: invalid arguments"
 UNKNOWN_OPERATION = "error: unknown operation"
-INVALID_NODE, INVALID_POD = "error: invalid node spec", "error: invalid pod spec"
-NODE_EXISTS, POD_EXISTS = "error: node exists", "error: pod exists"
-NO_NODE, NO_POD = "error: no such node", "error: no such pod"
+INVALID_NODE = "error: invalid node spec"
+INVALID_POD = "error: invalid pod spec"
+NODE_EXISTS = "error: node exists"
+POD_EXISTS = "error: pod exists"
+NO_NODE = "error: no such node"
+NO_POD = "error: no such pod"
 UNSCHEDULABLE = "error: unschedulable"
 
 DIGITS_PER_CHUNK = 4000

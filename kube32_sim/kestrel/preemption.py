@@ -94,7 +94,8 @@ class PreemptionEvaluator:
         self, pod: Pod, rules: AffinityFilter | None, sensitive: set[str]
     ) -> Iterable[PreemptionCost]:
         """Yield the cost of evicting only the lowest-priority pod of each candidate node, in ascending order."""
-        nodes, priority = self._bindings.table.nodes, pod.spec.priority
+        nodes = self._bindings.table.nodes
+        priority = pod.spec.priority
         names = nodes if rules is None else sensitive | {node.name for node in rules.select(nodes.values())}
         candidates = [
             (pods[0].spec.priority, name)
@@ -126,7 +127,8 @@ class PreemptionEvaluator:
 
     def _breaks_affinity(self, pod: Pod, name: str) -> bool:
         """Return whether freeing enough resources would evict the last pod that an affinity term requires."""
-        node, pods = self._bindings.table.nodes[name], self._bindings.list_pods_in_victim_order(name)
+        node = self._bindings.table.nodes[name]
+        pods = self._bindings.list_pods_in_victim_order(name)
         for term in pod.affinity_info.affinity_terms:
             if term.matches_self or not term.depends_only_on(node):
                 continue
@@ -155,7 +157,8 @@ class PreemptionEvaluator:
 
         Return an empty list if evicting lower-priority pods cannot achieve that.
         """
-        affinity, request = self._bindings.affinity, pod.spec.request
+        affinity = self._bindings.affinity
+        request = pod.spec.request
         node = self._bindings.table.nodes[name]
         removed: list[Pod] = []
         free = node.free
@@ -197,7 +200,8 @@ def select_victims_by_requests(pod: Pod, node: Node, preemptible: Sequence[Pod])
 
     `preemptible` must be in victim selection order. The result is empty if evicting all of those pods is not enough.
     """
-    request, free = pod.spec.request, node.free
+    request = pod.spec.request
+    free = node.free
     removed = []
     for other in preemptible:
         removed.append(other)

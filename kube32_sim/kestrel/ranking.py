@@ -26,7 +26,8 @@ class Ranking:
         """Return the highest score and its node, or None if no node is feasible."""
         if self._table.position != self.position:
             self._refresh()
-        heap, results = self._heap, self._results
+        heap = self._heap
+        results = self._results
         while heap:
             negated_score, name = heap[0]
             if results.get(name) == -negated_score:
@@ -39,7 +40,8 @@ class Ranking:
 
         Call this only directly after a successful `get_best`.
         """
-        heap, results = self._heap, self._results
+        heap = self._heap
+        results = self._results
         if len(heap) > 2:
             child = min(heap[1], heap[2])  # The second-smallest entry is a child of the root.
             if results.get(child[1]) == -child[0] and child != heap[0]:
@@ -67,7 +69,8 @@ class Ranking:
         self.position = self._table.position
 
     def _build(self) -> None:
-        policy, request = self._table.policy, self._request
+        policy = self._table.policy
+        request = self._request
         self._results = {name: evaluate_node(policy, request, node) for name, node in self._table.nodes.items()}
         self._reasons = Counter(result for result in self._results.values() if isinstance(result, str))
         self._rebuild_heap()

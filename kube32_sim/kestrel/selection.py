@@ -120,7 +120,8 @@ class NodePicker:
             if passes_static_filters(self._policy, request, table.nodes[name])
         )
         best = next(feasible, None)
-        self._last_backend, self._runner_up = None, next(feasible, None)
+        self._last_backend = None
+        self._runner_up = next(feasible, None)
         return None if best is None else (best[0], table.nodes[best[1]])
 
     def _count_reasons(self, nodes: Iterable[Node], request: Request, affinity: AffinityFilter | None) -> Counter[str]:
@@ -180,14 +181,16 @@ class NodePicker:
 
     def _track_and_get_ranking(self, request: Request) -> Ranking | None:
         """Record a use of the request and return its ranking, or None if the request is too rare to have one."""
-        position, count = self._table.position, len(self._table.nodes)
+        position = self._table.position
+        count = len(self._table.nodes)
         stats = self._stats.get(request)
         if stats is None:
             if len(self._stats) >= MAX_TRACKED_REQUESTS:
                 self._trim_rankings(MAX_RANKINGS)
             stats = self._stats[request] = RequestStats()
         elif position - stats.last > max(MAX_RANKING_LAG, count // 64):
-            stats.count, stats.ranking = 0, None
+            stats.count = 0
+            stats.ranking = None
         stats.last = position
         stats.count += 1
         if stats.ranking is None and stats.count > 2 + count // 128:

@@ -12,7 +12,8 @@ from kube32_sim.kestrel.models import TOPOLOGIES, Amounts, Labels, Node, PodSpec
 
 TAINT_EFFECTS = ("NoSchedule", "NoExecute")
 PREEMPTION_POLICIES = ("PreemptLowerPriority", "Never")
-_NODE_KEYS, _NODE_REQUIRED = frozenset(("cpu", "mem", "zone", "labels", "taints")), ("cpu", "mem", "zone")
+_NODE_KEYS = frozenset(("cpu", "mem", "zone", "labels", "taints"))
+_NODE_REQUIRED = ("cpu", "mem", "zone")
 _POD_KEYS = frozenset(("requests", "limits", "priority", "selector", "labels", "tolerations", "affinity", "preemption"))
 
 
@@ -36,7 +37,8 @@ def parse_pod(spec: Any) -> PodSpec:
     amounts = _parse_requests(fields["requests"])
     _check_limits(fields, amounts)
     priority = _require_int(fields["priority"], "priority", None) if "priority" in fields else 0
-    selector, labels = _parse_labels(fields, "selector"), _parse_labels(fields, "labels")
+    selector = _parse_labels(fields, "selector")
+    labels = _parse_labels(fields, "labels")
     tolerations = tuple(map(_parse_toleration, _get_list(fields, "tolerations")))
     affinity = _require_object(fields.get("affinity", {}), "affinity", frozenset(("pod_affinity", "pod_anti_affinity")))
     return PodSpec(

@@ -24,9 +24,11 @@ from kube32_sim.kestrel.policies import SchedulingPolicy
 from kube32_sim.kestrel.selection import NodePicker
 from kube32_sim.storage.objects import Event, StoredObject
 
-NODES, PODS = ("", "nodes"), ("", "pods")
+NODES = ("", "nodes")
+PODS = ("", "pods")
 UNCOUNTABLE_REASON = "node(s) had a pod whose requests Kestrel cannot count ({})"
-HOSTNAME_LABEL, ZONE_LABEL = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
+HOSTNAME_LABEL = "kubernetes.io/hostname"
+ZONE_LABEL = "topology.kubernetes.io/zone"
 
 
 class UnsupportedTerm(Protocol):
@@ -192,7 +194,8 @@ class SchedulerCache:
     @contextmanager
     def transaction(self) -> Iterator[None]:
         """Roll back all changes when the block exits. Blocks may nest, but must not await."""
-        outer, position = self._undo, self.position
+        outer = self._undo
+        position = self.position
         undo = self._undo = list[Callable[[], object]]()
         try:
             yield
@@ -200,7 +203,8 @@ class SchedulerCache:
             self._undo = None
             for step in reversed(undo):
                 step()
-            self._undo, self.position = outer, position
+            self._undo = outer
+            self.position = position
 
     @property
     def in_transaction(self) -> bool:
@@ -233,7 +237,8 @@ class SchedulerCache:
         self.on_rollback(self.restrict_node, name, node.unschedulable_reason, node.taints)
         self.table.unschedulable_counts[node.unschedulable_reason] -= bool(node.unschedulable_reason)
         self.table.unschedulable_counts[reason] += bool(reason)
-        node.unschedulable_reason, node.taints = reason, taints
+        node.unschedulable_reason = reason
+        node.taints = taints
         self.table.release(node, (0,) * len(node.free))  # Invalidates incremental results.
         self.position += 1
 
@@ -297,7 +302,8 @@ class SchedulerCache:
         name = info.node.name
         if name in self._nodes and self._nodes[name].node.zone != info.node.zone:
             self.drop_node(name)  # The affinity index counts pods by zone.
-        old, self._nodes[name] = self._nodes.get(name), info
+        old = self._nodes.get(name)
+        self._nodes[name] = info
         if old is None or old.node.labels != info.node.labels:
             self._domains.clear()
         if old is None or old.reports_free_resources or info.reports_free_resources or old.node != info.node:
@@ -337,8 +343,10 @@ class SchedulerCache:
 
     def _rebuild_node_entry(self, info: NodeInfo) -> None:
         """Rebuild a node's table entry from its report and its pods."""
-        node, before = info.node, self.table.position
-        credits, uncountable = [], []
+        node = info.node
+        before = self.table.position
+        credits = []
+        uncountable = []
         self._outdated.discard(node.name)
         for pod in self._assigned.get(node.name, {}).values():
             if info.accounts_for(pod):
@@ -357,7 +365,8 @@ class SchedulerCache:
 
     def read_pod(self, obj: JsonObject, revision: int = 0, previous: PodInfo | None = None) -> PodInfo:
         """Return the `PodInfo` of a Pod without caching it. `previous` is an earlier record of the same pod."""
-        metadata, status = obj["metadata"], obj.get("status") or {}
+        metadata = obj["metadata"]
+        status = obj.get("status") or {}
         generation = metadata.get("generation")
         pending = needs_scheduling(obj, self.model.schedules_all_pods, self.model.scheduler_names)
         same_spec = previous is not None and generation is not None and previous.generation == generation
@@ -387,7 +396,8 @@ class SchedulerCache:
 
     def put_pod(self, obj: JsonObject, revision: int) -> None:
         key = get_pod_key(obj)
-        previous, self._incoming = self.pods.get(key) or self._incoming, None
+        previous = self.pods.get(key) or self._incoming
+        self._incoming = None
         if is_finished(obj):
             self.drop_pod(key)
             return
@@ -425,7 +435,8 @@ class SchedulerCache:
         """Add or replace a pod in every index, or remove it if `new` is None."""
         old = self.pods.pop(key, None)
         self.on_rollback(self._set_pod, key, old)
-        source, target = (old.node or old.nominated) if old else "", (new.node or new.nominated) if new else ""
+        source = (old.node or old.nominated) if old else ""
+        target = (new.node or new.nominated) if new else ""
         rebind = not (
             old and new and (source, old.node) == (target, new.node) and old.requirements.spec == new.requirements.spec
         )
@@ -463,7 +474,8 @@ class SchedulerCache:
         if pod.requirements.uncountable_field:
             self._rebuild_node_entry(info)
         elif info.accounts_for(pod):
-            node, usage = self.table.nodes[info.node.name], pod.requirements.usage
+            node = self.table.nodes[info.node.name]
+            usage = pod.requirements.usage
             if self.model.capacity_is_allocatable:
                 node.capacity = tuple(total + sign * used for total, used in zip(node.capacity, usage, strict=True))
             (self.table.release if sign > 0 else self.table.reserve)(node, usage)

@@ -239,7 +239,9 @@ def pytest_assertrepr_compare(op: str, left: object, right: object) -> list[str]
     if not isinstance(matcher, module.Matching):
         return None
     differences = list(module.find_differences(matcher.expected, actual))
-    kind, name = "object", ""
+    kind = "object"
+    name = ""
     if isinstance(actual, dict):
-        kind, name = str(actual.get("kind") or kind), str((actual.get("metadata") or {}).get("name") or "")
+        kind = str(actual.get("kind") or kind)
+        name = str((actual.get("metadata") or {}).get("name") or "")
     return [f"{kind} {name}".strip() + " == matching(...)", *module.format_differences(differences)]

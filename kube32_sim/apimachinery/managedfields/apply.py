@@ -71,7 +71,8 @@ def _merge_lists(shape: Shape, live: Sequence[Any], config: Sequence[Any]) -> li
     """
     live_items = index_items(shape, live)
     config_keys, live_keys = ([build_path_element(shape, item) for item in values] for values in (config, live))
-    applied, done = set(config_keys), set[str | None]()
+    applied = set(config_keys)
+    done = set[str | None]()
     shared = [live_key for live_key in reversed(config_keys) if live_key in live_items]
     merged: list[Any] = []
     live_index = config_index = 0

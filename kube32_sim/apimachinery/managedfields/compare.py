@@ -147,7 +147,8 @@ def _compare_maps(shape: Shape, old: JsonObject, new: JsonObject, changed: Field
 
 
 def _compare_lists(shape: Shape, old: Any, new: Any, changed: FieldSet, removed: FieldSet) -> None:
-    before, after = _index_unique_items(shape, old), _index_unique_items(shape, new)
+    before = _index_unique_items(shape, old)
+    after = _index_unique_items(shape, new)
     if before is None or after is None:
         _compare_lists_with_duplicates(shape, index_items(shape, old), index_items(shape, new), changed, removed)
         return
@@ -246,10 +247,12 @@ def include_struct_members(shape: Shape, fields: FieldSet) -> FieldSet:
         if not node:
             result[element] = node
             continue
-        inner, named = FREE_SHAPE, False
+        inner = FREE_SHAPE
+        named = False
         if element[:2] == "f:":
             name = element[2:]
-            inner, named = get_child_shape(shape, name), shape.kind == MAP and name in shape.fields
+            inner = get_child_shape(shape, name)
+            named = shape.kind == MAP and name in shape.fields
         elif shape.kind == KEYED and shape.item is not None:
             inner = shape.item
         result[element] = {MEMBER: EMPTY_SET} if named else {}

@@ -20,7 +20,8 @@ from kube32_sim.apimachinery.managedfields.gotext import quote
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.memoize import memoize_short_strings
 
-APPLY, UPDATE = "Apply", "Update"
+APPLY = "Apply"
+UPDATE = "Update"
 MAX_MANAGER_LENGTH = 128
 MAX_UPDATE_MANAGERS = 10  # beyond this, the oldest are merged into `ancient-changes`
 ANCIENT_CHANGES = "ancient-changes"
@@ -85,7 +86,8 @@ def decode_managed_fields(entries: Any, *, trusted: bool = False) -> ManagedFiel
     for entry in entries or ():
         raw = entry.get("fieldsV1") or EMPTY_SET
         fields = raw if trusted else parse_fields_v1(raw)
-        operation, version = entry.get("operation", ""), entry.get("apiVersion", "")
+        operation = entry.get("operation", "")
+        version = entry.get("apiVersion", "")
         valid = version and operation in (APPLY, UPDATE) and entry.get("fieldsType") == "FieldsV1"
         if fields is None or not valid:
             return {}

@@ -192,7 +192,8 @@ def _sort_elements(fields: FieldSet) -> list[str]:
 
 @lru_cache(maxsize=SORT_CACHE_SIZE)
 def _build_element_sort_key(element: str) -> tuple[Any, ...]:
-    kind, value = element[0], element[2:]
+    kind = element[0]
+    value = element[2:]
     if kind == "k":
         keys = _loads(value)
         if len(keys) == 1:
@@ -240,7 +241,8 @@ def format_path(path: Path) -> str:
 
 
 def _format_element(element: str) -> str:
-    kind, value = element[0], element[2:]
+    kind = element[0]
+    value = element[2:]
     if kind == "f":
         return "." + value
     if kind == "i":
@@ -292,7 +294,8 @@ def _parse_node(value: Any) -> FieldSet:
 
 def _normalize_element(text: str) -> str | None:
     """Return the canonical form of a path element, or None for an unknown type. Raise ValueError if malformed."""
-    kind, value = text[:2], text[2:]
+    kind = text[:2]
+    value = text[2:]
     if kind[1:] != ":":
         raise ValueError("a FieldsV1 key must start with a type prefix such as 'f:'")
     if kind == "f:":

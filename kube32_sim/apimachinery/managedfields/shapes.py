@@ -133,7 +133,8 @@ def _build_inline_shape(field_schema: JsonObject, map_type: str | None) -> Shape
 
 
 def _build_map_shape(field_schema: JsonObject) -> Shape:
-    properties, additional = field_schema.get("properties"), field_schema.get("additionalProperties")
+    properties = field_schema.get("properties")
+    additional = field_schema.get("additionalProperties")
     item = compile_shape(additional) if isinstance(additional, dict) and additional else None
     if item is None and (additional is not None or field_schema.get("x-kubernetes-preserve-unknown-fields")):
         item = FREE_SHAPE
@@ -143,12 +144,14 @@ def _build_map_shape(field_schema: JsonObject) -> Shape:
 
 
 def _build_list_shape(field_schema: JsonObject) -> Shape:
-    kind, item = schema.get_list_type(field_schema), field_schema.get("items") or {}
+    kind = schema.get_list_type(field_schema)
+    item = field_schema.get("items") or {}
     if kind == "set":
         return Shape(SET, item=compile_shape(item))
     if kind != "map":
         return Shape(LEAF, expected_type="list", item=compile_shape(item))
-    keys, properties = schema.get_list_map_keys(field_schema), schema.resolve_ref(item).get("properties", {})
+    keys = schema.get_list_map_keys(field_schema)
+    properties = schema.resolve_ref(item).get("properties", {})
     defaults = {}
     for name in keys:
         if "default" in properties.get(name, {}):

@@ -41,7 +41,8 @@ def _validate_map(shape: Shape, value: Any, path: str) -> list[str]:
         return [_prefix_with_path(path, f"expected map, got &{{{gotext.format_value(value)}}}")]
     errors: list[str] = []
     for name, item in value.items():
-        child, child_path = shape.get_child(name), f"{path}.{name}"
+        child = shape.get_child(name)
+        child_path = f"{path}.{name}"
         if child is None:
             return [*errors, _prefix_with_path(child_path, "field not declared in schema")]
         errors += validate_value(child, item, child_path)

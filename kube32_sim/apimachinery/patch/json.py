@@ -149,7 +149,8 @@ def _remove(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
 
 
 def _replace(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
-    path, value = _get_pointer(operation, "path"), operation.get("value")
+    path = _get_pointer(operation, "path")
+    value = operation.get("value")
     if path == "":
         if not isinstance(value, dict | list):
             raise _OperationError("replace operation on the root requires an object or array")
@@ -237,7 +238,8 @@ def apply_json_patch(obj: dict[str, Any], operations: Any) -> Any:
 
 def _format_error(operation: Mapping[str, Any], error: Exception) -> str:
     """Describe a failed operation in the wording of upstream's JSON Patch library."""
-    name, path = operation["op"], operation.get("path")
+    name = operation["op"]
+    path = operation.get("path")
     if isinstance(error, _MissingPathError):
         return f"{name} operation failed to decode {error}: missing value"
     if not isinstance(error, _PathNotFoundError):

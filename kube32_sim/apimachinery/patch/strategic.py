@@ -28,10 +28,8 @@ def normalize_order(
     Items in the patch follow `patch_order`, and the others keep their `original` order. The two groups are interleaved
     by original position, with new items first. Items are identified by `merge_key`, or by value if that is "".
     """
-    patch_index, original_index = (
-        _find_first_positions(patch_order, merge_key),
-        _find_first_positions(original, merge_key),
-    )
+    patch_index = _find_first_positions(patch_order, merge_key)
+    original_index = _find_first_positions(original, merge_key)
     # Compute each key only once, because a key can be as large as its item.
     keyed = [(get_item_key(item, merge_key), item) for item in merged]
     patched = [(patch_index[key], original_index.get(key), item) for key, item in keyed if key in patch_index]
@@ -345,7 +343,8 @@ def _apply_element_order(result: JsonObject, patch: JsonObject, metas: Mapping[s
     for name in [name for name in patch if name.startswith(ORDER_PREFIX)]:
         order = patch.pop(name)
         list_name = _parse_directive_list_name(name, ORDER_PREFIX, BAD_ORDER_LIST_MSG)
-        current, patch_items = result.get(list_name), patch.get(list_name)
+        current = result.get(list_name)
+        patch_items = patch.get(list_name)
         if not all(isinstance(value, list | None) for value in (current, patch_items)) or not isinstance(order, list):
             raise bad_request(BAD_ORDER_LIST_MSG)
         meta = metas.get(list_name, _UNKNOWN)

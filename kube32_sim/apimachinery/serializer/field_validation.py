@@ -8,7 +8,8 @@ from kube32_sim.apimachinery.serializer import jsontext
 
 # Upstream's limit.
 MAX_STRICT_ERRORS = 100
-IGNORE, STRICT = "Ignore", "Strict"
+IGNORE = "Ignore"
+STRICT = "Strict"
 
 
 def format_unknown_field(path: str) -> str:

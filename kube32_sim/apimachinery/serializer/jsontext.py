@@ -67,7 +67,8 @@ def encode_within_limits(value: Any) -> bytes:
 
 def count_values(value: Any) -> int:
     """Count the nodes of a JSON value, including the root."""
-    count, stack = 0, [value]
+    count = 0
+    stack = [value]
     while stack:
         node = stack.pop()
         count += 1

@@ -158,7 +158,8 @@ def _select_meta_transform(
     """
     if not requested:
         return ("object", "") if protobuf or media != PROTOBUF else None
-    form, version = _TRANSFORMS.get(requested.get("as", "")), requested.get("v", "")
+    form = _TRANSFORMS.get(requested.get("as", ""))
+    version = requested.get("v", "")
     if not form or requested.get("g") != "meta.k8s.io" or version not in _META:
         return None
     return None if form == "table" and (media == PROTOBUF or not table) else (form, version)

@@ -233,7 +233,8 @@ def _add_to_parent(state: _ParserState, value: Any, event: Any) -> None:
     if parent.value.__class__ is list:
         parent.value.append(value)
     elif parent.expects_key:
-        parent.key, parent.expects_key = _resolve_key(value, event), False
+        parent.key = _resolve_key(value, event)
+        parent.expects_key = False
     else:
         _set_mapping_value(state, parent, value, event)
         parent.expects_key = True

@@ -75,7 +75,8 @@ async def offload(step: Callable[..., T], *args: Any) -> T:
     """
     if is_tracked_by_virtual_clock():
         return step(*args)
-    loop, context = asyncio.get_running_loop(), copy_context()
+    loop = asyncio.get_running_loop()
+    context = copy_context()
     state = _StepState(float("inf"), loop)
     context.run(_CURRENT_STEP.set, state)
     try:

@@ -22,14 +22,16 @@ _REASON_MSG = names.format_regex_error(
     "ReasonA,ReasonB",
     "ReasonA:ReasonB",
 )
-_MAX_REASON_LENGTH, _MAX_MESSAGE_LENGTH = 1024, 32 * 1024
+_MAX_REASON_LENGTH = 1024
+_MAX_MESSAGE_LENGTH = 32 * 1024
 
 
 def validate_conditions(conditions: Iterable[JsonObject] | None, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     seen: set[str] = set()
     for index, condition in enumerate(conditions or ()):
-        item_path, kind = f"{path}[{index}]", condition.get("type", "")
+        item_path = f"{path}[{index}]"
+        kind = condition.get("type", "")
         if kind in seen:
             errors.append(duplicate(f"{item_path}.type", kind))
         seen.add(kind)
@@ -38,7 +40,8 @@ def validate_conditions(conditions: Iterable[JsonObject] | None, path: str) -> l
 
 
 def _validate_condition(condition: JsonObject, path: str) -> list[FieldError]:
-    kind, status = condition.get("type", ""), condition.get("status", "")
+    kind = condition.get("type", "")
+    status = condition.get("status", "")
     errors = [invalid_value(f"{path}.type", kind, reason) for reason in names.validate_qualified_name(kind)]
     if status not in _STATUSES:
         errors.append(not_supported(f"{path}.status", status, _STATUSES))

@@ -102,7 +102,8 @@ _BASE_VARIABLES = {"object": DYN, "oldObject": DYN, "namespaceObject": NAMESPACE
 _PARAMS = {"params": DYN}
 _AUTHORIZER = {"authorizer": AUTHORIZER, "authorizer.requestResource": RESOURCE_CHECK}
 VARIABLES = "variables"
-APPLY, JSON_PATCH = "ApplyConfiguration", "JSONPatch"
+APPLY = "ApplyConfiguration"
+JSON_PATCH = "JSONPatch"
 RETURN_TYPES = {APPLY: CelType(OBJECT), JSON_PATCH: build_list_type(JSON_PATCH_TYPE)}  # by patchType
 PATCH_FIELDS = {APPLY: "applyConfiguration", JSON_PATCH: "jsonPatch"}  # patchType -> field with the expression
 

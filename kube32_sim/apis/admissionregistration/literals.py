@@ -12,7 +12,8 @@ from typing import Any, NamedTuple
 from kube32_sim.apis.cel.types import DYN, STRING, CelType, build_object_type
 
 TYPE_KEY = "\x00type"  # map key that holds a literal's type name
-OBJECT, JSON_PATCH = "Object", "JSONPatch"
+OBJECT = "Object"
+JSON_PATCH = "JSONPatch"
 JSON_PATCH_TYPE = build_object_type(JSON_PATCH, {"op": STRING, "path": STRING, "from": STRING, "value": DYN})
 
 _TOKEN = re.compile(
@@ -25,7 +26,8 @@ _TOKEN = re.compile(
     """,
     re.VERBOSE | re.DOTALL,
 )
-_OPENING, _CLOSING = "([{", ")]}"
+_OPENING = "([{"
+_CLOSING = ")]}"
 
 
 class RewrittenSource(NamedTuple):
@@ -75,7 +77,8 @@ class _LiteralScanner:
     def scan(self, source: str) -> None:
         pending = ""
         for match in _TOKEN.finditer(source):
-            kind, text = match.lastgroup, match.group()
+            kind = match.lastgroup
+            text = match.group()
             if kind == "literal" and self.previous != ".":
                 pending = self._scan_literal(text)
             elif kind == "mark":
@@ -162,7 +165,8 @@ def _validate_type_names(value: Any, path: str) -> list[str]:
         return [error for item in value for error in _validate_type_names(item, path)]
     if not isinstance(value, dict):
         return []
-    errors, type_name = [], value.get(TYPE_KEY)
+    errors = []
+    type_name = value.get(TYPE_KEY)
     if type_name is not None and type_name != path:
         detail = "which matches field name path from root Object type"
         errors.append(f'unexpected type name "{type_name}", expected "{path}", {detail}')

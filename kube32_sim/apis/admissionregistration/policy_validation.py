@@ -44,17 +44,20 @@ _ACTIONS = ("Audit", "Deny", "Warn")
 _NOT_FOUND_ACTIONS = ("Deny", "Allow")
 _PATCH_TYPES = (APPLY, JSON_PATCH)
 _MUTATING_OPERATIONS = ("*", "CONNECT", "CREATE", "UPDATE")
-_MAX_ANNOTATIONS, _MAX_VALUE_LENGTH = 20, 5 * 1024
+_MAX_ANNOTATIONS = 20
+_MAX_VALUE_LENGTH = 5 * 1024
 _EMPTY_POLICY_MSG = "validations or auditAnnotations must contain at least one item"
 _is_identifier = re.compile("[_a-zA-Z][_a-zA-Z0-9]*").fullmatch
 
 
 def validate_policy(policy: JsonObject) -> list[FieldError]:
     """Validate a ValidatingAdmissionPolicy, compiling its expressions."""
-    spec, path = policy["spec"], "spec"
+    spec = policy["spec"]
+    path = "spec"
     compiler = ExpressionCompiler(params=spec.get("paramKind") is not None, composed=bool(spec.get("variables")))
     errors = _validate_common_policy_fields(spec, path, compiler)
-    validations, annotations = spec.get("validations") or [], spec.get("auditAnnotations") or []
+    validations = spec.get("validations") or []
+    annotations = spec.get("auditAnnotations") or []
     if not validations and not annotations:
         return errors + [required(f"spec.{field}", _EMPTY_POLICY_MSG) for field in ("validations", "auditAnnotations")]
     for index, validation in enumerate(validations):
@@ -66,7 +69,8 @@ def validate_policy(policy: JsonObject) -> list[FieldError]:
 
 def validate_mutating_policy(policy: JsonObject) -> list[FieldError]:
     """Validate a MutatingAdmissionPolicy, compiling its expressions."""
-    spec, path = policy["spec"], "spec"
+    spec = policy["spec"]
+    path = "spec"
     compiler = ExpressionCompiler(params=spec.get("paramKind") is not None, composed=True)
     errors = _validate_common_policy_fields(spec, path, compiler, _MUTATING_OPERATIONS)
     if not spec.get("mutations"):
@@ -110,7 +114,9 @@ def _validate_operations(match: JsonObject, path: str, supported: Sequence[str])
 
 
 def _validate_param_kind(kind: JsonObject, path: str) -> list[FieldError]:
-    version, name, errors = kind.get("apiVersion", ""), kind.get("kind", ""), []
+    version = kind.get("apiVersion", "")
+    name = kind.get("kind", "")
+    errors = []
     if not version:
         errors.append(required(f"{path}.apiVersion"))
     elif version.count("/") > 1:
@@ -139,7 +145,8 @@ def _validate_group_version(text: str, path: str) -> list[FieldError]:
 
 
 def _validate_variable(variable: JsonObject, path: str, compiler: ExpressionCompiler) -> list[FieldError]:
-    name, errors = variable.get("name", ""), []
+    name = variable.get("name", "")
+    errors = []
     if not name.strip():
         errors.append(required(f"{path}.name", "name is not specified"))
     elif not _is_identifier(name) or name in RESERVED_WORDS:
@@ -158,10 +165,12 @@ def _require_expression(owner: JsonObject, path: str, field: str) -> list[FieldE
 
 
 def _validate_validation_rule(validation: JsonObject, path: str, compiler: ExpressionCompiler) -> list[FieldError]:
-    errors, source = _require_expression(validation, path, "expression"), validation.get("expression", "")
+    errors = _require_expression(validation, path, "expression")
+    source = validation.get("expression", "")
     if source.strip():
         errors += validate_expression(compiler.compile(source, returns=(BOOL,)), f"{path}.expression")
-    message_source, message = validation.get("messageExpression", ""), validation.get("message", "")
+    message_source = validation.get("messageExpression", "")
+    message = validation.get("message", "")
     if message_source and not message_source.strip():
         errors.append(invalid_value(f"{path}.messageExpression", message_source, "must be non-empty if specified"))
     elif message_source:
@@ -185,7 +194,8 @@ def _validate_audit_annotations(
         errors.append(invalid_value(path, formatted, f"must not have more than {_MAX_ANNOTATIONS} auditAnnotations"))
     seen: set[str] = set()
     for index, annotation in enumerate(annotations):
-        item_path, key = f"{path}[{index}]", annotation.get("key", "")
+        item_path = f"{path}[{index}]"
+        key = annotation.get("key", "")
         full_key = f"{policy}/{key}"
         errors += validate_format(full_key, names.validate_qualified_name, f"{item_path}.key")
         errors += _require_expression(annotation, item_path, "valueExpression")
@@ -214,7 +224,8 @@ def _validate_mutation(mutation: JsonObject, path: str, compiler: ExpressionComp
     if mutation.get(field) is None:
         errors.append(required(f"{path}.{field}", f"must be specified when patchType is {kind}"))
     else:
-        source, item_path = mutation[field].get("expression", "").strip(), f"{path}.{field}.expression"
+        source = mutation[field].get("expression", "").strip()
+        item_path = f"{path}.{field}.expression"
         compiled = compiler.compile(source, returns=(RETURN_TYPES[kind],), patch=True) if source else None
         errors += [required(item_path)] if compiled is None else validate_expression(compiled, item_path)
     if mutation.get(other) is not None:
@@ -236,7 +247,8 @@ def validate_policy_binding(spec: JsonObject, *, validating: bool) -> list[Field
 
 
 def _validate_param_ref(reference: JsonObject, path: str) -> list[FieldError]:
-    name, selector = reference.get("name", ""), reference.get("selector")
+    name = reference.get("name", "")
+    selector = reference.get("selector")
     exclusive_msg = "name and selector are mutually exclusive"
     errors = validate_format(name, names.validate_path_segment, f"{path}.name")
     if name and selector is not None:

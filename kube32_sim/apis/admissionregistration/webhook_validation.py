@@ -36,7 +36,8 @@ def validate_webhooks(obj: JsonObject) -> list[FieldError]:
     errors: list[FieldError] = []
     seen: set[str] = set()
     for index, webhook in enumerate(obj.get("webhooks") or ()):
-        path, name = f"webhooks[{index}]", webhook.get("name", "")
+        path = f"webhooks[{index}]"
+        name = webhook.get("name", "")
         errors += _validate_webhook(webhook, path)
         errors += validate_review_versions(
             webhook.get("admissionReviewVersions") or [], f"{path}.admissionReviewVersions"
@@ -100,7 +101,8 @@ def validate_review_versions(versions: Sequence[str], path: str) -> list[FieldEr
 
 def validate_client_config(config: JsonObject, path: str) -> list[FieldError]:
     """Validate a webhook's clientConfig, which needs exactly one of `url` and `service`."""
-    url, service = config.get("url"), config.get("service")
+    url = config.get("url")
+    service = config.get("service")
     if (url is None) == (service is None):
         return [required(path, "exactly one of url or service is required")]
     return _validate_url(url, f"{path}.url") if url is not None else _validate_service(service or {}, f"{path}.service")
@@ -163,7 +165,8 @@ def validate_rule(rule: JsonObject, path: str) -> list[FieldError]:
     for index, operation in enumerate(operations):
         if operation not in OPERATIONS:
             errors.append(not_supported(f"{path}.operations[{index}]", operation, OPERATIONS))
-    groups, versions = rule.get("apiGroups") or [], rule.get("apiVersions") or []
+    groups = rule.get("apiGroups") or []
+    versions = rule.get("apiVersions") or []
     errors += [] if groups else [required(f"{path}.apiGroups")]
     errors += validate_lone_wildcard(groups, f"{path}.apiGroups", "API groups")
     errors += [] if versions else [required(f"{path}.apiVersions")]
@@ -210,13 +213,15 @@ def _validate_resources(resources: Sequence[str], path: str) -> list[FieldError]
 
 def validate_match_conditions(owner: JsonObject, path: str, *, params: bool = False) -> list[FieldError]:
     """Validate and compile the matchConditions of a webhook or policy. Set `params` if they may use that variable."""
-    conditions, compiler = owner.get("matchConditions") or (), ExpressionCompiler(params=params)
+    conditions = owner.get("matchConditions") or ()
+    compiler = ExpressionCompiler(params=params)
     errors: list[FieldError] = []
     if len(conditions) > _MAX_CONDITIONS:
         errors.append(too_many(path, len(conditions), _MAX_CONDITIONS))
     seen: set[str] = set()
     for index, condition in enumerate(conditions):
-        item_path, name = f"{path}[{index}]", condition.get("name", "")
+        item_path = f"{path}[{index}]"
+        name = condition.get("name", "")
         expression = condition.get("expression", "").strip()
         if expression:
             errors += validate_expression(compiler.compile(expression, returns=(BOOL,)), f"{item_path}.expression")

@@ -43,7 +43,8 @@ def coerce_custom_resource(
         field_error = invalid_value("kind", kind, f"must be {resource_type.kind}")
         raise invalid(resource_type.group, kind, str(typed.get("name", "")), [field_error])
     content = {name: item for name, item in value.items() if name not in ("apiVersion", "kind", "metadata")}
-    obj, paths = {"metadata": typed, **content}, [f"metadata.{path}" for path in unknown]
+    obj = {"metadata": typed, **content}
+    paths = [f"metadata.{path}" for path in unknown]
     if resource_type.custom is None:
         return obj, paths
     obj, dropped = resource_type.custom.prune(obj, keep_nulls=keep_nulls)

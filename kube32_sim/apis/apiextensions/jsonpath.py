@@ -146,7 +146,9 @@ def _parse_condition(text: str) -> Callable[[Any], bool]:
     if match is None:
         exists = _parse_operand(text)
         return lambda item: bool(exists(item))
-    left, operator, right = _parse_operand(match[1]), match[2], _parse_operand(match[3].strip())
+    left = _parse_operand(match[1])
+    operator = match[2]
+    right = _parse_operand(match[3].strip())
     compare = _build_comparator(_COMPARATORS[operator])
     return lambda item: compare(left(item), right(item))
 
@@ -177,7 +179,8 @@ def _build_comparator(compare: Callable[[Any, Any], bool]) -> Callable[[Sequence
     def predicate(left: Sequence[Any], right: Sequence[Any]) -> bool:
         if len(left) != 1 or len(right) != 1:
             return False
-        value, other = left[0], right[0]
+        value = left[0]
+        other = right[0]
         same_type = isinstance(value, str) == isinstance(other, str) and isinstance(value, bool) == isinstance(
             other, bool
         )

@@ -93,7 +93,8 @@ def _accept_names(
     requested: JsonObject, accepted: JsonObject, taken: UsedNames
 ) -> tuple[JsonObject, tuple[str, str] | None]:
     """Return the new accepted names, and the (reason, message) of the last conflict, if any."""
-    names, conflict = {**accepted, "categories": list(requested.get("categories") or [])}, None
+    names = {**accepted, "categories": list(requested.get("categories") or [])}
+    conflict = None
     for field, reason in (*_RESOURCE_NAMES, ("shortNames", "ShortNamesConflict"), *_KIND_NAMES):
         used = taken.kinds if (field, reason) in _KIND_NAMES else taken.resources
         clashes = [
@@ -108,7 +109,8 @@ def _accept_names(
 
 def _list_unaccepted_names(field: str, requested: JsonObject, accepted: JsonObject) -> list[str]:
     """Return the names in `field` that are requested but not yet accepted."""
-    desired, current = requested.get(field) or "", accepted.get(field) or ""
+    desired = requested.get(field) or ""
+    current = accepted.get(field) or ""
     if isinstance(desired, str):
         return [str(desired)] if desired and desired != current else []
     return [name for name in desired if name not in current]

@@ -36,7 +36,8 @@ _AGE: JsonObject = {
 
 def build_columns(version: JsonObject) -> Columns:
     """Build the printer columns for one entry of `spec.versions`."""
-    definitions, readers = [NAME], []
+    definitions = [NAME]
+    readers = []
     for column in version.get("additionalPrinterColumns") or [_AGE]:
         try:
             readers.append(_build_cell_reader(column))
@@ -220,8 +221,11 @@ def build_resource_types(crd: JsonObject, custom_type: CrdState) -> list[Resourc
 def _build_resource_type(
     crd: JsonObject, entry: JsonObject, version: CustomVersion, fields: tuple[str, ...]
 ) -> ResourceType:
-    spec, names = crd["spec"], get_effective_names(crd)
-    group, plural, kind = spec["group"], names["plural"], names["kind"]
+    spec = crd["spec"]
+    names = get_effective_names(crd)
+    group = spec["group"]
+    plural = names["plural"]
+    kind = names["kind"]
     subresources = []
     if version.has_status:
         subresources.append(Subresource("status", _SUBRESOURCE_VERBS, kind))

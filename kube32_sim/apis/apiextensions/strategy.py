@@ -53,7 +53,8 @@ class CustomResourceDefinitionStrategy(ConditionalUpdateStrategy):
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         """Prepare the update and add a new storage version to `status.storedVersions`."""
         super().prepare_update(obj, old, context)
-        status, storage = obj.get("status") or {}, _get_storage_version(obj)
+        status = obj.get("status") or {}
+        storage = _get_storage_version(obj)
         stored = status.get("storedVersions") or []
         if storage is not None and storage not in stored:
             obj["status"] = status | {"storedVersions": [*stored, storage]}

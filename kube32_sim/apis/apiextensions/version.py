@@ -194,7 +194,9 @@ def _build_deprecation_warning(version: JsonObject, spec: JsonObject) -> str | N
         return None
     if (custom := version.get("deprecationWarning")) is not None:
         return custom or None
-    group, name, kind = spec["group"], version["name"], spec["names"]["kind"]
+    group = spec["group"]
+    name = version["name"]
+    kind = spec["names"]["kind"]
     supported = [entry["name"] for entry in spec["versions"] if entry.get("served") and not entry.get("deprecated")]
     best = min([name, *supported], key=compute_version_rank)
     return f"{group}/{name} {kind} is deprecated" + (f"; use {group}/{best} {kind}" if best != name else "")

@@ -283,7 +283,8 @@ class ControllerRevisionStrategy(Strategy):
         obj.setdefault("revision", 0)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        errors, data = _validate_revision(obj), obj.get("data")
+        errors = _validate_revision(obj)
+        data = obj.get("data")
         if not isinstance(data, dict):
             errors.append(required("data", "data is mandatory" if data is None else "data must be a valid JSON object"))
         return errors

@@ -69,7 +69,9 @@ def _validate_selector(spec: JsonObject, kind: str, invalid_message: str) -> tup
 
 
 def _validate_matching_template(spec: JsonObject, kind: str) -> list[FieldError]:
-    template, path, selector = spec["template"], "spec.template", spec.get("selector")
+    template = spec["template"]
+    path = "spec.template"
+    selector = spec.get("selector")
     errors = []
     if (selector is None or not is_empty_selector(selector)) and not selector_matches(
         selector, get_template_labels(template)
@@ -93,7 +95,9 @@ def validate_deployment(spec: JsonObject) -> list[FieldError]:
 
 
 def _validate_deployment_strategy(strategy: JsonObject) -> list[FieldError]:
-    kind, rolling, path = strategy.get("type", ""), strategy.get("rollingUpdate"), "spec.strategy"
+    kind = strategy.get("type", "")
+    rolling = strategy.get("rollingUpdate")
+    path = "spec.strategy"
     if kind == "Recreate":
         reason = "may not be specified when strategy `type` is 'Recreate'"
         return [forbidden_field(f"{path}.rollingUpdate", reason)] if rolling is not None else []
@@ -112,7 +116,8 @@ def _format_strategy(strategy: JsonObject) -> JsonObject:
 
 
 def _validate_rolling_update(rolling: JsonObject, path: str) -> list[FieldError]:
-    unavailable, surge = rolling.get("maxUnavailable", 0), rolling.get("maxSurge", 0)
+    unavailable = rolling.get("maxUnavailable", 0)
+    surge = rolling.get("maxSurge", 0)
     errors = validate_int_or_percent(unavailable, f"{path}.maxUnavailable")
     errors += validate_int_or_percent(surge, f"{path}.maxSurge")
     if get_int_or_percent_value(unavailable) == 0 and get_int_or_percent_value(surge) == 0:
@@ -134,7 +139,8 @@ def validate_replication_controller(spec: JsonObject) -> list[FieldError]:
     errors += (
         [required("spec.replicas")] if spec.get("replicas") is None else validate_non_negative(spec, "spec", "replicas")
     )
-    template, path = spec.get("template"), "spec.template"
+    template = spec.get("template")
+    path = "spec.template"
     if template is None:
         return [*errors, required(path)]
     if selector and not selector_matches({"matchLabels": selector}, get_template_labels(template)):
@@ -144,7 +150,9 @@ def validate_replication_controller(spec: JsonObject) -> list[FieldError]:
 
 
 def validate_daemon_set(spec: JsonObject) -> list[FieldError]:
-    selector, template, path = spec.get("selector"), spec["template"], "spec.template"
+    selector = spec.get("selector")
+    template = spec["template"]
+    path = "spec.template"
     errors = validate_label_selector(selector, "spec.selector")
     if not errors and not selector_matches(selector, get_template_labels(template)):
         errors.append(build_selector_mismatch_error(template, path))
@@ -168,7 +176,8 @@ def _validate_daemon_set_strategy(strategy: JsonObject) -> list[FieldError]:
     rolling = strategy.get("rollingUpdate")
     if rolling is None:
         return [required(path)]
-    unavailable, surge = rolling.get("maxUnavailable", 0), rolling.get("maxSurge", 0)
+    unavailable = rolling.get("maxUnavailable", 0)
+    surge = rolling.get("maxSurge", 0)
     errors = validate_int_or_percent(unavailable, f"{path}.maxUnavailable")
     errors += validate_int_or_percent(surge, f"{path}.maxSurge")
     errors += validate_max_100_percent(unavailable, f"{path}.maxUnavailable")
@@ -192,7 +201,8 @@ def validate_stateful_set(spec: JsonObject, *, is_create: bool) -> list[FieldErr
         errors += validate_format(service, names.validate_dns1123_label, "spec.serviceName")
     selector_errors, usable = _validate_selector(spec, "statefulset", "")
     errors += selector_errors
-    template, path = spec["template"], "spec.template"
+    template = spec["template"]
+    path = "spec.template"
     if usable:
         if (spec.get("selector") is None or not is_empty_selector(spec["selector"])) and not selector_matches(
             spec.get("selector"), get_template_labels(template)
@@ -242,7 +252,9 @@ def _validate_stateful_set_policies(spec: JsonObject) -> list[FieldError]:
 
 
 def _validate_stateful_set_strategy(strategy: JsonObject) -> list[FieldError]:
-    path, kind, rolling = "spec.updateStrategy", strategy.get("type", ""), strategy.get("rollingUpdate")
+    path = "spec.updateStrategy"
+    kind = strategy.get("type", "")
+    rolling = strategy.get("rollingUpdate")
     formatted = None
     if rolling is not None:
         formatted = {"Partition": rolling.get("partition", 0), "MaxUnavailable": rolling.get("maxUnavailable")}
@@ -359,7 +371,8 @@ DAEMON_SET_COUNTERS = StatusCounters(
 def validate_status_counters(status: JsonObject, old_status: JsonObject, counters: StatusCounters) -> list[FieldError]:
     """Validate a workload's status counters, as the status validators in upstream's `pkg/apis/apps` do."""
     errors = validate_non_negative(status, "status", *counters.fields)
-    replicas, available = status.get("replicas", 0), status.get("availableReplicas", 0)
+    replicas = status.get("replicas", 0)
+    available = status.get("availableReplicas", 0)
     errors += [
         invalid_value(f"status.{field}", status.get(field, 0), "cannot be greater than status.replicas")
         for field in counters.replica_subsets
@@ -369,7 +382,8 @@ def validate_status_counters(status: JsonObject, old_status: JsonObject, counter
         errors.append(
             invalid_value("status.availableReplicas", available, f"cannot be greater than {counters.ready_field}")
         )
-    collisions, old_collisions = status.get("collisionCount"), old_status.get("collisionCount")
+    collisions = status.get("collisionCount")
+    old_collisions = old_status.get("collisionCount")
     if old_collisions is not None and (collisions is None or collisions < old_collisions):
         errors.append(invalid_value("status.collisionCount", collisions or 0, "cannot be decremented"))
     return errors

@@ -20,7 +20,8 @@ from kube32_sim.apimachinery.validation.meta import validate_finalizer_names, va
 from kube32_sim.apimachinery.validation.names import validate_dns1123_subdomain
 from kube32_sim.apis.apiextensions.scale import FieldTypeError, ScalePaths, get_nested_int, get_nested_string
 
-API_VERSION, KIND = "autoscaling/v1", "Scale"
+API_VERSION = "autoscaling/v1"
+KIND = "Scale"
 UNSET_REPLICAS = -(1 << 31)
 """Placeholder replica count for updating the Scale of a custom resource whose replicas field is unset."""
 _COPIED_METADATA = ("name", "namespace", "uid", "resourceVersion", "creationTimestamp")
@@ -99,7 +100,8 @@ def apply_scale(resource_type: ResourceType, obj: JsonObject, scale: JsonObject)
         ApiError: 400 for a wrong name or namespace or missing replicas, 409 for a UID or resourceVersion mismatch, or
             422 for invalid metadata or a negative count in the Scale of a built-in kind.
     """
-    metadata, scale_metadata = obj["metadata"], scale.get("metadata") or {}
+    metadata = obj["metadata"]
+    scale_metadata = scale.get("metadata") or {}
     name = metadata.get("name", "")
     _check_identity(metadata, scale_metadata, name)
     replicas = (scale.get("spec") or {}).get("replicas", 0)
@@ -115,7 +117,8 @@ def apply_scale(resource_type: ResourceType, obj: JsonObject, scale: JsonObject)
             field_errors.append(invalid_value("spec.replicas", replicas, NON_NEGATIVE_MSG))
         if field_errors:
             raise invalid("autoscaling", KIND, name, field_errors)
-    version, uid = scale_metadata.get("resourceVersion", ""), scale_metadata.get("uid", "")
+    version = scale_metadata.get("resourceVersion", "")
+    uid = scale_metadata.get("uid", "")
     if uid not in ("", metadata.get("uid")):
         reason = f"Precondition failed: UID in precondition: {uid}, UID in object meta: {metadata.get('uid', '')}"
         raise conflict(resource_type.group, f"{resource_type.plural}/scale", name, reason)

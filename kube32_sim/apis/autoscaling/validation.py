@@ -12,14 +12,17 @@ from kube32_sim.apis.autoscaling.conversion import SOURCE_FIELDS
 from kube32_sim.apis.core.pod.validation.resources import validate_container_resource_name
 from kube32_sim.apis.validation import validate_each, validate_format
 
-_MAX_WINDOW_SECONDS, _MAX_PERIOD_SECONDS = 3600, 1800
+_MAX_WINDOW_SECONDS = 3600
+_MAX_PERIOD_SECONDS = 1800
 
 
 def validate_autoscaler(obj: JsonObject, old: JsonObject | None) -> list[FieldError]:
     """Validate an autoscaler's spec. `old` is None on create."""
-    spec, path = obj["spec"], "spec"
+    spec = obj["spec"]
+    path = "spec"
     old_spec: JsonObject = (old or {}).get("spec") or {}
-    min_replicas, max_replicas = spec.get("minReplicas"), spec.get("maxReplicas", 0)
+    min_replicas = spec.get("minReplicas")
+    max_replicas = spec.get("maxReplicas", 0)
     lower_limit = 0 if old_spec.get("minReplicas") == 0 else 1
     errors: list[FieldError] = []
     if min_replicas is not None and min_replicas < lower_limit:
@@ -108,7 +111,8 @@ def _validate_metric(metric: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_object_source(source: JsonObject, path: str) -> list[FieldError]:
-    described, target = source.get("describedObject") or {}, source.get("target") or {}
+    described = source.get("describedObject") or {}
+    target = source.get("target") or {}
     errors = _validate_reference(described, f"{path}.describedObject")
     errors += _validate_api_version(described, f"{path}.describedObject", allow_core_group=True)
     errors += _validate_identifier(source, path) + _validate_target(target, f"{path}.target")
@@ -160,7 +164,8 @@ def _validate_resource_name(source: JsonObject, path: str) -> list[FieldError]:
 
 def _validate_resource_target(target: JsonObject, path: str) -> list[FieldError]:
     errors = _validate_target(target, path)
-    utilization, amount = target.get("averageUtilization"), target.get("averageValue")
+    utilization = target.get("averageUtilization")
+    amount = target.get("averageValue")
     if utilization is None and amount is None:
         reason = "must set either a target raw value or a target utilization"
         errors.append(required(f"{path}.averageUtilization", reason))
@@ -204,7 +209,9 @@ _SOURCE_VALIDATORS: tuple[tuple[str, Callable[[JsonObject, str], list[FieldError
 
 
 def _validate_scaling_rules(rules: JsonObject, path: str) -> list[FieldError]:
-    seconds, select, errors = rules.get("stabilizationWindowSeconds"), rules.get("selectPolicy"), []
+    seconds = rules.get("stabilizationWindowSeconds")
+    select = rules.get("selectPolicy")
+    errors = []
     window_path = f"{path}.stabilizationWindowSeconds"
     if seconds is not None and seconds < 0:
         errors.append(invalid_value(window_path, seconds, "must be greater than or equal to zero"))
@@ -222,7 +229,9 @@ def _validate_scaling_rules(rules: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_scaling_policy(policy: JsonObject, path: str) -> list[FieldError]:
-    kind, value, seconds = policy.get("type", ""), policy.get("value", 0), policy.get("periodSeconds", 0)
+    kind = policy.get("type", "")
+    value = policy.get("value", 0)
+    seconds = policy.get("periodSeconds", 0)
     errors: list[FieldError] = []
     if kind not in ("Percent", "Pods"):
         errors.append(not_supported(f"{path}.type", kind, ("Percent", "Pods")))

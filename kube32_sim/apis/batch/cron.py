@@ -56,10 +56,12 @@ def expand_fields(schedule: str) -> list[CronField]:
     """Return the five fields of a valid schedule that has neither a time zone nor `@every`."""
     fields = []
     for text, (low, high, names) in zip(_DESCRIPTORS.get(schedule, schedule).split(), _FIELD_RANGES, strict=True):
-        values, wildcard = set[int](), False
+        values = set[int]()
+        wildcard = False
         for part in _split_items(text):
             span, _, step_text = part.partition("/")
-            star, step = span[0] in "*?", parse_clamped(step_text or "1")
+            star = span[0] in "*?"
+            step = parse_clamped(step_text or "1")
             ends = [low, high] if star else [_parse_number(end, names)[0] for end in span.split("-")]
             values.update(range(ends[0], (high if step_text and len(ends) == 1 else ends[-1]) + 1, step))
             wildcard |= star and step == 1
@@ -123,12 +125,14 @@ def _find_duration_error(text: str) -> str:
         return ""
     if not rest:
         return f"invalid duration {quoted}"
-    position, seconds = 0, 0.0
+    position = 0
+    seconds = 0.0
     while position < len(rest):
         part = _DURATION_PART(rest, position)
         if part is None:
             return f"invalid duration {quoted}"
-        name, position = part[2], part.end()
+        name = part[2]
+        position = part.end()
         if not name:
             return f"missing unit in duration {quoted}"
         if name not in UNITS:
@@ -146,7 +150,8 @@ def _find_list_item_error(part: str, low: int, high: int, names: dict[str, int])
     """
     pieces = part.split("/")
     ends = pieces[0].split("-")
-    start, end = low, high
+    start = low
+    end = high
     if ends[0] not in ("*", "?"):
         start, reason = _parse_number(ends[0], names)
         if reason or len(ends) > 2:

@@ -97,8 +97,10 @@ def _validate_completion_time(update: _StatusUpdate) -> Iterator[FieldError]:
 
     Each rule is checked only if the update changes a field or condition that the rule involves.
     """
-    complete, path = _is_condition_true(update.after, "Complete"), "status.completionTime"
-    started, completed = update.after.get("startTime"), update.after.get("completionTime")
+    complete = _is_condition_true(update.after, "Complete")
+    path = "status.completionTime"
+    started = update.after.get("startTime")
+    completed = update.after.get("completionTime")
     if update.has_condition_changed("Complete") or update.has_field_changed("completionTime"):
         if completed and not complete:
             yield invalid_value(path, completed, "cannot set completionTime when there is no Complete=True condition")
@@ -127,7 +129,8 @@ def _validate_finished_job(update: _StatusUpdate) -> Iterator[FieldError]:
     if not _is_finished(status):
         return
     transitioned = update.has_finished_state_changed
-    active, uncounted = status.get("active", 0), status.get("uncountedTerminatedPods")
+    active = status.get("active", 0)
+    uncounted = status.get("uncountedTerminatedPods")
     nothing_to_do = update.spec.get("suspend") and update.spec.get("completions") == 0
     if active > 0 and (transitioned or update.has_field_changed("active")):
         yield invalid_value("status.active", active, "active>0 is invalid for finished job")
@@ -144,8 +147,11 @@ def _validate_indexes(update: _StatusUpdate) -> Iterator[FieldError]:
 
     `completedIndexes` requires an Indexed Job, and `failedIndexes` requires `backoffLimitPerIndex`.
     """
-    spec, completed, failed = update.spec, update.after.get("completedIndexes", ""), update.after.get("failedIndexes")
-    completions, limit = spec.get("completions"), spec.get("backoffLimitPerIndex")
+    spec = update.spec
+    completed = update.after.get("completedIndexes", "")
+    failed = update.after.get("failedIndexes")
+    completions = spec.get("completions")
+    limit = spec.get("backoffLimitPerIndex")
     if completions is not None and update.has_field_changed("completedIndexes"):
         yield from _validate_index_format("completedIndexes", completed, completions)
     if (
@@ -177,7 +183,8 @@ def _find_first_overlap(left: Sequence[tuple[int, int]], right: Sequence[tuple[i
     """Return the lowest number that two sorted lists of intervals have in common, or None."""
     i = j = 0
     while i < len(left) and j < len(right):
-        first, last = max(left[i][0], right[j][0]), min(left[i][1], right[j][1])
+        first = max(left[i][0], right[j][0])
+        last = min(left[i][1], right[j][1])
         if first <= last:
             return first
         if left[i][0] <= right[j][0]:
@@ -188,7 +195,8 @@ def _find_first_overlap(left: Sequence[tuple[int, int]], right: Sequence[tuple[i
 
 
 def _validate_pod_counts(update: _StatusUpdate) -> Iterator[FieldError]:
-    terminating, ready = update.after.get("terminating", 0), update.after.get("ready")
+    terminating = update.after.get("terminating", 0)
+    ready = update.after.get("ready")
     if (
         terminating > 0
         and _is_finished(update.after)
@@ -219,7 +227,8 @@ def _validate_transitions(update: _StatusUpdate) -> Iterator[FieldError]:
     `completionTime` cannot be set to another time, and an existing `startTime` can change only while the Job is
     suspended or resuming. Pod counters are checked by `_validate_no_counter_decrease`.
     """
-    before, after = update.before, update.after
+    before = update.before
+    after = update.after
     for kind in ("Failed", "Complete", "FailureTarget"):
         if _is_condition_true(before, kind) and not _is_condition_true(after, kind):
             yield _build_conditions_error(f"cannot disable the terminal {kind}=True condition")
@@ -248,7 +257,9 @@ def _validate_no_counter_decrease(update: _StatusUpdate) -> Iterator[FieldError]
     `succeeded` may decrease in an Indexed Job whose `completions` equals `parallelism`, because such a Job can be
     scaled down.
     """
-    spec, before, after = update.spec, update.before, update.after
+    spec = update.spec
+    before = update.before
+    after = update.after
     if after.get("failed", 0) < before.get("failed", 0):
         yield invalid_value("status.failed", after.get("failed", 0), "cannot decrease the failed counter")
     elastic = spec.get("completionMode") == "Indexed" and spec.get("completions") == spec.get("parallelism")

@@ -93,8 +93,10 @@ def _generate_selector(job: JsonObject) -> None:
 
     Labels that are already set are not overwritten.
     """
-    spec, metadata = job["spec"], job["metadata"]
-    uid, name = metadata.get("uid", ""), metadata.get("name", "")
+    spec = job["spec"]
+    metadata = job["metadata"]
+    uid = metadata.get("uid", "")
+    name = metadata.get("name", "")
     template = spec["template"]["metadata"]
     generated = {
         batch.LEGACY_NAME_LABEL: name,

@@ -34,7 +34,9 @@ from kube32_sim.apis.validation import (
 )
 
 _ACTIONS = ("Count", "FailIndex", "FailJob", "Ignore")
-_MAX_RULES, _MAX_CONDITIONS, _MAX_EXIT_CODES = 20, 20, 255
+_MAX_RULES = 20
+_MAX_CONDITIONS = 20
+_MAX_EXIT_CODES = 255
 _MAX_INDEXES_LENGTH = 64 * 1024
 
 
@@ -60,7 +62,8 @@ def _validate_failure_rule(rule: JsonObject, spec: JsonObject, containers: set[A
     action = rule.get("action", "")
     if action == "FailIndex" and spec.get("backoffLimitPerIndex") is None:
         errors.append(invalid_value(f"{path}.action", action, "requires the backoffLimitPerIndex to be set"))
-    codes, conditions = rule.get("onExitCodes"), rule.get("onPodConditions") or []
+    codes = rule.get("onExitCodes")
+    conditions = rule.get("onPodConditions") or []
     if codes is not None:
         errors += _validate_exit_codes(codes, containers, f"{path}.onExitCodes")
     errors += validate_max_items(conditions, f"{path}.onPodConditions", _MAX_CONDITIONS)
@@ -139,7 +142,8 @@ def _format_failure_policy(policy: JsonObject) -> JsonObject:
 
 
 def _validate_success_rule(rule: JsonObject, completions: int, path: str) -> list[FieldError]:
-    indexes, count = rule.get("succeededIndexes"), rule.get("succeededCount")
+    indexes = rule.get("succeededIndexes")
+    count = rule.get("succeededCount")
     errors: list[FieldError] = []
     if indexes is None and count is None:
         errors.append(required(path, "at least one of succeededCount or succeededIndexes must be specified"))
@@ -170,7 +174,8 @@ def count_indexes(text: str, completions: int) -> tuple[int, str]:
     Returns:
         `(count, "")` if the list is valid, otherwise `(0, error message)`.
     """
-    total, last = 0, -1
+    total = 0
+    last = -1
     for part in text.split(",") if text else ():
         interval = _parse_interval(part, completions)
         if isinstance(interval, str):
@@ -178,7 +183,8 @@ def count_indexes(text: str, completions: int) -> tuple[int, str]:
         first, end = interval
         if first <= last:
             return 0, f"non-increasing order, previous: {last}, current: {first}"
-        total, last = total + end - first + 1, end
+        total = total + end - first + 1
+        last = end
     return total, ""
 
 
@@ -223,7 +229,8 @@ _NON_NEGATIVE_FIELDS = (
     "maxFailedIndexes",
 )
 _MAX_INDEXES = 100_000
-_COMPLETIONS_SOFT_LIMIT, _LIMIT_FOR_HIGH_COMPLETIONS = 100_000, 10_000
+_COMPLETIONS_SOFT_LIMIT = 100_000
+_LIMIT_FOR_HIGH_COMPLETIONS = 10_000
 """If a Job with backoffLimitPerIndex exceeds the first limit, the second caps its parallelism and maxFailedIndexes."""
 
 
@@ -247,7 +254,8 @@ def _validate_spec_and_selector(spec: JsonObject, path: str) -> list[FieldError]
 
 def _validate_pod_names(job: JsonObject) -> list[FieldError]:
     """Validate that `<name>-<index>` is a valid hostname for every pod of an Indexed Job."""
-    spec, name = job["spec"], job["metadata"].get("name", "")
+    spec = job["spec"]
+    name = job["metadata"].get("name", "")
     completions = spec.get("completions") or 0
     if spec.get("completionMode") != "Indexed" or completions <= 0:
         return []
@@ -261,10 +269,12 @@ def _validate_generated_selector(job: JsonObject) -> list[FieldError]:
 
     Nothing is checked if `manualSelector` is true or the selector is missing.
     """
-    spec, metadata = job["spec"], job["metadata"]
+    spec = job["spec"]
+    metadata = job["metadata"]
     if spec.get("manualSelector") or spec.get("selector") is None:
         return []
-    uid, name = metadata.get("uid", ""), metadata.get("name", "")
+    uid = metadata.get("uid", "")
+    name = metadata.get("name", "")
     labels = get_template_labels(spec["template"])
     expected = {LEGACY_UID_LABEL: uid, LEGACY_NAME_LABEL: name, UID_LABEL: uid, NAME_LABEL: name}
     errors: list[FieldError] = []
@@ -324,7 +334,8 @@ def _validate_completion_mode(spec: JsonObject, path: str) -> list[FieldError]:
 
 def _validate_indexed_job(spec: JsonObject, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
-    completions, parallelism = spec.get("completions"), spec.get("parallelism") or 0
+    completions = spec.get("completions")
+    parallelism = spec.get("parallelism") or 0
     if completions is None:
         errors.append(required(f"{path}.completions", "when completion mode is Indexed"))
     if parallelism > _MAX_INDEXES:
@@ -387,7 +398,8 @@ def validate_job_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
 
 def validate_job_spec_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
     """Reject changes to the immutable fields of a Job spec."""
-    spec, old_spec = new["spec"], old["spec"]
+    spec = new["spec"]
+    old_spec = old["spec"]
     errors = _validate_completions_update(spec, old_spec)
     formatted = format_selector(spec.get("selector"))
     errors += validate_immutable(spec.get("selector"), old_spec.get("selector"), "spec.selector", formatted)
@@ -401,7 +413,8 @@ def validate_job_spec_update(new: JsonObject, old: JsonObject) -> list[FieldErro
 
 def _validate_completions_update(spec: JsonObject, old_spec: JsonObject) -> list[FieldError]:
     """Reject a change to `completions`, unless the Job is Indexed and the new value equals `parallelism`."""
-    completions, path = spec.get("completions"), "spec.completions"
+    completions = spec.get("completions")
+    path = "spec.completions"
     if spec.get("completionMode") != "Indexed":
         return validate_immutable(completions, old_spec.get("completions"), path)
     if completions is None or completions in (old_spec.get("completions"), spec.get("parallelism")):
@@ -418,11 +431,13 @@ def _validate_template_update(spec: JsonObject, old: JsonObject) -> list[FieldEr
     If the `old` Job is suspended and idle, the template's metadata, node selector, node affinity, tolerations,
     scheduling gates and container resources may change.
     """
-    template, old_template = spec["template"], old["spec"]["template"]
+    template = spec["template"]
+    old_template = old["spec"]["template"]
     if template == old_template:
         return []
     if _is_suspended_and_idle(old):
-        pod, old_pod = template["spec"], old_template["spec"]
+        pod = template["spec"]
+        old_pod = old_template["spec"]
         return validate_immutable(_strip_mutable_fields(pod), _strip_mutable_fields(old_pod), "spec.template.spec", pod)
     return validate_immutable(template, old_template, "spec.template")
 
@@ -459,8 +474,11 @@ _MAX_NAME_LENGTH = 52  # A Job's name is its CronJob's name plus 11 characters.
 
 def validate_cron_job(cron_job: JsonObject, old: JsonObject | None) -> list[FieldError]:
     """Validate a CronJob. `old` is None on create."""
-    spec, path, old_spec = cron_job["spec"], "spec", (old or {}).get("spec") or {}
-    schedule, zone = spec.get("schedule", ""), spec.get("timeZone")
+    spec = cron_job["spec"]
+    path = "spec"
+    old_spec = (old or {}).get("spec") or {}
+    schedule = spec.get("schedule", "")
+    zone = spec.get("timeZone")
     if schedule:
         reasons = validate_schedule(schedule, zone, allow_inline_zone="TZ" in old_spec.get("schedule", ""))
         errors = [invalid_value(f"{path}.schedule", schedule, reason) for reason in reasons]
@@ -494,7 +512,8 @@ _PARALLELISM_SOFT_LIMIT = 10_000
 
 def get_job_warnings(spec: JsonObject, path: str) -> list[str]:
     """Return the warnings for a Job spec, excluding its pod template."""
-    completions, parallelism = spec.get("completions") or 0, spec.get("parallelism") or 0
+    completions = spec.get("completions") or 0
+    parallelism = spec.get("parallelism") or 0
     is_large = completions > _COMPLETIONS_SOFT_LIMIT and parallelism > _PARALLELISM_SOFT_LIMIT
     if spec.get("completionMode") != "Indexed" or not is_large:
         return []

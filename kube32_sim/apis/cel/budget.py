@@ -46,7 +46,8 @@ def charge_work(elements: int = 0, characters: int = 0, *, visits: int = 0) -> N
     `elements` and `characters` measure the data to be built, and `visits` counts the existing values to be examined.
     Raise `LimitExceededError` if the data exceeds `OPERATION_WORK_LIMIT` or the budget has too little work left.
     """
-    budget, units = CURRENT_BUDGET.get(), elements + characters // CHARACTERS_PER_UNIT
+    budget = CURRENT_BUDGET.get()
+    units = elements + characters // CHARACTERS_PER_UNIT
     if units > OPERATION_WORK_LIMIT:
         raise LimitExceededError
     units += visits * UNITS_PER_VISIT

@@ -53,7 +53,8 @@ def _build_object_converter(schema: JsonObject) -> Converter | None:
         return None if inner is None else partial(_convert_map, inner)
     fields = {}
     for name, property_schema in (schema.get("properties") or {}).items():
-        identifier, inner = escape_property_name(name), build_converter(property_schema)
+        identifier = escape_property_name(name)
+        inner = build_converter(property_schema)
         if inner is not None or identifier not in (None, name):
             fields[name] = (identifier or name, inner)
     return partial(_convert_object, fields) if fields else None
@@ -143,7 +144,8 @@ def align_lists(schema: JsonObject, new: Any, old: Any) -> Any:
     `self.list == oldSelf.list` ignore order, as it does in Kubernetes.
     """
     if isinstance(new, dict) and isinstance(old, dict):
-        properties, values = schema.get("properties") or {}, schema.get("additionalProperties")
+        properties = schema.get("properties") or {}
+        values = schema.get("additionalProperties")
         default = values if isinstance(values, dict) else {}
         return {
             name: align_lists(properties.get(name, default), new[name], item) if name in new else item

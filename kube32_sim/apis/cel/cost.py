@@ -260,18 +260,21 @@ class _CostEstimator:
             cost = self.estimate(expr.args[0]).add(ONE)
             context.copy_sizes(expr, expr.args[0])
             return cost
-        costs, args = [], []
+        costs = []
+        args = []
         for arg in expr.args:
             costs.append(self.estimate(arg))
             args.append(context.build_operand(arg))
         overloads = context.get_overloads(expr)
         if not overloads:
             return ZERO
-        total, target = ZERO, None
+        total = ZERO
+        target = None
         if expr.target is not None:
             total = self.estimate(expr.target)
             target = context.build_operand(expr.target)
-        call, size = EMPTY_RANGE, None
+        call = EMPTY_RANGE
+        size = None
         for overload in _find_matching_overloads(overloads, args):
             overload_cost, result_size = self._estimate_overload_cost(expr, overload, target, args, costs)
             call = call.union(overload_cost)
@@ -289,7 +292,8 @@ class _CostEstimator:
         step = {"index_list": "@items", "index_map": "@values"}.get(overload)
         if step is None:
             return size
-        context, container = self._context, expr.args[0]
+        context = self._context
+        container = expr.args[0]
         entries = context.get_entries(container)
         context.set_path(expr, (*context.get_path(container), step))
         return entries.value if entries else None
@@ -312,13 +316,15 @@ class _CostEstimator:
     def _estimate_conditional_cost(
         self, expr: Call, args: list[Operand], costs: list[Range]
     ) -> tuple[Range, Range | None]:
-        if_true, if_false = args[1], args[2]
+        if_true = args[1]
+        if_false = args[2]
         entries = self._context.get_entries(if_true.expr)
         self._context.set_entries(expr, entries and entries.union(self._context.get_entries(if_false.expr)))
         return costs[0].add(costs[1].union(costs[2])), if_true.size_or_unknown.union(if_false.size_or_unknown)
 
     def _estimate_list_cost(self, expr: ListExpr) -> Range:
-        cost, size = _LIST_CREATE_COST, EMPTY_RANGE if expr.elements else ZERO
+        cost = _LIST_CREATE_COST
+        size = EMPTY_RANGE if expr.elements else ZERO
         for element in expr.elements:
             cost = cost.add(self.estimate(element))
             size = size.union(self._context.get_size_or_unknown(element))
@@ -375,7 +381,8 @@ class _CostEstimator:
         return cost.add(iterations.multiply(loop))
 
     def _estimate_iteration_cost(self, expr: Comprehension) -> Range:
-        context, container = self._context, expr.iter_range
+        context = self._context
+        container = expr.iter_range
         if not expr.iter_var2:
             with context.bind(expr.iter_var, context.build_loop_variable(container)):
                 return self.estimate(expr.loop_condition).add(self.estimate(expr.loop_step))
@@ -388,7 +395,8 @@ class _CostEstimator:
 
 def _is_bind(expr: Comprehension) -> bool:
     """Return whether a comprehension is a `cel.bind`, which is an empty loop that only sets its accumulator."""
-    container, condition = expr.iter_range, expr.loop_condition
+    container = expr.iter_range
+    condition = expr.loop_condition
     return (
         isinstance(container, ListExpr)
         and not container.elements

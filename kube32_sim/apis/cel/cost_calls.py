@@ -123,7 +123,9 @@ def _estimate_traversal_cost(target: Operand, args: list[Operand]) -> CallCost:
 
 
 def _estimate_replace_cost(target: Operand, args: list[Operand]) -> CallCost:
-    size, old, new = target.size_or_unknown, args[0].size_or_unknown, args[1].size_or_unknown
+    size = target.size_or_unknown
+    old = args[0].size_or_unknown
+    new = args[1].size_or_unknown
     max_replaced, max_retained = _count_replacements(size.max, old.min, replace_all=new.max > old.min)
     min_replaced, min_retained = _count_replacements(size.min, old.max, replace_all=old.max > new.min)
     result_size = Range(min_replaced, max_replaced).multiply(new).add(Range(min_retained, max_retained))
@@ -154,7 +156,8 @@ def _estimate_split_cost(target: Operand, args: list[Operand]) -> CallCost:
 
 
 def _estimate_join_cost(target: Operand, args: list[Operand]) -> CallCost:
-    items, size = target.size_or_unknown, ZERO
+    items = target.size_or_unknown
+    size = ZERO
     if target.element_type is not None:
         size = items.multiply(target.element_size or UNKNOWN)
     if args:

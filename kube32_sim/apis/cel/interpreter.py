@@ -81,7 +81,8 @@ Evaluator = Callable[[_Frame], Any]
 
 def evaluate(root: Evaluator, variables: Mapping[str, Any], budget: EvaluationBudget) -> Any:
     """Run a compiled expression and deduct its cost from `budget`. Raise `EvaluationError` if it fails."""
-    frame, token = _Frame(variables), CURRENT_BUDGET.set(budget)
+    frame = _Frame(variables)
+    token = CURRENT_BUDGET.set(budget)
     try:
         result = _try_evaluate(root, frame)
         frame.check_cost()
@@ -103,7 +104,8 @@ class ClosureCompiler:
     """
 
     def __init__(self, tree: SyntaxTree, *, typed: bool) -> None:
-        self._tree, self._typed = tree, typed
+        self._tree = tree
+        self._typed = typed
 
     def compile(self, expr: Expr) -> Evaluator:
         match expr:
@@ -124,7 +126,8 @@ class ClosureCompiler:
                 return self._compile_call(expr)
 
     def _compile_select(self, expr: Select) -> Evaluator:
-        operand, field = self.compile(expr.operand), expr.field
+        operand = self.compile(expr.operand)
+        field = expr.field
         if expr.test_only:
             return lambda frame: _look_up_member(operand(frame), field, optional=True).present
 
@@ -141,7 +144,8 @@ class ClosureCompiler:
         return select
 
     def _compile_list(self, expr: ListExpr) -> Evaluator:
-        elements, optional = list(map(self.compile, expr.elements)), frozenset(expr.optional)
+        elements = list(map(self.compile, expr.elements))
+        optional = frozenset(expr.optional)
 
         def build(frame: _Frame) -> list[Any]:
             frame.cost += LIST_COST
@@ -166,7 +170,8 @@ class ClosureCompiler:
             frame.cost += MAP_COST
             values: dict[Any, Any] = {}
             for key_node, value_node, optional in entries:
-                key, value = key_node(frame), value_node(frame)
+                key = key_node(frame)
+                value = value_node(frame)
                 if type(key) not in _KEY_TYPES:
                     raise ValueError(NO_OVERLOAD_MSG)
                 for item in _convert_optional_to_list(value) if optional else (value,):
@@ -185,7 +190,8 @@ class ClosureCompiler:
         step_work = 1 + sum(1 for _ in walk(expr.loop_step)) // 8
 
         def fold(frame: _Frame) -> Any:
-            values, outer = source(frame), frame.variables
+            values = source(frame)
+            outer = frame.variables
             if not isinstance(values, list | dict):
                 raise ValueError(f"got '{get_type_name(values)}', expected iterable type")
             start = initial(frame)
@@ -212,7 +218,8 @@ class ClosureCompiler:
         return fold
 
     def _compile_call(self, expr: Call) -> Evaluator:
-        name, operands = expr.function, expr.args if expr.target is None else [expr.target, *expr.args]
+        name = expr.function
+        operands = expr.args if expr.target is None else [expr.target, *expr.args]
         args = list(map(self.compile, operands))
         resolved = self._typed or len(self._tree.get_overloads(expr)) <= 1
         cost = (RESOLVED_CALL_COSTS if resolved else CALL_COSTS).get(name)
@@ -362,7 +369,8 @@ def _look_up_member(container: Any, key: Any, *, optional: bool) -> Any:
         if key % 1:
             raise ValueError(f"unsupported index value {key} in list")
         key = int(key)
-        present, problem = 0 <= key < len(container), "index out of bounds"
+        present = 0 <= key < len(container)
+        problem = "index out of bounds"
     else:
         present = isinstance(container, dict) and (key in container or type(container) is MapOfMaps)
         problem = "no such key"

@@ -98,6 +98,7 @@ def _decode_positions(tree: SyntaxTree) -> dict[int, int]:
 
 def _format_error(source: str, position: int, reason: str) -> str:
     start = source.rfind("\n", 0, position) + 1
-    line, column = source.count("\n", 0, position) + 1, position - start
+    line = source.count("\n", 0, position) + 1
+    column = position - start
     text = source[start:].partition("\n")[0]
     return f"ERROR: <input>:{line}:{column + 1}: {reason}\n | {text}\n | {'.' * column}^"

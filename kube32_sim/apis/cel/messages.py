@@ -53,12 +53,16 @@ def _rewrite_undeclared(match: re.Match[str]) -> str:
 
     cel-go points at the `a` of `a.b.c`, and at the opening brace of a message literal.
     """
-    line, name, source = match[1], match[3], match[4]
+    line = match[1]
+    name = match[3]
+    source = match[4]
     column = int(match[2]) - 1
-    literal, qualified = _MESSAGE_LITERAL.match(source, column), _REVERSED_QUALIFIED_NAME.match(source[:column][::-1])
+    literal = _MESSAGE_LITERAL.match(source, column)
+    qualified = _REVERSED_QUALIFIED_NAME.match(source[:column][::-1])
     if literal is not None:
         column = literal.end() - 1
     elif "." in name and qualified is not None:
-        name, column = name.partition(".")[0], column - qualified.end()
+        name = name.partition(".")[0]
+        column = column - qualified.end()
     message = f"undeclared reference to '{name}' (in container '')"
     return f"ERROR: <input>:{line}:{column + 1}: {message}\n | {source}\n | {'.' * column}^"

@@ -39,20 +39,24 @@ def normalize_field_path(path: str, schema: dict[str, Any]) -> str:
 
     `.labels['a.b']` becomes `labels[a.b]` if `labels` is a map, and `labels.a.b` if it is an object.
     """
-    normalized, position = "", 0
+    normalized = ""
+    position = 0
     while position < len(path):
         step = _STEP.match(path, position)
         if step is None:
             return ""
         position = step.end()
         name = step[1] or _ESCAPED.sub(lambda match: _ESCAPES.get(match[1], match[1]), step[2])
-        properties, values = schema.get("properties"), schema.get("additionalProperties")
+        properties = schema.get("properties")
+        values = schema.get("additionalProperties")
         if properties:
             if name not in properties:
                 return ""
-            normalized, schema = f"{normalized}.{name}" if normalized else name, properties[name]
+            normalized = f"{normalized}.{name}" if normalized else name
+            schema = properties[name]
         elif isinstance(values, dict):
-            normalized, schema = f"{normalized}[{name}]", values
+            normalized = f"{normalized}[{name}]"
+            schema = values
         else:
             return ""
     return normalized
@@ -135,7 +139,8 @@ def _build_child(validations: Any, schema: Any) -> RuleNode | None:
 
 def _build_property_nodes(validations: JsonObject, schema: JsonObject) -> dict[str, RuleNode]:
     """Build the rule nodes of an object's properties. As in upstream, properties without a CEL type are skipped."""
-    declared, nodes = schema.get("properties") or {}, {}
+    declared = schema.get("properties") or {}
+    nodes = {}
     for name, inner in (validations.get("properties") or {}).items():
         node = _build_child(inner, declared.get(name))
         if node is not None and build_sized_type(declared[name]) is not None:
@@ -205,7 +210,8 @@ class SchemaRules:
         if root is None:
             return []
         type_meta = {"apiVersion": api_version, "kind": kind}
-        new, old_root = _build_root_value(obj, type_meta), None if old is None else _build_root_value(old, type_meta)
+        new = _build_root_value(obj, type_meta)
+        old_root = None if old is None else _build_root_value(old, type_meta)
         evaluator = _RuleEvaluator()
         correlation = _Correlation(None if old_root is None else CorrelatedObject(self._schema, new, old_root), None)
         with suppress(_CostBudgetExceededError):
@@ -217,7 +223,8 @@ class SchemaRules:
 
 def validate_value(schema: JsonObject, value: Any, path: str) -> list[FieldError]:
     """Evaluate a schema's rules on a standalone value, such as a default, and report errors at `path`."""
-    node, evaluator = build_rule_node(schema, schema), _RuleEvaluator()
+    node = build_rule_node(schema, schema)
+    evaluator = _RuleEvaluator()
     if node is not None:
         with suppress(_CostBudgetExceededError):
             evaluator.validate(node, path, value, None, _Correlation(None, None))

@@ -13,7 +13,8 @@ from typing import Any
 from kube32_sim.apis.cel.cost_calls import AUTHZ_CHECK_COST, REGEX_FACTOR, TRAVERSAL_FACTOR
 from kube32_sim.apis.cel.values import SIZED, OptionalValue, iter_scalars
 
-LIST_COST, MAP_COST = 10, 30
+LIST_COST = 10
+MAP_COST = 30
 
 
 def _get_size(value: Any) -> int:

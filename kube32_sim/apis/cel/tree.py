@@ -152,7 +152,8 @@ class SyntaxTree:
 def decode(serialized: bytes) -> SyntaxTree:
     """Decode the output of `Expression.serialize()`, or raise `ValueError` if it is malformed."""
     envelope = read(serialized)
-    url, body = envelope.get_string(1), read(envelope.get_bytes(2))
+    url = envelope.get_string(1)
+    body = read(envelope.get_bytes(2))
     if url == CHECKED_TYPE_URL:
         types = {item.get_varint(1): _decode_type(item.get_bytes(2)) for item in body.parse_messages(3)}
         references = {item.get_varint(1): _decode_reference(read(item.get_bytes(2))) for item in body.parse_messages(2)}

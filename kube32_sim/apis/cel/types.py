@@ -89,7 +89,9 @@ def parse_type(text: str, objects: Mapping[str, CelType]) -> CelType:
 
 def _split_parameters(text: str) -> list[str]:
     """Split type parameters at the commas that are not inside angle brackets."""
-    parts, depth, start = [], 0, 0
+    parts = []
+    depth = 0
+    start = 0
     for position, letter in enumerate(text):
         depth += (letter == "<") - (letter == ">")
         if letter == "," and depth == 0:

@@ -57,7 +57,8 @@ class LazyObject(dict[str, Any]):
 
     def __init__(self, fields: Mapping[str, object], compute: Callable[[str], Any]) -> None:
         super().__init__()
-        self._fields, self._compute = fields, compute
+        self._fields = fields
+        self._compute = compute
 
     def __contains__(self, name: object) -> bool:
         return name in self._fields

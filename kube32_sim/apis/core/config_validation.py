@@ -25,7 +25,8 @@ def compute_decoded_size(value: str) -> int:
 
 
 def validate_config_map(obj: JsonObject) -> list[FieldError]:
-    data, binary = obj.get("data") or {}, obj.get("binaryData") or {}
+    data = obj.get("data") or {}
+    binary = obj.get("binaryData") or {}
     errors: list[FieldError] = []
     size = 0
     for key in sorted(data):
@@ -108,7 +109,8 @@ def get_secret_warnings(secret: JsonObject) -> list[str]:
 def _list_pem_types(encoded: str) -> list[str]:
     marks = list(_PEM_MARK.finditer(base64.b64decode(encoded).decode("latin-1")))
     ends = {mark[2]: mark.start() for mark in marks if mark[1] == "END"}
-    block_types, open_block = [], ""
+    block_types = []
+    open_block = ""
     for mark in marks:
         if open_block:
             open_block = "" if (mark[1], mark[2]) == ("END", open_block) else open_block

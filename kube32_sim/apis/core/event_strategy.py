@@ -129,7 +129,8 @@ def _validate_max_length(key: str, value: str, length: int) -> list[FieldError]:
 
 def _validate_subdomain_name(metadata: JsonObject) -> list[FieldError]:
     """Validate that the name is a DNS subdomain, which events.k8s.io requires but core/v1 does not."""
-    prefix, name = metadata.get("generateName") or "", metadata.get("name", "")
+    prefix = metadata.get("generateName") or ""
+    name = metadata.get("name", "")
     errors = [
         invalid_value("metadata.generateName", prefix, reason)
         for reason in (validate_dns1123_subdomain(prefix, prefix=True) if prefix else ())

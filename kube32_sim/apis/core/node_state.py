@@ -45,7 +45,8 @@ def reports_free_resources(node: JsonObject) -> bool:
     A board reports only its free resources in `status.allocatable`, unlike a regular node. Keep `reportsFree` in the
     web page's `objects.js` in sync with this function.
     """
-    labels, status = node["metadata"].get("labels") or {}, node.get("status") or {}
+    labels = node["metadata"].get("labels") or {}
+    status = node.get("status") or {}
     if any(label in labels for label in _BOARD_LABELS) or labels.get("kubernetes.io/arch") == "xtensa":
         return True
     resources = {**(status.get("allocatable") or {}), **(status.get("capacity") or {})}

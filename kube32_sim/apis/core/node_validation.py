@@ -38,7 +38,9 @@ def validate_node(node: JsonObject) -> list[FieldError]:
 
 def validate_node_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
     """Validate an update of a node or of its status."""
-    spec, old_spec, status = new["spec"], old["spec"], new.get("status", {})
+    spec = new["spec"]
+    old_spec = old["spec"]
+    status = new.get("status", {})
     errors = _validate_resources(status) + _validate_features(status)
     seen: set[tuple[str, str]] = set()
     for index, address in enumerate(status.get("addresses") or ()):
@@ -113,7 +115,9 @@ def _validate_taints(taints: Sequence[JsonObject], path: str) -> list[FieldError
     seen: set[tuple[str, str]] = set()
     for index, taint in enumerate(taints):
         item_path = f"{path}[{index}]"
-        key, value, effect = taint.get("key", ""), taint.get("value", ""), taint.get("effect", "")
+        key = taint.get("key", "")
+        value = taint.get("value", "")
+        effect = taint.get("effect", "")
         errors += validate_format(key, validate_qualified_name, f"{item_path}.key")
         if reasons := validate_label_value(value):
             errors.append(invalid_value(f"{item_path}.value", value, ";".join(reasons)))

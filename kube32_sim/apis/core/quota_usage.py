@@ -97,7 +97,8 @@ def compute_total_usage(
     spec: JsonObject, names: Iterable[str], group_resource: GroupResource, usages: Iterable[ObjectUsage], now: float
 ) -> ResourceList:
     """Sum the usage of the resources `names` over the objects that match the scopes of a quota spec."""
-    used, expressions = dict.fromkeys(names, ZERO), _list_scope_expressions(spec)
+    used = dict.fromkeys(names, ZERO)
+    expressions = _list_scope_expressions(spec)
     for usage, count in Counter(usages).items():
         if all(_matches_scope(expression, group_resource, usage.scopes) for expression in expressions):
             for name, amount in usage.amounts:
@@ -174,7 +175,8 @@ def find_missing_resources(names: Iterable[str], spec: JsonObject) -> dict[str, 
 
 def _iter_service_usage(service: JsonObject) -> Iterator[tuple[str, Quantity]]:
     spec = service.get("spec") or {}
-    kind, ports = spec.get("type", "ClusterIP"), spec.get("ports") or []
+    kind = spec.get("type", "ClusterIP")
+    ports = spec.get("ports") or []
     if kind == "LoadBalancer":
         yield "services.loadbalancers", ONE
         if spec.get("allocateLoadBalancerNodePorts") is False:
@@ -188,7 +190,8 @@ def _iter_claim_usage(claim: JsonObject) -> Iterator[tuple[str, Quantity]]:
 
     The storage amount is the larger of the requested and allocated sizes, rounded up to whole bytes.
     """
-    spec, name = claim["spec"], get_storage_class(claim)
+    spec = claim["spec"]
+    name = get_storage_class(claim)
     class_prefix = f"{name}{_STORAGE_CLASS_SUFFIX}" if name else ""
     if class_prefix:
         yield f"{class_prefix}persistentvolumeclaims", ONE
@@ -241,7 +244,8 @@ def _find_scopes(group_resource: GroupResource, obj: JsonObject) -> Scopes:
 
 
 def _matches_operator(expression: JsonObject, names: set[str]) -> bool:
-    operator, values = expression.get("operator"), set(expression.get("values") or ())
+    operator = expression.get("operator")
+    values = set(expression.get("values") or ())
     if operator == "In":
         return bool(names & values)
     if operator == "NotIn":

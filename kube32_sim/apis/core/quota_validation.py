@@ -61,7 +61,8 @@ def validate_limit_range(spec: JsonObject) -> list[FieldError]:
     errors: list[FieldError] = []
     seen: set[str] = set()
     for index, limit in enumerate(spec.get("limits") or ()):
-        path, kind = f"spec.limits[{index}]", limit.get("type", "")
+        path = f"spec.limits[{index}]"
+        kind = limit.get("type", "")
         errors += _validate_limit_type(kind, f"{path}.type")
         if kind in seen:
             errors.append(duplicate(f"{path}.type", kind))
@@ -134,7 +135,8 @@ def _validate_limit_order(name: str, values: Mapping[str, Any], path: str) -> li
 
 
 def _validate_ratio(name: str, values: Mapping[str, Any], path: str) -> list[FieldError]:
-    ratio, subpath = values.get("maxLimitRequestRatio"), f"{path}.maxLimitRequestRatio[{name}]"
+    ratio = values.get("maxLimitRequestRatio")
+    subpath = f"{path}.maxLimitRequestRatio[{name}]"
     if ratio is None:
         return []
     errors: list[FieldError] = []
@@ -149,7 +151,8 @@ def _validate_ratio(name: str, values: Mapping[str, Any], path: str) -> list[Fie
 
 def _validate_no_overcommit(name: str, values: Mapping[str, Any], path: str) -> list[FieldError]:
     """Require the default request to equal the default limit for resources that cannot be overcommitted."""
-    default, request = values.get("default"), values.get("defaultRequest")
+    default = values.get("default")
+    request = values.get("defaultRequest")
     if default is None or request is None or _may_overcommit(name) or to_nanos(default) == to_nanos(request):
         return []
     reason = f"default value {default} must equal to defaultRequest value {request} in {name}"
@@ -159,7 +162,8 @@ def _validate_no_overcommit(name: str, values: Mapping[str, Any], path: str) -> 
 def validate_quota(spec: JsonObject) -> list[FieldError]:
     hard = spec.get("hard") or {}
     errors = _validate_quantities(hard, "spec.hard")
-    scopes, selector = spec.get("scopes") or [], spec.get("scopeSelector")
+    scopes = spec.get("scopes") or []
+    selector = spec.get("scopeSelector")
     path = "spec.scopes"
     for scope in scopes:
         errors += _validate_scope(scope, scopes, hard, path, path, scopes)
@@ -191,7 +195,8 @@ _ONLY_EXISTS_MSG = (
 
 def _validate_scope_selector(selector: JsonObject, scopes: list[str], hard: JsonObject) -> list[FieldError]:
     """Validate `spec.scopeSelector`. As in upstream, error paths omit the index of the expression."""
-    path, expressions = "spec.scopeSelector.matchExpressions", selector.get("matchExpressions") or []
+    path = "spec.scopeSelector.matchExpressions"
+    expressions = selector.get("matchExpressions") or []
     reported = {
         "MatchExpressions": [
             {"ScopeName": e.get("scopeName", ""), "Operator": e.get("operator", ""), "Values": e.get("values")}
@@ -208,7 +213,8 @@ def _validate_scope_selector(selector: JsonObject, scopes: list[str], hard: Json
 
 def _validate_scope_expression(expr: JsonObject, scope: str, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
-    operator, values = expr.get("operator", ""), expr.get("values") or []
+    operator = expr.get("operator", "")
+    values = expr.get("values") or []
     if (
         scope in _RESOURCES_BY_SCOPE
         and scope not in ("PriorityClass", "VolumeAttributesClass")
@@ -236,7 +242,8 @@ def validate_quota_status(status: JsonObject) -> list[FieldError]:
 def _validate_quantities(values: JsonObject, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for name in sorted(values):
-        subpath, value = f"{path}[{name}]", values[name]
+        subpath = f"{path}[{name}]"
+        value = values[name]
         errors += _validate_quota_name(name, subpath) + validate_non_negative_quantity(value, subpath)
         if (name in OBJECT_COUNT_RESOURCES or is_extended_resource(name)) and to_nanos(value) % quantity.NANO:
             errors.append(invalid_value(subpath, str(value), _INTEGER_MSG))
@@ -260,9 +267,11 @@ def validate_quota_scopes_update(new: JsonObject, old: JsonObject) -> list[Field
 
 def get_quota_warnings(spec: JsonObject) -> list[str]:
     """Return a warning if the quota for CPU, memory or ephemeral storage requests exceeds the quota for its limits."""
-    hard, warnings = spec.get("hard") or {}, []
+    hard = spec.get("hard") or {}
+    warnings = []
     for name in _COMPUTE_RESOURCES:
-        request, limit = f"requests.{name}", f"limits.{name}"
+        request = f"requests.{name}"
+        limit = f"limits.{name}"
         if request not in hard and name in ("cpu", "memory"):
             request = name
         if request in hard and limit in hard and to_nanos(hard[request]) > to_nanos(hard[limit]):

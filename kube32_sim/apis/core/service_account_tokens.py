@@ -28,7 +28,8 @@ if TYPE_CHECKING:
 ISSUER = "https://kubernetes.default.svc.cluster.local"
 LEGACY_ISSUER = "kubernetes/serviceaccount"  # issuer of the non-expiring tokens stored in Secrets
 AUDIENCE = "https://kubernetes.default.svc"
-CONFIGURATION_PATH, JWKS_PATH = "/.well-known/openid-configuration", "/openid/v1/jwks"
+CONFIGURATION_PATH = "/.well-known/openid-configuration"
+JWKS_PATH = "/openid/v1/jwks"
 TOKEN_SECRET_TYPE = "kubernetes.io/service-account-token"
 NAME_ANNOTATION = "kubernetes.io/service-account.name"
 UID_ANNOTATION = "kubernetes.io/service-account.uid"
@@ -216,7 +217,8 @@ def build_openid_configuration(address: str, key: SigningKey) -> JsonObject:
 
 def build_legacy_claims(account: JsonObject, secret: str) -> JsonObject:
     """Build the claims of a legacy token from the ServiceAccount's metadata and the name of its Secret."""
-    namespace, name = account["namespace"], account["name"]
+    namespace = account["namespace"]
+    name = account["name"]
     return {
         "iss": LEGACY_ISSUER,
         f"{_LEGACY_PREFIX}namespace": namespace,

@@ -62,7 +62,8 @@ class NodeStrategy(Strategy):
 
 def _sync_pod_cidrs(spec: JsonObject) -> None:
     """Sync `podCIDR` with the first entry of `podCIDRs`. On a mismatch, `podCIDR` takes precedence."""
-    primary, cidrs = spec.get("podCIDR"), spec.get("podCIDRs")
+    primary = spec.get("podCIDR")
+    cidrs = spec.get("podCIDRs")
     if primary:
         if not cidrs or cidrs[0] != primary:
             spec["podCIDRs"] = [primary]
@@ -121,7 +122,8 @@ class NamespaceStrategy(Strategy):
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         deleting = "deletionTimestamp" in obj["metadata"]
-        phase, expected = obj["status"].get("phase", ""), "Terminating" if deleting else "Active"
+        phase = obj["status"].get("phase", "")
+        expected = "Terminating" if deleting else "Active"
         if phase == expected:
             return []
         reason = f"may only be '{expected}' if `deletionTimestamp` is {'not empty' if deleting else 'empty'}"

@@ -25,7 +25,8 @@ from kube32_sim.apis.discovery.endpoints import (
 
 MAX_ENDPOINTS_PER_SLICE = 100
 SERVICE_LABEL = "kubernetes.io/service-name"
-MANAGED_BY, MANAGER = "endpointslice.kubernetes.io/managed-by", "endpointslice-controller.k8s.io"
+MANAGED_BY = "endpointslice.kubernetes.io/managed-by"
+MANAGER = "endpointslice-controller.k8s.io"
 
 
 @dataclass(slots=True, eq=False)
@@ -175,7 +176,8 @@ def _fill_slices(
         unassigned = unassigned[free:]
     while unassigned:
         slice_ = _reuse_or_create_slice(family, spare, names)
-        slice_.members, unassigned = unassigned[:MAX_ENDPOINTS_PER_SLICE], unassigned[MAX_ENDPOINTS_PER_SLICE:]
+        slice_.members = unassigned[:MAX_ENDPOINTS_PER_SLICE]
+        unassigned = unassigned[MAX_ENDPOINTS_PER_SLICE:]
         result.append(slice_)
     for slice_ in result:
         slice_.ports = ports

@@ -91,7 +91,8 @@ def with_headless_label(service: JsonObject, labels: dict[str, str]) -> dict[str
 
 
 def _build_pod_endpoint(service: JsonObject, pod: JsonObject, family: str, address: str) -> PodEndpoint:
-    common, serving = _build_common_fields(service, pod), _is_serving(pod)
+    common = _build_common_fields(service, pod)
+    serving = _is_serving(pod)
     conditions = {"ready": serving, "serving": serving, "terminating": False}
     return PodEndpoint(
         family,

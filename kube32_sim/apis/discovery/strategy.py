@@ -41,7 +41,8 @@ class EndpointSliceStrategy(Strategy):
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         """Prepare an EndpointSlice update, incrementing the generation even if only its labels changed."""
         super().prepare_update(obj, old, context)
-        metadata, old_metadata = obj["metadata"], old["metadata"]
+        metadata = obj["metadata"]
+        old_metadata = old["metadata"]
         if metadata.get("generation") == old_metadata.get("generation"):
             labels_changed = (metadata.get("labels") or {}) != (old_metadata.get("labels") or {})
             metadata["generation"] = old_metadata.get("generation", 0) + labels_changed

@@ -21,7 +21,8 @@ def validate_endpoints(endpoints: JsonObject) -> list[FieldError]:
     errors: list[FieldError] = []
     for index, subset in enumerate(endpoints.get("subsets") or ()):
         path = f"subsets[{index}]"
-        ready, not_ready = subset.get("addresses") or [], subset.get("notReadyAddresses") or []
+        ready = subset.get("addresses") or []
+        not_ready = subset.get("notReadyAddresses") or []
         if not ready and not not_ready:
             errors.append(required(path, "must specify `addresses` or `notReadyAddresses`"))
         for field, addresses in (("addresses", ready), ("notReadyAddresses", not_ready)):
@@ -34,7 +35,9 @@ def validate_endpoints(endpoints: JsonObject) -> list[FieldError]:
 
 def _validate_endpoint_address(address: JsonObject, path: str) -> list[FieldError]:
     """Validate an Endpoints address. As in upstream, a malformed IP produces two errors."""
-    ip, hostname, node = address.get("ip", ""), address.get("hostname", ""), address.get("nodeName")
+    ip = address.get("ip", "")
+    hostname = address.get("hostname", "")
+    node = address.get("nodeName")
     errors = validate_ip(ip, f"{path}.ip")
     if hostname:
         errors += validate_format(hostname, names.validate_dns1123_label, f"{path}.hostname")
@@ -44,7 +47,8 @@ def _validate_endpoint_address(address: JsonObject, path: str) -> list[FieldErro
 
 
 def _validate_endpoint_port(port: JsonObject, require_name: bool, path: str) -> list[FieldError]:
-    name, number = port.get("name", ""), port.get("port", 0)
+    name = port.get("name", "")
+    number = port.get("port", 0)
     errors: list[FieldError] = []
     if name:
         errors += validate_format(name, names.validate_dns1123_label, f"{path}.name")
@@ -71,7 +75,9 @@ _MAX_HINTS = 8
 
 def validate_endpoint_slice(obj: JsonObject, old: JsonObject | None = None) -> list[FieldError]:
     """Validate an EndpointSlice. The `endpoints` list is skipped if the whole list is unchanged from `old`."""
-    kind, endpoints, ports = obj.get("addressType", ""), obj.get("endpoints") or [], obj.get("ports") or []
+    kind = obj.get("addressType", "")
+    endpoints = obj.get("endpoints") or []
+    ports = obj.get("ports") or []
     seen: set[str] = set()
     errors = validate_enum(kind, _ADDRESS_TYPES, "addressType")
     errors += validate_max_items(ports, "ports", _MAX_PORTS) or validate_each(
@@ -93,7 +99,8 @@ def _validate_slice_endpoint(endpoint: JsonObject, kind: str, path: str) -> list
         errors.append(too_many(f"{path}.addresses", len(addresses), _MAX_ADDRESSES))
     for index, address in enumerate(addresses):
         errors += _validate_slice_address(address, kind, f"{path}.addresses[{index}]")
-    node, hostname = endpoint.get("nodeName"), endpoint.get("hostname")
+    node = endpoint.get("nodeName")
+    hostname = endpoint.get("hostname")
     if node is not None:
         errors += validate_format(node, names.validate_dns1123_subdomain, f"{path}.nodeName")
     if hostname is not None:
@@ -132,11 +139,13 @@ def _validate_hints(hints: JsonObject, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     checks = (("forZones", names.validate_label_value), ("forNodes", names.validate_dns1123_subdomain))
     for field, check in checks:
-        entries, seen = hints.get(field) or [], set()
+        entries = hints.get(field) or []
+        seen = set()
         if len(entries) > _MAX_HINTS:
             return [*errors, too_many(f"{path}.{field}", len(entries), _MAX_HINTS)]
         for index, entry in enumerate(entries):
-            name_path, name = f"{path}.{field}[{index}].name", entry.get("name", "")
+            name_path = f"{path}.{field}[{index}].name"
+            name = entry.get("name", "")
             if name in seen:
                 errors.append(duplicate(name_path, name))
             seen.add(name)

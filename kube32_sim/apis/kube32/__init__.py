@@ -5,13 +5,18 @@ VERSION = "v1"
 API_VERSION = f"{GROUP}/{VERSION}"
 PREFIX = "io.kube32.v1"
 
-WASM_BASE64, WASM_SHA256, WASM_SIZE = "kube32.io/wasm-base64", "kube32.io/wasm-sha256", "kube32.io/wasm-size"
+WASM_BASE64 = "kube32.io/wasm-base64"
+WASM_SHA256 = "kube32.io/wasm-sha256"
+WASM_SIZE = "kube32.io/wasm-size"
 RESTORE_FROM = "kube32.io/restore-from"  # names the Checkpoint of a pod that is being moved
-I2C_LABEL_PREFIX, I2C_DEVICES = "i2c.kube32.io/", "kube32.io/i2c-devices"
+I2C_LABEL_PREFIX = "i2c.kube32.io/"
+I2C_DEVICES = "kube32.io/i2c-devices"
 
 FIRMWARE_TARGET = "kube32.io/firmware"
-FIRMWARE_SHA256, FIRMWARE_VERSION = "kube32.io/firmware-sha256", "kube32.io/firmware-version"
-FIRMWARE_SLOT, FIRMWARE_STATE = "kube32.io/firmware-slot", "kube32.io/firmware-state"
+FIRMWARE_SHA256 = "kube32.io/firmware-sha256"
+FIRMWARE_VERSION = "kube32.io/firmware-version"
+FIRMWARE_SLOT = "kube32.io/firmware-slot"
+FIRMWARE_STATE = "kube32.io/firmware-state"
 FIRMWARE_FAILED = "kube32.io/firmware-failed"
 FIRMWARE_CONDITION = "FirmwareUpdate"
 FIRMWARE_BLOB = "firmware"  # the Blob whose status describes the uploaded image

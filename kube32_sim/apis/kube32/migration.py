@@ -10,14 +10,17 @@ from io import BytesIO
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 
-TRIGGER_LABEL, EVICTION = "kube32.io/trigger", "eviction"
+TRIGGER_LABEL = "kube32.io/trigger"
+EVICTION = "eviction"
 FINISHED_PHASES = ("Saved", "Completed", "Failed")
 
 _HARDWARE_PREFIXES = ("hardware.kube32.io/", "esp32.io/", "esp.io/")
 _PORTABLE_RESOURCES = ("hardware.kube32.io/ipc", "esp32.io/psram", "esp.io/psram")
 _HARDWARE_CAPABILITIES = ("DISPLAY", "KEYBOARD", "SPEAKER", "SD", "CHIP_TEMP")
 _ENTRY_POINTS = (b"_start", b"app_main", b"main")
-_WASM_HEADER, _EXPORT_SECTION, _FUNCTION_EXPORT = b"\0asm\1\0\0\0", 7, 0
+_WASM_HEADER = b"\0asm\1\0\0\0"
+_EXPORT_SECTION = 7
+_FUNCTION_EXPORT = 0
 
 
 def is_running(pod: JsonObject) -> bool:

@@ -169,7 +169,8 @@ class FirmwareRolloutStrategy(SpecStrategy):
         spec["nodeTimeoutSeconds"] = spec.get("nodeTimeoutSeconds") or 900
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        spec, errors = obj["spec"], []
+        spec = obj["spec"]
+        errors = []
         if "sha256" not in spec:
             errors.append(required("spec.sha256", "must be the SHA-256 digest of the staged firmware image"))
         elif not is_sha256(spec["sha256"].lower()):

@@ -14,7 +14,8 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.printers.helpers import NAME, build_columns, build_string_column
 from kube32_sim.apis.sim.schema_helpers import META, describe_object, describe_ref, describe_string
 
-GROUP, VERSION = "metrics.k8s.io", "v1beta1"
+GROUP = "metrics.k8s.io"
+VERSION = "v1beta1"
 _PREFIX = "io.k8s.metrics.pkg.apis.metrics.v1beta1"
 
 
@@ -34,7 +35,8 @@ def _build_resource_type(kind: str, plural: str, *, namespaced: bool) -> Resourc
         build_string_column("Memory", "Memory usage."),
         build_string_column("Window", "The duration of the measurement."),
     )
-    key, verbs = f"{_PREFIX}.{kind}", ("get", "list")
+    key = f"{_PREFIX}.{kind}"
+    verbs = ("get", "list")
     return ResourceType(
         GROUP, VERSION, kind, plural, "", namespaced, key, verbs=verbs, strategy=Strategy(), columns=columns
     )

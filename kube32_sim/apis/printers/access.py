@@ -139,7 +139,8 @@ def _build_priority_level_cells(obj: JsonObject) -> Sequence[Cell]:
 def _format_availability(obj: JsonObject) -> str:
     for condition in get_nested_map(obj, "status").get("conditions") or ():
         if condition.get("type") == "Available":
-            status, reason = condition.get("status", ""), condition.get("reason")
+            status = condition.get("status", "")
+            reason = condition.get("reason")
             return f"{status} ({reason})" if reason and status != "True" else status
     return "Unknown"
 

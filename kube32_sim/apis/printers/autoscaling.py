@@ -28,7 +28,8 @@ def _format_metric(spec: JsonObject, status: JsonObject) -> str:
     if kind not in SOURCE_FIELDS:
         return "<unknown type>"
     source = get_nested_map(spec, SOURCE_FIELDS[kind])
-    target, current = get_nested_map(source, "target"), get_nested_map(status, SOURCE_FIELDS[kind], "current")
+    target = get_nested_map(source, "target")
+    current = get_nested_map(status, SOURCE_FIELDS[kind], "current")
     average = target.get("averageValue")
     missing = "<nil>" if SOURCE_FIELDS[kind] in status else "<unknown>"
     if kind == "Pods":
@@ -68,7 +69,8 @@ def _format_v1_target(spec: JsonObject, status: JsonObject) -> str:
 
 
 def _build_autoscaler_cells(obj: JsonObject) -> Sequence[Cell]:
-    spec, status = get_nested_map(obj, "spec"), get_nested_map(obj, "status")
+    spec = get_nested_map(obj, "spec")
+    status = get_nested_map(obj, "status")
     reference = get_nested_map(spec, "scaleTargetRef")
     return (
         get_name(obj),
@@ -82,7 +84,8 @@ def _build_autoscaler_cells(obj: JsonObject) -> Sequence[Cell]:
 
 
 def _build_scale_cells(obj: JsonObject) -> Sequence[Cell]:
-    desired, available = get_nested_map(obj, "spec").get("replicas"), get_nested_map(obj, "status").get("replicas")
+    desired = get_nested_map(obj, "spec").get("replicas")
+    available = get_nested_map(obj, "status").get("replicas")
     return get_name(obj), get_int_or_zero(desired), get_int_or_zero(available), build_age_cell(obj)
 
 

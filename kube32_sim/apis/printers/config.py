@@ -27,7 +27,8 @@ def _build_secret_cells(obj: JsonObject) -> Sequence[Cell]:
 
 
 def _build_resource_quota_cells(obj: JsonObject) -> Sequence[Cell]:
-    hard, used = get_nested_map(obj, "status", "hard"), get_nested_map(obj, "status", "used")
+    hard = get_nested_map(obj, "status", "hard")
+    used = get_nested_map(obj, "status", "used")
     texts = {resource: f"{resource}: {used.get(resource, '0')}/{hard[resource]}" for resource in sorted(hard)}
     requests = [text for resource, text in texts.items() if not resource.startswith("limits.")]
     limits = [text for resource, text in texts.items() if resource.startswith("limits.")]
@@ -52,9 +53,11 @@ def _build_event_cells(obj: JsonObject) -> Sequence[Cell]:
     last = obj.get("lastTimestamp") or obj.get("deprecatedLastTimestamp") or first
     count = obj.get("count") or obj.get("deprecatedCount") or 1
     if (series := obj.get("series")) is not None:
-        last, count = series.get("lastObservedTime") or "", series.get("count") or 0
+        last = series.get("lastObservedTime") or ""
+        count = series.get("count") or 0
     involved = get_nested_map(obj, "involvedObject") or get_nested_map(obj, "regarding")
-    kind, name = involved.get("kind", "").lower(), involved.get("name")
+    kind = involved.get("kind", "").lower()
+    name = involved.get("name")
     source = get_nested_map(obj, "source") or get_nested_map(obj, "deprecatedSource")
     component = source.get("component") or obj.get("reportingComponent") or obj.get("reportingController") or ""
     return (

@@ -73,7 +73,8 @@ def format_selector(selector: JsonObject | None) -> str:
 
 
 def _format_requirement(expression: JsonObject) -> str:
-    key, operator = expression.get("key", ""), expression.get("operator")
+    key = expression.get("key", "")
+    operator = expression.get("operator")
     if operator == "Exists":
         return f"{key}"
     if operator == "DoesNotExist":

@@ -146,7 +146,8 @@ def _build_ip_address_cells(obj: JsonObject) -> Sequence[Cell]:
     parent = get_nested_map(obj, "spec").get("parentRef")
     if parent is None:
         return get_name(obj), "<none>", build_age_cell(obj)
-    group, resource = parent.get("group"), parent.get("resource", "").lower()
+    group = parent.get("group")
+    resource = parent.get("resource", "").lower()
     path = [f"{resource}.{group}" if group else resource, parent.get("namespace"), parent.get("name", "")]
     return get_name(obj), "/".join(part for part in path if part), build_age_cell(obj)
 

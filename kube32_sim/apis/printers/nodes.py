@@ -41,7 +41,8 @@ def _find_address(status: JsonObject, kind: str) -> str:
 
 
 def _format_kernel(info: JsonObject) -> str:
-    version, architecture = info.get("kernelVersion"), info.get("architecture")
+    version = info.get("kernelVersion")
+    architecture = info.get("architecture")
     if not version:
         return "<unknown>"
     return f"{version} ({architecture})" if architecture else version

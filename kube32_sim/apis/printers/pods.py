@@ -88,7 +88,8 @@ def _summarize_containers(summary: _PodSummary, status: JsonObject) -> None:
     another container is running and ready, or has failed: it becomes "Running" if a container is running and the pod is
     Ready, or else the reason for the failure, or else "NotReady".
     """
-    running, failure = False, ""
+    running = False
+    failure = ""
     for container in reversed(status.get("containerStatuses") or ()):
         summary.add_restarts(container)
         state = get_nested_map(container, "state")
@@ -121,7 +122,8 @@ def _summarize_pod(pod: JsonObject) -> _PodSummary:
     initializing = bool(status.get("initContainerStatuses")) and _summarize_init_containers(summary, sidecars, pod)
     if not initializing or _is_condition_true(status, "Initialized"):
         # After initialization, restarts of init containers count only if they are sidecars.
-        summary.restarts, summary.last_restart = sidecars.restarts, sidecars.last_restart
+        summary.restarts = sidecars.restarts
+        summary.last_restart = sidecars.last_restart
         _summarize_containers(summary, status)
     if "deletionTimestamp" in pod["metadata"]:
         if status.get("reason") == "NodeLost":
@@ -151,7 +153,8 @@ def _format_pod_ip(status: JsonObject) -> str:
 
 
 def _build_pod_cells(pod: JsonObject) -> Sequence[Cell]:
-    spec, status = get_nested_map(pod, "spec"), get_nested_map(pod, "status")
+    spec = get_nested_map(pod, "spec")
+    status = get_nested_map(pod, "status")
     summary = _summarize_pod(pod)
     total = len(spec.get("containers") or ()) + sum(map(_is_sidecar, spec.get("initContainers") or ()))
     return (

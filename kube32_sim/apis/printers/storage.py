@@ -66,7 +66,8 @@ def _build_volume_cells(obj: JsonObject) -> Sequence[Cell]:
 
 
 def _build_claim_cells(obj: JsonObject) -> Sequence[Cell]:
-    spec, status = get_nested_map(obj, "spec"), get_nested_map(obj, "status")
+    spec = get_nested_map(obj, "spec")
+    status = get_nested_map(obj, "status")
     volume = spec.get("volumeName") or ""
     return (
         get_name(obj),

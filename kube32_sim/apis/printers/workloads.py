@@ -33,7 +33,8 @@ _JOB_CONDITIONS = ("Complete", "Failed", "Suspended", "FailureTarget", "SuccessC
 
 
 def _build_deployment_cells(obj: JsonObject) -> Sequence[Cell]:
-    spec, status = get_nested_map(obj, "spec"), get_nested_map(obj, "status")
+    spec = get_nested_map(obj, "spec")
+    status = get_nested_map(obj, "status")
     return (
         get_name(obj),
         f"{get_int_or_zero(status.get('readyReplicas'))}/{get_int_or_zero(spec.get('replicas'))}",
@@ -46,7 +47,8 @@ def _build_deployment_cells(obj: JsonObject) -> Sequence[Cell]:
 
 
 def _build_replica_cells(obj: JsonObject) -> tuple[Cell, ...]:
-    spec, status = get_nested_map(obj, "spec"), get_nested_map(obj, "status")
+    spec = get_nested_map(obj, "spec")
+    status = get_nested_map(obj, "status")
     return (
         get_name(obj),
         get_int_or_zero(spec.get("replicas")),
@@ -77,7 +79,8 @@ def _build_stateful_set_cells(obj: JsonObject) -> Sequence[Cell]:
 
 
 def _build_daemon_set_cells(obj: JsonObject) -> Sequence[Cell]:
-    spec, status = get_nested_map(obj, "spec"), get_nested_map(obj, "status")
+    spec = get_nested_map(obj, "spec")
+    status = get_nested_map(obj, "status")
     return (
         get_name(obj),
         get_int_or_zero(status.get("desiredNumberScheduled")),
@@ -101,7 +104,8 @@ def _format_job_status(obj: JsonObject) -> str:
 
 
 def _format_completions(spec: JsonObject, status: JsonObject) -> str:
-    succeeded, desired = get_int_or_zero(status.get("succeeded")), spec.get("completions")
+    succeeded = get_int_or_zero(status.get("succeeded"))
+    desired = spec.get("completions")
     if desired is not None:
         return f"{succeeded}/{desired}"
     parallelism = get_int_or_zero(spec.get("parallelism"))
@@ -109,17 +113,20 @@ def _format_completions(spec: JsonObject, status: JsonObject) -> str:
 
 
 def _format_duration(status: JsonObject) -> Cell:
-    started, completed = status.get("startTime"), status.get("completionTime")
+    started = status.get("startTime")
+    completed = status.get("completionTime")
     if not started:
         return ""
     if not completed:
         return Age(started)
-    start, end = to_epoch_seconds(started), to_epoch_seconds(completed)
+    start = to_epoch_seconds(started)
+    end = to_epoch_seconds(completed)
     return "<unknown>" if start is None or end is None else format_human_duration(end - start)
 
 
 def _build_job_cells(obj: JsonObject) -> Sequence[Cell]:
-    spec, status = get_nested_map(obj, "spec"), get_nested_map(obj, "status")
+    spec = get_nested_map(obj, "spec")
+    status = get_nested_map(obj, "status")
     return (
         get_name(obj),
         _format_job_status(obj),
@@ -132,7 +139,8 @@ def _build_job_cells(obj: JsonObject) -> Sequence[Cell]:
 
 
 def _build_cron_job_cells(obj: JsonObject) -> Sequence[Cell]:
-    spec, status = get_nested_map(obj, "spec"), get_nested_map(obj, "status")
+    spec = get_nested_map(obj, "spec")
+    status = get_nested_map(obj, "status")
     job = get_nested_map(spec, "jobTemplate", "spec")
     last = status.get("lastScheduleTime")
     return (

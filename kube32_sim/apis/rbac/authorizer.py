@@ -89,7 +89,9 @@ class GrantIndex:
                     self._paths.setdefault(verb, {}).setdefault(path, position)
 
     def _add_resources(self, position: int, rule: JsonObject) -> None:
-        verbs, groups, resources = rule["verbs"], rule.get("apiGroups") or (), rule["resources"]
+        verbs = rule["verbs"]
+        groups = rule.get("apiGroups") or ()
+        resources = rule["resources"]
         names = rule.get("resourceNames")
         if len(verbs) * len(groups) * len(resources) > MAX_RULE_EXPANSION:
             self._unindexed.append((position, rule))
@@ -119,7 +121,8 @@ class GrantIndex:
         return min(matches, default=None)
 
     def _match_resource(self, attributes: AuthorizationAttributes) -> int | None:
-        resource, subresource = attributes.resource, attributes.subresource
+        resource = attributes.resource
+        subresource = attributes.subresource
         patterns = (f"{resource}/{subresource}", "*", f"*/{subresource}") if subresource else (resource, "*")
         best: int | None = None
         for verb in (attributes.verb, "*"):
@@ -151,7 +154,9 @@ _NO_PATHS: Mapping[str, int] = {}
 
 
 def _rule_allows(rule: JsonObject, attributes: AuthorizationAttributes, patterns: Sequence[str]) -> bool:
-    verbs, groups, names = rule["verbs"], rule["apiGroups"], rule.get("resourceNames")
+    verbs = rule["verbs"]
+    groups = rule["apiGroups"]
+    names = rule.get("resourceNames")
     return (
         (attributes.verb in verbs or "*" in verbs)
         and (attributes.group in groups or "*" in groups)
@@ -237,7 +242,8 @@ class RbacAuthorizer:
 
         If several bindings grant the same role, decisions cite the first of those bindings.
         """
-        grants, seen = GrantIndex(), set()
+        grants = GrantIndex()
+        seen = set()
         for resolved in self.resolve_user_rules(user, namespace):
             if resolved.error:
                 grants.errors.append(resolved.error)
@@ -283,7 +289,9 @@ class RbacAuthorizer:
 
     def list_rules(self, user: User, namespace: str) -> SubjectRules:
         """Return the user's permissions in a namespace, for a SelfSubjectRulesReview."""
-        resource, path, errors = [], [], []
+        resource = []
+        path = []
+        errors = []
         for resolved in self.resolve_user_rules(user, namespace):
             if resolved.error:
                 errors.append(resolved.error)

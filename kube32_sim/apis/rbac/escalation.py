@@ -199,7 +199,8 @@ def check_binding(obj: JsonObject, old: JsonObject | None, context: Authorizatio
     if MASTERS_GROUP in context.user.groups or _changes_only_gc_fields(obj, old):
         return
     reference = obj.get("roleRef") or {}
-    kind, role = reference.get("kind", ""), reference.get("name", "")
+    kind = reference.get("kind", "")
+    role = reference.get("name", "")
     roles = {"ClusterRole": "clusterroles", "Role": "roles"}.get(kind, "")
     if roles and _is_allowed(context, "bind", roles, role):
         return
@@ -231,7 +232,9 @@ def _confirm_no_escalation(
     rules: Sequence[JsonObject], context: AuthorizationContext, plural: str, obj: JsonObject
 ) -> None:
     """Raise a 403 ApiError unless the user holds all of the given permissions."""
-    user, held, resolution_errors = context.user, list[JsonObject](), list[str]()
+    user = context.user
+    held = list[JsonObject]()
+    resolution_errors = list[str]()
     for resolved in context.authorizer.rule_resolver.resolve_user_rules(user, context.namespace):
         held += resolved.rules
         if resolved.error:

@@ -42,7 +42,8 @@ def validate_aggregation(obj: JsonObject) -> list[FieldError]:
     aggregation = obj.get("aggregationRule")
     if aggregation is None:
         return []
-    selectors, path = aggregation.get("clusterRoleSelectors") or [], "aggregationRule.clusterRoleSelectors"
+    selectors = aggregation.get("clusterRoleSelectors") or []
+    path = "aggregationRule.clusterRoleSelectors"
     if not selectors:
         return [required(path, "at least one clusterRoleSelector required if aggregationRule is non-nil")]
     errors: list[FieldError] = []
@@ -71,7 +72,9 @@ def validate_binding(obj: JsonObject, namespaced: bool) -> list[FieldError]:
 
 
 def _validate_subject(subject: JsonObject, namespaced: bool, path: str) -> list[FieldError]:
-    kind, name, group = subject.get("kind", ""), subject.get("name", ""), subject.get("apiGroup", "")
+    kind = subject.get("kind", "")
+    name = subject.get("name", "")
+    group = subject.get("apiGroup", "")
     errors = [] if name else [required(f"{path}.name")]
     if kind == "ServiceAccount":
         if name:

@@ -68,7 +68,9 @@ def validate_device_class(spec: JsonObject) -> list[FieldError]:
 
 def validate_resource_claim(spec: JsonObject, path: str = "spec") -> list[FieldError]:
     """Validate the spec of a ResourceClaim."""
-    devices, path, requests = spec.get("devices") or {}, f"{path}.devices", _collect_request_names(spec)
+    devices = spec.get("devices") or {}
+    path = f"{path}.devices"
+    requests = _collect_request_names(spec)
     errors = validate_set(devices.get("requests"), _MAX_ITEMS, _validate_request, f"{path}.requests", "name")
     for field, check in (("constraints", _validate_constraint), ("config", _validate_config)):
         errors += validate_list(devices.get(field), _MAX_ITEMS, partial(check, requests), f"{path}.{field}")
@@ -128,7 +130,8 @@ def _validate_json_object(value: Any, path: str) -> list[FieldError]:
 
 def _validate_request(request: JsonObject, path: str) -> list[FieldError]:
     errors = validate_dns_label(request.get("name", ""), f"{path}.name")
-    exact, alternatives = request.get("exactly"), request.get("firstAvailable")
+    exact = request.get("exactly")
+    alternatives = request.get("firstAvailable")
     if exact is None and not alternatives:
         errors.append(required(path, _ONE_OF_MSG))
     elif exact is not None and alternatives:
@@ -145,10 +148,12 @@ def _validate_subrequest(request: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_exact_request(request: JsonObject, path: str) -> list[FieldError]:
-    name, field_path = request.get("deviceClassName", ""), f"{path}.deviceClassName"
+    name = request.get("deviceClassName", "")
+    field_path = f"{path}.deviceClassName"
     errors = validate_required(name, names.validate_dns1123_subdomain, field_path)
     errors += validate_list(request.get("selectors"), _MAX_ITEMS, _validate_selector, f"{path}.selectors")
-    mode, count = request.get("allocationMode", ""), request.get("count", 0)
+    mode = request.get("allocationMode", "")
+    count = request.get("count", 0)
     if mode not in _MODES:
         errors.append(not_supported(f"{path}.allocationMode", mode, _MODES))
     elif mode == "All" and count:
@@ -174,7 +179,8 @@ def _validate_selector(selector: JsonObject, path: str) -> list[FieldError]:
 
     if "cel" not in selector:
         return [required(f"{path}.cel")]
-    source, path = selector["cel"].get("expression", ""), f"{path}.cel.expression"
+    source = selector["cel"].get("expression", "")
+    path = f"{path}.cel.expression"
     return validate_length(source, _MAX_TEXT_LENGTH, path) or validate_format(source, validate_device_expression, path)
 
 
@@ -185,8 +191,11 @@ def get_allocation_results(claim: JsonObject) -> Sequence[JsonObject]:
 
 def validate_claim_status(claim: JsonObject, old: JsonObject) -> list[FieldError]:
     """Validate a status update. An allocation can be added or removed, but not changed."""
-    status, old_status = claim["status"], old.get("status", {})
-    consumers, allocation, path = status.get("reservedFor", ()), status.get("allocation"), "status.reservedFor"
+    status = claim["status"]
+    old_status = old.get("status", {})
+    consumers = status.get("reservedFor", ())
+    allocation = status.get("allocation")
+    path = "status.reservedFor"
     errors = validate_set(consumers, _MAX_CONSUMERS, _validate_consumer, path, "uid")
     errors += _validate_device_statuses(
         status.get("devices", ()), set(map(_format_device_id, get_allocation_results(claim)))
@@ -218,7 +227,8 @@ def _validate_allocation(allocation: JsonObject, requests: Collection[str]) -> l
         errors = validate_enum(config.get("source"), ("FromClaim", "FromClass"), f"{path}.source")
         return errors + _validate_config(requests, config, path)
 
-    devices, path = allocation.get("devices", {}), "status.allocation"
+    devices = allocation.get("devices", {})
+    path = "status.allocation"
     errors = validate_list(devices.get("results"), _MAX_ITEMS, validate_result, f"{path}.devices.results")
     errors += validate_list(devices.get("config"), 2 * _MAX_ITEMS, validate_config, f"{path}.devices.config")
     if "nodeSelector" in allocation:
@@ -248,7 +258,8 @@ def _validate_share_id(device: JsonObject, path: str) -> list[FieldError]:
 def _validate_device_statuses(devices: Sequence[JsonObject], allocated: Collection[str]) -> list[FieldError]:
     errors: list[FieldError] = []
     for index, device in enumerate(devices):
-        path, network = f"status.devices[{index}]", device.get("networkData", {})
+        path = f"status.devices[{index}]"
+        network = device.get("networkData", {})
         errors += _validate_device_id(device, path) + _validate_share_id(device, path)
         if _format_device_id(device) not in allocated:
             errors.append(invalid_value(path, _format_device_id(device), "must be an allocated device in the claim"))
@@ -264,7 +275,8 @@ def _validate_device_statuses(devices: Sequence[JsonObject], allocated: Collecti
 
 def _validate_address(text: str, path: str) -> list[FieldError]:
     """Require an interface address in canonical CIDR notation. Host bits may be set, as in `10.9.8.7/24`."""
-    network, address = parse_cidr_sloppy(text), parse_ip_sloppy(text.partition("/")[0])
+    network = parse_cidr_sloppy(text)
+    address = parse_ip_sloppy(text.partition("/")[0])
     if network is None:
         return [invalid_value(path, text, "must be a valid address in CIDR form, (e.g. 10.9.8.7/24 or 2001:db8::1/64)")]
     canonical = f"{address}/{network.prefixlen}"

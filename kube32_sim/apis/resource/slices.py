@@ -40,7 +40,8 @@ from kube32_sim.apis.validation import (
 
 _MAX_DEVICES, _MAX_ADVANCED_DEVICES = 128, 64  # The lower limit applies if a device has taints or counters.
 _MAX_ENTRIES = 32  # counters per set, or attributes and capacities per device
-_MAX_COUNTER_SETS, _MAX_CONSUMED_SETS = 8, 2
+_MAX_COUNTER_SETS = 8
+_MAX_CONSUMED_SETS = 2
 _MAX_TAINTS = 16
 _MAX_VALID_VALUES = 10
 _MAX_VALUE_LENGTH = 64
@@ -48,14 +49,16 @@ _NODE_FIELDS = ("nodeName", "nodeSelector", "allNodes", "perDeviceNodeSelection"
 _SLICE_NODES_MSG = f"exactly one of {', '.join(f'`{field}`' for field in _NODE_FIELDS)} is required"
 _PER_DEVICE_MSG = "`perDeviceNodeSelection` is set to true in the ResourceSlice spec"
 _DEVICE_NODES_MSG = f"exactly one of `nodeName`, `nodeSelector`, or `allNodes` is required when {_PER_DEVICE_MSG}"
-_NUMBER, _WORD = "(0|[1-9][0-9]*+)", "[0-9A-Za-z-]++"
+_NUMBER = "(0|[1-9][0-9]*+)"
+_WORD = "[0-9A-Za-z-]++"
 _PRERELEASE = f"(?!0[0-9]++(?![A-Za-z-])){_WORD}"  # A numeric part has no leading zeros.
 _SEMVER = rf"{_NUMBER}(\.{_NUMBER}){{2}}(-{_PRERELEASE}(\.{_PRERELEASE})*+)?(\+{_WORD}(\.{_WORD})*+)?"
 
 
 def validate_resource_slice(spec: JsonObject, old: JsonObject | None) -> list[FieldError]:
     """Validate the spec of a ResourceSlice. `old` is the previous spec on an update."""
-    pool, devices = spec.get("pool") or {}, spec.get("devices") or ()
+    pool = spec.get("pool") or {}
+    devices = spec.get("devices") or ()
     errors = validate_driver_name(spec.get("driver", ""), "spec.driver") + _validate_pool(pool)
     if old is not None:
         errors += validate_immutable(pool.get("name"), (old.get("pool") or {}).get("name"), "spec.pool.name")
@@ -72,7 +75,8 @@ def validate_resource_slice(spec: JsonObject, old: JsonObject | None) -> list[Fi
 
 def _validate_pool(pool: JsonObject) -> list[FieldError]:
     errors = validate_pool_name(pool.get("name", ""), "spec.pool.name")
-    count, generation = pool.get("resourceSliceCount", 0), pool.get("generation", 0)
+    count = pool.get("resourceSliceCount", 0)
+    generation = pool.get("generation", 0)
     if count <= 0:
         errors.append(invalid_value("spec.pool.resourceSliceCount", count, "must be greater than zero"))
     if generation < 0:
@@ -108,7 +112,8 @@ def _validate_node_selection(parent: JsonObject, path: str, *, is_device: bool) 
 def _validate_counter_sets(sets: list[JsonObject] | None, maximum: int, path: str, key: str) -> list[FieldError]:
     def validate_counters(item: JsonObject, item_path: str) -> list[FieldError]:
         errors = validate_required(item.get(key), names.validate_dns1123_label, f"{item_path}.{key}")
-        counters, field = sorted(item.get("counters") or ()), f"{item_path}.counters"
+        counters = sorted(item.get("counters") or ())
+        field = f"{item_path}.counters"
         size_errors = validate_max_items(counters, field, _MAX_ENTRIES) if counters else [required(field)]
         return errors + (size_errors or [error for name in counters for error in validate_dns_label(name, field)])
 
@@ -117,7 +122,8 @@ def _validate_counter_sets(sets: list[JsonObject] | None, maximum: int, path: st
 
 def _validate_device(device: JsonObject, path: str, *, per_device_nodes: bool) -> list[FieldError]:
     errors = validate_dns_label(device.get("name", ""), f"{path}.name")
-    attributes, capacities = device.get("attributes", {}), device.get("capacity", {})
+    attributes = device.get("attributes", {})
+    capacities = device.get("capacity", {})
     if (total := len(attributes) + len(capacities)) > _MAX_ENTRIES:
         reason = f"the total number of attributes and capacities must not exceed {_MAX_ENTRIES}"
         errors.append(invalid_value(path, total, reason))
@@ -126,7 +132,8 @@ def _validate_device(device: JsonObject, path: str, *, per_device_nodes: bool) -
         errors += _validate_attribute(attribute, f"{path}.attributes[{name}]")
     for name, capacity in capacities.items():
         errors += validate_attribute_name(name, f"{path}.capacity")
-        policy, field = capacity.get("requestPolicy"), f"{path}.capacity[{name}].requestPolicy"
+        policy = capacity.get("requestPolicy")
+        field = f"{path}.capacity[{name}].requestPolicy"
         if policy is not None and not device.get("allowMultipleAllocations"):
             errors.append(forbidden_field(field, "allowMultipleAllocations must be true"))
         elif policy:
@@ -191,7 +198,9 @@ def _validate_allowed_values(values: list[str], default: str, capacity: str, pat
 
 
 def _validate_allowed_range(limits: JsonObject, default: str, capacity: str, path: str) -> list[FieldError]:
-    low, high, step = limits.get("min"), limits.get("max"), limits.get("step")
+    low = limits.get("min")
+    high = limits.get("max")
+    step = limits.get("step")
     if low is None:
         return [required(f"{path}.min", "required when validRange is defined")]
     first_step = step and canonicalize(f"{to_nanos(low) + to_nanos(step)}n")

@@ -101,12 +101,14 @@ def validate_binding_conditions(device: JsonObject, path: str) -> list[FieldErro
     Either both lists or neither must be set. Each holds up to four condition types, and no type may appear twice in one
     list or appear in both.
     """
-    success, failure = "bindingConditions", "bindingFailureConditions"
+    success = "bindingConditions"
+    failure = "bindingFailureConditions"
     errors = []
     for field in (success, failure):
         errors += validate_list(device.get(field), _MAX_BINDING_CONDITIONS, _validate_condition_type, f"{path}.{field}")
     errors += validate_unique(device.get(success, ()), f"{path}.{success}")
-    successes, seen = set(device.get(success, ())), set()
+    successes = set(device.get(success, ()))
+    seen = set()
     for index, name in enumerate(device.get(failure, ())):
         item_path = f"{path}.{failure}[{index}]"
         if name in seen:

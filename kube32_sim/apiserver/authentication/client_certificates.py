@@ -88,12 +88,14 @@ def _parse_identity(certificate: bytes) -> _CertificateIdentity:
     from kube32_sim.apiserver.server.certificate_authority import CA_COMMON_NAME
 
     parsed = x509.load_der_x509_certificate(certificate)
-    start, end = parsed.not_valid_before_utc.timestamp(), parsed.not_valid_after_utc.timestamp()
+    start = parsed.not_valid_before_utc.timestamp()
+    end = parsed.not_valid_after_utc.timestamp()
 
     def list_subject_values(oid: ObjectIdentifier) -> list[str]:
         return [str(attribute.value) for attribute in parsed.subject.get_attributes_for_oid(oid)]
 
-    names, uids = list_subject_values(NameOID.COMMON_NAME), list_subject_values(ObjectIdentifier(UID_OID))
+    names = list_subject_values(NameOID.COMMON_NAME)
+    uids = list_subject_values(ObjectIdentifier(UID_OID))
     if not names or not names[-1]:
         return _CertificateIdentity(None, start, end)
     groups = (*list_subject_values(NameOID.ORGANIZATION_NAME), "system:authenticated")

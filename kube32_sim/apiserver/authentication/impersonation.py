@@ -29,7 +29,8 @@ from kube32_sim.apiserver.authorization import authorize
 EXTRA_PREFIX = "impersonate-extra-"
 AUTHENTICATION_GROUP = "authentication.k8s.io"
 _AUTHENTICATED = "system:authenticated"
-NODE_USER_PREFIX, NODES_GROUP = "system:node:", "system:nodes"
+NODE_USER_PREFIX = "system:node:"
+NODES_GROUP = "system:nodes"
 NODE_NAME_KEY = "authentication.kubernetes.io/node-name"  # user extra: the node of a token's bound pod
 
 

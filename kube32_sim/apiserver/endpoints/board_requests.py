@@ -37,7 +37,8 @@ def get_patch_content_type(context: RequestContext) -> str:
     Boards label their merge patches of Nodes and Pod status as `application/json`. For lenient resource types, such
     requests are treated as merge patches.
     """
-    content_type, resource_type = context.request.headers.get("Content-Type", ""), context.resource_type
+    content_type = context.request.headers.get("Content-Type", "")
+    resource_type = context.resource_type
     from_board = resource_type.lenient and (resource_type.kind, context.info.subresource) in _JSON_PATCH_TARGETS
     if from_board and content_type.partition(";")[0].strip() == "application/json":
         return "application/merge-patch+json"
@@ -123,7 +124,8 @@ async def _record_event(registry: Registry, request: WriteRequest, event: JsonOb
 
     The name includes a hash of the identifying fields, so that all server replicas derive the same name.
     """
-    involved, now = event["involvedObject"], registry.clock.now_rfc3339()
+    involved = event["involvedObject"]
+    now = registry.clock.now_rfc3339()
     if not involved.get("name"):
         raise errors.invalid(
             "", "Event", "", [errors.required("involvedObject.name", "set involvedObject.name or metadata.name")]

@@ -178,7 +178,8 @@ def _pop_type_field(value: JsonObject, name: str) -> str:
 def _build_unrecognized_body_error(data: bytes, resource_type: ResourceType, reason: str) -> ApiError:
     summary = _summarize_body(data)
     if is_sensitive(resource_type):
-        reason, summary = redact_message(reason), REDACTED
+        reason = redact_message(reason)
+        summary = REDACTED
     return bad_request(
         f"the object provided is unrecognized (must be of type {resource_type.kind}): {reason} ({summary})"
     )
@@ -201,7 +202,8 @@ def _check_type(body: _ParsedBody, resource_type: ResourceType) -> None:
     """
     if resource_type.unstructured:
         _require_type_meta(body, resource_type)
-    api_version, kind = body.api_version or resource_type.api_version, body.kind or resource_type.kind
+    api_version = body.api_version or resource_type.api_version
+    kind = body.kind or resource_type.kind
     if api_version == resource_type.api_version and kind == resource_type.kind:
         return
     if not resource_type.unstructured:

@@ -186,7 +186,8 @@ def _build_response_kind(resource_type: ResourceType, kind: str, group: str, ver
     them empty.
     """
     if resource_type.unstructured and not group:
-        group, version = resource_type.group, resource_type.version
+        group = resource_type.group
+        version = resource_type.version
     return {"group": group, "version": version, "kind": kind}
 
 

@@ -247,7 +247,8 @@ class TableFormat:
         embedded = orjson.dumps(
             obj["metadata"] if self._include == "Metadata" else self._codec.to_versioned(resource_type, obj)
         )
-        template, revision = tables.build_row_template(columns, obj), obj["metadata"].get("resourceVersion", "")
+        template = tables.build_row_template(columns, obj)
+        revision = obj["metadata"].get("resourceVersion", "")
         return tables.encode_single_row_table(
             template, embedded, columns, revision, self._include, self._clock.now(), self._version
         )
@@ -271,10 +272,8 @@ class TableFormat:
     def encode_items(self, resource_type: ResourceType, page: Page) -> Iterator[bytes]:
         now = self._clock.now()
         for stored in page.items:
-            template, embedded = (
-                self._get_row_template(resource_type, stored),
-                self._encode_embedded_object(resource_type, stored),
-            )
+            template = self._get_row_template(resource_type, stored)
+            embedded = self._encode_embedded_object(resource_type, stored)
             yield tables.encode_table_row(template, embedded, self._include, now, self._version)
 
     def encode_event(self, resource_type: ResourceType, kind: str, stored: StoredObject, *, first: bool) -> bytes:
@@ -284,7 +283,8 @@ class TableFormat:
         columns = self._get_columns(resource_type)
         bookmark = _build_bookmark_object(resource_type, metadata)
         embedded = orjson.dumps(metadata if self._include == "Metadata" else bookmark)
-        template, revision = tables.build_row_template(columns, bookmark), metadata["resourceVersion"]
+        template = tables.build_row_template(columns, bookmark)
+        revision = metadata["resourceVersion"]
         return tables.encode_single_row_table(
             template, embedded, None, revision, self._include, self._clock.now(), self._version
         )
@@ -352,7 +352,8 @@ class PerStreamWatchEncoder(WatchEncoder):
         self._started = False
 
     def encode(self, kind: str, stored: StoredObject) -> bytes:
-        first, self._started = not self._started, True
+        first = not self._started
+        self._started = True
         return self.frame(kind, self._format.encode_event(self._resource_type, kind, stored, first=first))
 
     def mark_caught_up(self, sent_events: bool) -> None:

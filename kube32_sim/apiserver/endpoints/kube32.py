@@ -38,7 +38,8 @@ class Kube32Handler:
     """
 
     def __init__(self, registry: Registry) -> None:
-        self._registry, self._blobs = registry, registry.blobs
+        self._registry = registry
+        self._blobs = registry.blobs
         self._firmware_lock = asyncio.Lock()
 
     async def __call__(self, context: RequestContext) -> web.Response:
@@ -56,7 +57,8 @@ class Kube32Handler:
         raise errors.not_implemented("checkpoint data is not supported: simulated pods run no code and have no memory")
 
     async def _handle_firmware(self, context: RequestContext) -> web.Response:
-        verb, query = context.info.verb, context.query
+        verb = context.info.verb
+        query = context.query
         if context.info.name not in ("", "image"):
             raise errors.path_not_found()
         if verb == "get":
@@ -89,7 +91,9 @@ class Kube32Handler:
         return data[start - first : end - first]
 
     def _download_firmware(self, query: Query) -> bytes:
-        digest, offset, status = _parse_digest(query), _parse_byte_count(query, "offset"), self._get_firmware_status()
+        digest = _parse_digest(query)
+        offset = _parse_byte_count(query, "offset")
+        status = self._get_firmware_status()
         length = _parse_byte_count(query, "length") if "length" in query else MAX_RANGE_BYTES
         if (status["phase"], status["sha256"]) != ("Staged", digest):
             raise ApiError(409, "Conflict", f"firmware image {digest} is not staged; upload it first")
@@ -104,11 +108,9 @@ class Kube32Handler:
 
         Offset 0 starts a new image. The image's digest is verified when the last range arrives.
         """
-        digest, offset, size = (
-            _parse_digest(query),
-            _parse_byte_count(query, "offset"),
-            _parse_byte_count(query, "size"),
-        )
+        digest = _parse_digest(query)
+        offset = _parse_byte_count(query, "offset")
+        size = _parse_byte_count(query, "size")
         if not 0 < size <= SLOT_BYTES:
             raise errors.request_entity_too_large(
                 f"size must be between 1 and {SLOT_BYTES} bytes, the size of a firmware slot"

@@ -44,14 +44,16 @@ def compute_joined_size(parts: Sequence[bytes]) -> int:
 def join_in_chunks(parts: Sequence[bytes]) -> Iterator[bytes]:
     """Join parts with commas, yielding chunks of at least CHUNK_BYTES except for the last."""
     start: list[bytes] = []
-    pending, size = [*start], 0
+    pending = [*start]
+    size = 0
     for part in parts:
         pending.append(part)
         size += len(part)
         if size >= CHUNK_BYTES:
             yield b",".join(pending)
             start = [b""]  # produces the comma before the next part
-            pending, size = [*start], 0
+            pending = [*start]
+            size = 0
     if len(pending) > len(start):
         yield b",".join(pending)
 
@@ -128,7 +130,8 @@ async def _coalesce_chunks(fragments: Iterator[bytes], item_size: int) -> AsyncI
 
 
 def _take_chunk(fragments: Iterator[bytes]) -> bytes:
-    pending, size = [], 0
+    pending = []
+    size = 0
     while size < SMALL_CHUNK_BYTES and (fragment := next(fragments, None)) is not None:
         pending.append(fragment)
         size += len(fragment)

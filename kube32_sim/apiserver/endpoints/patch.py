@@ -75,7 +75,8 @@ class Patcher:
             patched = self._apply_patch(document, patch)
         except ApiError as error:
             raise (redact_patch_error(error) if is_sensitive(resource_type) else error) from None
-        api_version, kind = patched.pop("apiVersion", None), patched.pop("kind", None)
+        api_version = patched.pop("apiVersion", None)
+        kind = patched.pop("kind", None)
         error_context = _PatchErrorContext(resource_type, self.kind, patch, patched, api_version, kind)
         untouched = {}
         if subresource == "status":
@@ -147,7 +148,8 @@ class Patcher:
     def _check_type(self, error_context: _PatchErrorContext) -> None:
         """Reject a patch that changes apiVersion or kind. As in upstream, strategic merge patches are exempt."""
         resource_type = self._resource_type
-        api_version, kind = error_context.get_api_version(resource_type), error_context.get_kind(resource_type)
+        api_version = error_context.get_api_version(resource_type)
+        kind = error_context.get_kind(resource_type)
         if self.kind == "strategic" or (api_version == resource_type.api_version and kind == resource_type.kind):
             return
         reason = groupkinds.describe_kind_mismatch(api_version, kind, resource_type.group, resource_type.kind)
@@ -184,7 +186,8 @@ class _PatchErrorContext:
     def build_invalid_patch_error(self, reason: str) -> ApiError:
         """Build the 422 error for a patch whose result cannot be decoded."""
         if self._redact:
-            value, reason = REDACTED, redact_message(reason)
+            value = REDACTED
+            reason = redact_message(reason)
         elif self._patch_kind == "strategic":
             value = format_value(self._patch)
         else:

@@ -239,12 +239,14 @@ class ResourceHandler:
         opts = options.parse_list_options(context.query, resource_type, watch=True, name=name)
         response_format = self._select_format(context, is_list=False)
         context.stale_reason = await self._registry.ensure_fresh(resource_type) or context.stale_reason
-        version, initial = opts.resource_version, opts.send_initial_events
+        version = opts.resource_version
+        initial = opts.send_initial_events
         await self._registry.wait_for_revision(version)
         if initial is not None:
             since, send_initial = (None, True) if initial else (version or None, False)
         else:
-            since, send_initial = (version or None), True
+            since = version or None
+            send_initial = True
         self.streams.admit()
         timeout = opts.timeout_seconds or self.streams.choose_default_timeout()
         watch_options = WatchOptions(

@@ -323,7 +323,8 @@ class WatchStream:
             if size >= BATCH_BYTES:
                 await self._write(response, b"".join(batch))
                 await yield_to_loop()  # writes to a fast client never block, so yield explicitly
-                batch, size = [], 0
+                batch = []
+                size = 0
         if self._options.mark_initial_events_end:
             batch.append(self._encode_bookmark(self._start, {INITIAL_EVENTS_END: "true"}))
         if batch:

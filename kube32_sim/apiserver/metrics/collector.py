@@ -46,9 +46,14 @@ class MetricsCollector:
         rejections: Mapping[int, int] = MappingProxyType({}),
         inflight: InflightCounter = dict,
     ) -> None:
-        self._store, self._broadcaster, self._clock = store, broadcaster, clock
-        self._request_metrics, self._cluster_metrics = request_metrics, cluster_metrics
-        self._is_leader, self._rejections, self._inflight = is_leader, rejections, inflight
+        self._store = store
+        self._broadcaster = broadcaster
+        self._clock = clock
+        self._request_metrics = request_metrics
+        self._cluster_metrics = cluster_metrics
+        self._is_leader = is_leader
+        self._rejections = rejections
+        self._inflight = inflight
 
     def render_text(self) -> str:
         """Render the cluster's metrics in the Prometheus text format."""
@@ -137,7 +142,8 @@ class MetricsCollector:
         yield build_family("kube32_sim_clock_seconds", "gauge", help_text, [(labels, self._clock.now())])
 
     def _collect_scheduler(self) -> Iterator[Metric]:
-        meter, scheduler = self._cluster_metrics.scheduling, self._cluster_metrics.scheduler
+        meter = self._cluster_metrics.scheduling
+        scheduler = self._cluster_metrics.scheduler
         profile = {"profile": scheduler.profile if scheduler is not None else ""}
         yield build_family(
             "scheduler_schedule_attempts_total",
@@ -151,7 +157,8 @@ class MetricsCollector:
             (({**profile, "result": result}, histogram) for result, histogram in sorted(meter.durations.items())),
         )
         if scheduler is not None:
-            help_text, waiting = "Number of pods waiting to be scheduled.", len(scheduler.cache.waiting)
+            help_text = "Number of pods waiting to be scheduled."
+            waiting = len(scheduler.cache.waiting)
             yield build_family("scheduler_pending_pods", "gauge", help_text, [({"queue": "unschedulable"}, waiting)])
 
     def _collect_controllers(self) -> Iterator[Metric]:

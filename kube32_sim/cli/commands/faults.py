@@ -42,7 +42,8 @@ def _explain_error(server: str, error: ApiError) -> str:
 
 
 def _build_node_fault_call(parsed: argparse.Namespace) -> ClientCall:
-    fault, names = parsed.fault, list(dict.fromkeys(parsed.nodes))
+    fault = parsed.fault
+    names = list(dict.fromkeys(parsed.nodes))
     if fault != NONE and parse_fault(fault) is None:
         raise OptionError(f'invalid value "{fault}" for FAULT: must be one of {NONE}, {FAULT_SYNTAX}')
     annotations = {FAULT: None if fault == NONE else fault}

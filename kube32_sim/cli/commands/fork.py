@@ -68,7 +68,8 @@ def get_default_kubeconfig_path(name: str) -> Path:
 
 def build_fork_access(access: Access, fork: JsonObject) -> Access:
     """Return the connection settings for a fork: its parent's host and credentials with the fork's port."""
-    parent_url, fork_url = urlsplit(access.server), urlsplit(fork["status"]["server"])
+    parent_url = urlsplit(access.server)
+    fork_url = urlsplit(fork["status"]["server"])
     host = f"[{parent_url.hostname}]" if ":" in (parent_url.hostname or "") else parent_url.hostname
     return replace(access, server=f"{fork_url.scheme}://{host}:{fork_url.port}")
 
@@ -127,7 +128,8 @@ async def _list_forks(client: Client) -> JsonObject:
 
 def _format_banner(fork: JsonObject, access: Access, child_access: Access, path: Path) -> str:
     program = os.environ.get(PROGRAM_ENV_VAR) or "kube32-sim"
-    name, status = fork["metadata"]["name"], fork["status"]
+    name = fork["metadata"]["name"]
+    status = fork["status"]
     return "\n".join(
         [
             f"fork {name} of {access.server}, as of {status['forkedAt']}, is serving on {child_access.server}",

@@ -38,7 +38,8 @@ def run(parsed: argparse.Namespace) -> int:
             ) from error
         raise CommandError(f"{access.server}: {error.message}") from error
     destination = "" if parsed.file == files.STDIO else f" in {parsed.file}"
-    requests, changes = pluralize(stats.requests, "request"), pluralize(stats.steps, "placement change")
+    requests = pluralize(stats.requests, "request")
+    changes = pluralize(stats.steps, "placement change")
     print_stderr(f"{requests} and {changes} recorded{destination}")
     if stats.lost:
         raise CommandError(f"the recording is incomplete: the recorder fell behind and {stats.lost} lines were lost")
@@ -46,7 +47,9 @@ def run(parsed: argparse.Namespace) -> int:
 
 
 async def _record(access: Access, file: str, duration: float | None) -> RecordingStats:
-    loop, clock, stopped = asyncio.get_running_loop(), RealClock(), asyncio.Event()
+    loop = asyncio.get_running_loop()
+    clock = RealClock()
+    stopped = asyncio.Event()
     if sys.platform != "win32":
         for signum in (signal.SIGINT, signal.SIGTERM):
             loop.add_signal_handler(signum, stopped.set)

@@ -50,7 +50,8 @@ def run(parsed: argparse.Namespace) -> int:
 
 def _load_scenarios(paths: Sequence[str]) -> list[Scenario]:
     """Load all scenario files, reporting their errors together."""
-    scenarios, problems = list[Scenario](), []
+    scenarios = list[Scenario]()
+    problems = []
     for path in find_scenario_files(paths):
         try:
             scenarios += read_scenarios(path)

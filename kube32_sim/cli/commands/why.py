@@ -84,7 +84,8 @@ def _render(explanation: JsonObject, output: str) -> str:
 
 def _format_cause(number: int, cause: JsonObject, uid: str, now: float) -> list[str]:
     """Format a cause as two lines: its time, reason and subject, followed by its message."""
-    timestamp, subject = parse_time(cause["time"]), cause.get("about", {})
+    timestamp = parse_time(cause["time"])
+    subject = cause.get("about", {})
     age = format_duration(max(0.0, round(now - timestamp, 1)))
     kind = subject.get("kind", "").lower()
     reference = f"{kind}/{subject.get('name', '')}"

@@ -194,12 +194,14 @@ class ClusterCache:
     def build_node_rows(self, sort: str = "name") -> list[NodeRow]:
         """Return the node rows, sorted by name, by highest resource usage or by most pods."""
         pods = [pod for pod in self._iter_visible_pods() if not pod.finished]
-        count, running = Counter(pod.node for pod in pods), Counter(pod.node for pod in pods if pod.running)
+        count = Counter(pod.node for pod in pods)
+        running = Counter(pod.node for pod in pods if pod.running)
         layout = self.select_layout()
         free_by_node = self._compute_free_by_node(layout)
         rows = []
         for name in sorted(self._nodes, key=_build_natural_sort_key):
-            node, amounts = self._nodes[name], self._cache.table.nodes[name]
+            node = self._nodes[name]
+            amounts = self._cache.table.nodes[name]
             capacity = index_amounts_by_name(amounts.capacity) if layout is BOARD_LAYOUT else node.capacity
             capacity = {resource: capacity[resource] for resource in layout.titles if capacity.get(resource)}
             free = {resource: free_by_node[name][resource] for resource in capacity}
@@ -233,8 +235,10 @@ def _format_node_status(node: JsonObject) -> str:
 
 
 def _summarize_pod(pod: JsonObject) -> _PodSummary:
-    spec, status = pod.get("spec") or {}, pod.get("status") or {}
-    node, done = spec.get("nodeName") or "", is_finished(pod)
+    spec = pod.get("spec") or {}
+    status = pod.get("status") or {}
+    node = spec.get("nodeName") or ""
+    done = is_finished(pod)
     conditions = {condition.get("type"): condition for condition in status.get("conditions") or ()}
     ready = conditions.get("Ready", {}).get("status") == "True"
     message = conditions.get("PodScheduled", {}).get("message") or status.get("message") or ""

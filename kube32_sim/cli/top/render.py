@@ -18,7 +18,8 @@ from kube32_sim.cli.top.cache import CPU, MEMORY, PINS, ClusterCache, NodeRow, P
 KEY_HELP = "q quit   s sort   arrows, page keys scroll"
 WIDE_LAYOUT_WIDTH, NARROW_LAYOUT_WIDTH = 110, 56  # minimum widths for the KIND column and for all resources
 MAX_BAR_WIDTH, MIN_BAR_WIDTH, AMOUNT_WIDTH, COLUMN_GAP = 10, 3, 7, 2  # in characters
-CRITICAL_USAGE, WARNING_USAGE = 0.9, 0.75
+CRITICAL_USAGE = 0.9
+WARNING_USAGE = 0.75
 MAX_PENDING = 5
 
 
@@ -48,7 +49,8 @@ def format_amount(resource: str, value: int) -> str:
         return f"{value}m" if value % 1000 else str(value // 1000)
     if resource == PINS:
         return str(value)
-    sign, scaled = ("-" if value < 0 else ""), float(abs(value))
+    sign = "-" if value < 0 else ""
+    scaled = float(abs(value))
     for unit in ("", "Ki", "Mi"):
         if scaled < 1024:
             return f"{sign}{round(scaled, 1 if scaled < 10 else 0):g}{unit}"
@@ -58,7 +60,8 @@ def format_amount(resource: str, value: int) -> str:
 
 def render_plain(cache: ClusterCache, sort: str) -> str:
     """Render the nodes and the pending pods as kubectl-style tables."""
-    nodes, layout = cache.build_node_rows(sort), cache.select_layout()
+    nodes = cache.build_node_rows(sort)
+    layout = cache.select_layout()
     titles = [title + suffix for title in layout.titles.values() for suffix in ("-FREE", "%")]
     header = [layout.noun.upper(), "STATUS", *titles, "PODS"]
     lines = format_table([header, *(_format_plain_row(node, layout) for node in nodes)]) if nodes else ["No nodes."]
@@ -96,7 +99,8 @@ def _compute_pending_height(view: Viewport, pending: int) -> int:
 
 def render_screen(cache: ClusterCache, view: Viewport) -> RenderableType:
     """Render a view that exactly fills the terminal."""
-    nodes, pending = cache.build_node_rows(view.sort), cache.list_pending_pods()
+    nodes = cache.build_node_rows(view.sort)
+    pending = cache.list_pending_pods()
     lines = count_visible_rows(view, len(pending))
     visible = nodes[view.offset : view.offset + lines]
     parts: list[RenderableType] = [

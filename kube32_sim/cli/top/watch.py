@@ -12,7 +12,8 @@ from kube32_sim.cli.top.cache import ClusterCache
 from kube32_sim.client import CLOCKS, NODES, PODS, Client, Resource, UnreachableError, WatchEvent
 from kube32_sim.features.clock import NAME
 
-INITIAL_BACKOFF, MAX_BACKOFF = 0.5, 10.0
+INITIAL_BACKOFF = 0.5
+MAX_BACKOFF = 10.0
 
 
 class ClusterWatcher:
@@ -109,7 +110,8 @@ class ClusterWatcher:
         async with self._client.watch(resource, resource_version=self._revisions[plural]) as events:
             async for event in events:
                 if event.type == "ERROR":
-                    code, message = event.object.get("code"), str(event.object.get("message"))
+                    code = event.object.get("code")
+                    message = str(event.object.get("message"))
                     raise ApiError(code if isinstance(code, int) else 410, "", message, None)
                 if event.type != "BOOKMARK":
                     before = self._cache.changes

@@ -277,7 +277,8 @@ class LeaderElector:
 
     async def _renew_until_lost(self, term: asyncio.Task[None]) -> None:
         """Renew the Lease until the renew deadline passes, the Lease is lost, or `term` finishes."""
-        config, renewed = self._config, self._clock.monotonic()
+        config = self._config
+        renewed = self._clock.monotonic()
         while not term.done():
             await self._pause(config.retry_period)
             now = self._clock.monotonic()

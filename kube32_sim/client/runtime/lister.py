@@ -107,7 +107,8 @@ class StoreLister:
         Decoding yields to the event loop between batches. If the objects fit into one batch, nothing is decoded and
         `self` is returned. Objects that change later are decoded on demand, so results are never stale.
         """
-        group_resource, decoded = to_group_resource(resource), dict[Any, JsonObject]()
+        group_resource = to_group_resource(resource)
+        decoded = dict[Any, JsonObject]()
         for _ in range(MAX_DECODE_ROUNDS):
             dependents = (stored for uid in uids for stored in self._store.list_by_owner(uid))
             missing = [
@@ -152,7 +153,8 @@ class _PrefetchedLister(StoreLister):
         self._decoded = decoded
 
     def list_owned(self, resource: Resource, uid: str) -> Sequence[JsonObject]:
-        group_resource, decoded = to_group_resource(resource), self._decoded
+        group_resource = to_group_resource(resource)
+        decoded = self._decoded
         return [
             decoded[stored] if stored in decoded else stored.get_object()
             for stored in self._store.list_by_owner(uid)

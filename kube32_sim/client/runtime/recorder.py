@@ -246,6 +246,8 @@ class EventRecorder:
         except ApiError as error:
             if error.reason != "NotFound":
                 raise
-            entry.first_seen, entry.count, entry.stored = entry.last_seen, 1, False
+            entry.first_seen = entry.last_seen
+            entry.count = 1
+            entry.stored = False
             return False
         return True

@@ -40,7 +40,8 @@ log = logging.getLogger(__name__)
 
 INITIAL_SYNC_YIELD_EVERY = 64  # initial objects processed between yields to the event loop
 YIELD_EVERY = 16  # keys reconciled between yields to the event loop
-SLOW_RECONCILE_SECONDS, SLOW_RECONCILE_PAUSE_FACTOR = 0.02, 3
+SLOW_RECONCILE_SECONDS = 0.02
+SLOW_RECONCILE_PAUSE_FACTOR = 3
 MAX_PAUSE_SECONDS = 3.0  # A reconciliation also seems slow if the process was suspended during it.
 INITIAL_BACKOFF, MAX_BACKOFF = 0.01, 60.0  # seconds; doubles after each failure of a key
 QUOTAS = Resource("", "v1", "resourcequotas")
@@ -225,12 +226,14 @@ class ControllerRunner:
 
     async def _pop_dirty_keys(self) -> Iterable[str]:
         """Return and clear the dirty keys. The first call includes the keys of all initial objects."""
-        unseen, self._initial_objects = self._initial_objects, []
+        unseen = self._initial_objects
+        self._initial_objects = []
         for number, (resource, stored) in enumerate(unseen, 1):
             self._dirty.update(dict.fromkeys(self._map_to_keys(resource, stored)))
             if number % INITIAL_SYNC_YIELD_EVERY == 0:
                 await yield_to_loop()
-        keys, self._dirty = self._dirty, {}
+        keys = self._dirty
+        self._dirty = {}
         self._metrics.depth = 0
         return keys
 
@@ -251,12 +254,14 @@ class ControllerRunner:
     def _compute_next_pass_time(self) -> float | None:
         """Return the Unix time of the next pass, or None if no change is pending and no key is queued."""
         now = self._handle_clock_jump()
-        changed, due = self._dirty_since, self._queue.get_next_due_time()
+        changed = self._dirty_since
+        due = self._queue.get_next_due_time()
         times = [when for when in (changed, due) if when is not None]
         if not times or self._interval is None:
             return min(times, default=None)
         if now < self._start + (self._last_pass - 1) * self._interval:  # the clock was set back
-            self._start, self._last_pass = now, -1
+            self._start = now
+            self._last_pass = -1
         pass_numbers = []
         if changed is not None:  # a change always waits for the next tick
             pass_numbers.append(
@@ -310,9 +315,11 @@ class ControllerRunner:
         if self._reconcile_count % YIELD_EVERY == 0:
             await yield_to_loop()
         await self._pause_after_slow_reconcile()
-        now, started = self._clock.now(), stopwatch()
+        now = self._clock.now()
+        started = stopwatch()
         self._metrics.adds += 1
-        result, done = ReconcileResult(), False
+        result = ReconcileResult()
+        done = False
         try:
             await self._prepare(key)
             owned = self._controller.get_prefetch_target(key, self._informer)
@@ -378,7 +385,8 @@ class ControllerRunner:
 
         The first quoted name in each message is ignored, because generated names change with every attempt.
         """
-        previous, self._logged_errors[key] = self._logged_errors.get(key), QUOTED_NAME.sub('""', message, count=1)
+        previous = self._logged_errors.get(key)
+        self._logged_errors[key] = QUOTED_NAME.sub('""', message, count=1)
         return not self._is_silent and previous != self._logged_errors[key]
 
     def _enforce_object_limit(self, action: Action) -> Action:

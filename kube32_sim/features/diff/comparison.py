@@ -15,8 +15,14 @@ from kube32_sim.apis.sim import API_VERSION
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.features.diff.states import ClusterSnapshot, ObjectKey
 
-MOVED, PENDING, LOST, NEW = "moved", "pending", "lost", "new"
-PLACED, REPLACED, RESTARTED, CHANGED = "placed", "replaced", "restarted", "changed"
+MOVED = "moved"
+PENDING = "pending"
+LOST = "lost"
+NEW = "new"
+PLACED = "placed"
+REPLACED = "replaced"
+RESTARTED = "restarted"
+CHANGED = "changed"
 MAX_OWNER_DEPTH = 8
 _ACTIVE_PHASES = ("Pending", "Running")
 
@@ -49,14 +55,13 @@ def pair_pods(first: ClusterSnapshot, second: ClusterSnapshot) -> Iterator[tuple
 
     Pods are matched by name first. The remaining pods of each owner are matched in creation order.
     """
-    old_pods, new_pods = first.select_kind("Pod"), second.select_kind("Pod")
+    old_pods = first.select_kind("Pod")
+    new_pods = second.select_kind("Pod")
     for key in old_pods:
         if key in new_pods:
             yield key, key
-    left, right = (
-        _group_by_owner(first, old_pods.keys() - new_pods.keys()),
-        _group_by_owner(second, new_pods.keys() - old_pods.keys()),
-    )
+    left = _group_by_owner(first, old_pods.keys() - new_pods.keys())
+    right = _group_by_owner(second, new_pods.keys() - old_pods.keys())
     for owner in sorted(left.keys() | right.keys()):
         yield from zip_longest(left[owner], right[owner])
 
@@ -133,7 +138,8 @@ def _classify_change(before: JsonObject | None, after: JsonObject | None, restar
         if before is not None:
             return LOST
         return NEW if _get_node_name(after) else PENDING
-    old_node, new_node = _get_node_name(before), _get_node_name(after)
+    old_node = _get_node_name(before)
+    new_node = _get_node_name(after)
     if not new_node and _get_phase(after) in _ACTIVE_PHASES:
         return PENDING if old_node else ""
     if old_node != new_node:
@@ -207,10 +213,12 @@ class NodeChange:
 
 def diff_nodes(first: ClusterSnapshot, second: ClusterSnapshot) -> list[NodeChange]:
     """Return the nodes whose status or injected fault differs, sorted by name."""
-    old_nodes, new_nodes = first.select_kind("Node"), second.select_kind("Node")
+    old_nodes = first.select_kind("Node")
+    new_nodes = second.select_kind("Node")
     changes = []
     for key in sorted(old_nodes.keys() | new_nodes.keys()):
-        before, after = _format_status(old_nodes.get(key)), _format_status(new_nodes.get(key))
+        before = _format_status(old_nodes.get(key))
+        after = _format_status(new_nodes.get(key))
         fault = _get_fault(new_nodes.get(key))
         if before != after or fault != _get_fault(old_nodes.get(key)):
             at = (
@@ -328,7 +336,8 @@ def diff_events(first: ClusterSnapshot, second: ClusterSnapshot) -> tuple[Counte
 
     Return one counter for `first` and one for `second`.
     """
-    old_counts, new_counts = _count_events(first), _count_events(second)
+    old_counts = _count_events(first)
+    new_counts = _count_events(second)
     return _subtract_counts(old_counts, new_counts), _subtract_counts(new_counts, old_counts)
 
 

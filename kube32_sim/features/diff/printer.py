@@ -51,7 +51,9 @@ def _format_summary(comparison: Comparison) -> str:
         return "no differences"
     counts = comparison.build_summary()
     extra = [f"{counts[change]} {change}" for change in ("new", REPLACED) if counts[change]]
-    moved, pending, lost = counts["moved"], counts["pending"], counts["lost"]
+    moved = counts["moved"]
+    pending = counts["pending"]
+    lost = counts["lost"]
     return ", ".join([f"{moved} pod{'' if moved == 1 else 's'} moved", f"{pending} pending", f"{lost} lost", *extra])
 
 

@@ -104,12 +104,15 @@ def _parse_snapshot_time(file: str, text: str) -> float:
 
 def _validate_object(obj: JsonObject, source: SourceLocation) -> None:
     """Validate the fields that the comparison reads. Raise CommandError naming the invalid field."""
-    version, kind = str(obj.get("apiVersion") or ""), str(obj.get("kind") or "")
+    version = str(obj.get("apiVersion") or "")
+    kind = str(obj.get("kind") or "")
     if version == audit.API_VERSION or (version, kind) == (API_VERSION, "Recording"):
         raise CommandError(f"{source}: expected a snapshot but found a recording; use `kube32-sim replay` instead")
-    resource_type, fields = _METADATA_SCHEMA, {"metadata": obj.get("metadata")}
+    resource_type = _METADATA_SCHEMA
+    fields = {"metadata": obj.get("metadata")}
     if (version, kind) in _VALIDATED_KINDS:
-        resource_type, fields = _VALIDATED_KINDS[version, kind], obj
+        resource_type = _VALIDATED_KINDS[version, kind]
+        fields = obj
     try:
         body = orjson.dumps({**fields, "apiVersion": resource_type.api_version, "kind": resource_type.kind})
         decoded, _ = bodies.decode_body(body, "json", resource_type, field_validation.IGNORE)

@@ -69,11 +69,9 @@ class _LimitedEncoder:
         self._remaining = max_events
         self._on_limit = on_limit
         self.key: Any = (encoder.key, id(self))
-        self.frame, self.encode_bookmark, self.mark_caught_up = (
-            encoder.frame,
-            encoder.encode_bookmark,
-            encoder.mark_caught_up,
-        )
+        self.frame = encoder.frame
+        self.encode_bookmark = encoder.encode_bookmark
+        self.mark_caught_up = encoder.mark_caught_up
 
     def encode(self, kind: str, stored: StoredObject) -> bytes:
         return self._encode_within_limit(self._encoder.encode, kind, stored)
@@ -203,7 +201,8 @@ def _inject_error(effect: FaultEffect, context: RequestContext) -> None:
 
 
 def _build_error(effect: FaultEffect, context: RequestContext) -> ApiError:
-    resource_type, code = context.resource_type, effect.status
+    resource_type = context.resource_type
+    code = effect.status
     if code == 409:
         return errors.conflict(resource_type.group, resource_type.plural, context.info.name, errors.OPTIMISTIC_LOCK_MSG)
     if code == 410:
@@ -233,7 +232,8 @@ def _build_request_attributes(context: RequestContext) -> RequestAttributes:
     resource = (
         f"{context.resource_type.plural}/{info.subresource}" if info.subresource else context.resource_type.plural
     )
-    agent, user = _get_user_agent(context), context.user.name
+    agent = _get_user_agent(context)
+    user = context.user.name
     return RequestAttributes(
         info.verb,
         context.resource_type.group,
@@ -248,7 +248,8 @@ def _build_request_attributes(context: RequestContext) -> RequestAttributes:
 
 def _reads_history(context: RequestContext) -> bool:
     """Return whether the request needs a specific past revision, which compaction could have removed."""
-    version, token = _get_query_param(context, "resourceVersion"), _get_query_param(context, "continue")
+    version = _get_query_param(context, "resourceVersion")
+    token = _get_query_param(context, "continue")
     if context.info.verb == "watch":
         return version not in ("", "0") and _get_query_param(context, "sendInitialEvents") != "true"
     if context.info.verb != "list":

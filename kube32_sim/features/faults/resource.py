@@ -100,12 +100,14 @@ class ActiveScenario:
         """Select the faults for a request and record them in the transcript."""
         self._requests += 1
         now = self._clock.now()
-        elapsed, fault = now - self._started_at, NO_INJECTION
+        elapsed = now - self._started_at
+        fault = NO_INJECTION
         for active_rule in self._rules:
             rule = active_rule.rule
             if not rule.matches(request, elapsed) or not active_rule.should_fire():
                 continue
-            effect, latency = rule.effect, active_rule.sample_latency()
+            effect = rule.effect
+            latency = active_rule.sample_latency()
             fault = fault._replace(rules=(*fault.rules, rule.name))
             fault = (
                 fault._replace(delay_after=fault.delay_after + latency)
@@ -182,7 +184,8 @@ class FaultScenarioResource:
         self.clear()
 
     def clear(self) -> None:
-        self.active, self._obj = None, {}
+        self.active = None
+        self._obj = {}
 
     def set(self, obj: JsonObject, *, dry_run: bool = False) -> JsonObject:
         """Validate a decoded FaultScenario, activate it unless `dry_run` is set, and return it with its status.
@@ -205,6 +208,7 @@ class FaultScenarioResource:
         metadata |= {key: requested[key] for key in ("labels", "annotations") if requested.get(key)}
         created = {"metadata": metadata, "spec": obj["spec"]}
         if not dry_run:
-            self.active, self._obj = active, created
+            self.active = active
+            self._obj = created
             self._generation += 1
         return {"apiVersion": API_VERSION, "kind": KIND, **created, "status": active.build_status()}

@@ -167,7 +167,8 @@ def _resource_matches(value: str, pattern: str) -> bool:
     """Return whether a resource matches a pattern such as `pods` (no subresource), `pods/*`, `*/scale` or `*`."""
     if pattern == "*":
         return True
-    (plural, _, sub), (pattern_plural, _, pattern_sub) = value.partition("/"), pattern.partition("/")
+    (plural, _, sub) = value.partition("/")
+    (pattern_plural, _, pattern_sub) = pattern.partition("/")
     return pattern_plural in ("*", plural) and (pattern_sub == sub or (pattern_sub == "*" and bool(sub)))
 
 
@@ -229,7 +230,8 @@ class _ScenarioParser:
         if ends_at is not None and ends_at <= starts_at:
             reason = "must be later than `match.from`"
             self.errors.append(errors.invalid_value(f"{path}.match.until", match["until"], reason))
-        every, probability = self.check_minimum(f"{path}.every", rule.get("every"), 1), rule.get("probability")
+        every = self.check_minimum(f"{path}.every", rule.get("every"), 1)
+        probability = rule.get("probability")
         if probability is not None and not 0 <= probability <= 1:
             self.errors.append(errors.invalid_value(f"{path}.probability", probability, "must be between 0 and 1"))
         if probability is not None and every is not None:
@@ -283,7 +285,9 @@ class _ScenarioParser:
             )
 
     def parse_effect(self, path: str, effect: JsonObject) -> FaultEffect:
-        status, reset, watch = effect.get("status"), bool(effect.get("reset")), effect.get("watch")
+        status = effect.get("status")
+        reset = bool(effect.get("reset"))
+        watch = effect.get("watch")
         self.check_supported(f"{path}.status", status, STATUSES)
         self.check_supported(f"{path}.when", effect.get("when"), TIMINGS)
         after = effect.get("when") == "After"
@@ -331,7 +335,8 @@ class _ScenarioParser:
     def parse_watch_fault(self, path: str, watch: JsonObject) -> WatchFault:
         events = self.check_minimum(f"{path}.afterEvents", watch.get("afterEvents"), 1)
         seconds = self.parse_duration(f"{path}.after", watch.get("after"))
-        drop_bookmarks, ending = bool(watch.get("dropBookmarks")), watch.get("ending")
+        drop_bookmarks = bool(watch.get("dropBookmarks"))
+        ending = watch.get("ending")
         self.check_supported(f"{path}.ending", ending, WATCH_ENDINGS)
         has_limit = watch.get("afterEvents") is not None or watch.get("after") is not None
         if ending is not None and not has_limit:

@@ -82,7 +82,8 @@ class Fork(Generic[C]):
         self._stopping = False
 
     def attach(self, cluster: C, server: ApiServer) -> None:
-        self._cluster, self._server = cluster, server
+        self._cluster = cluster
+        self._server = server
 
     async def ensure_started(self) -> C:
         """Start the cluster if necessary and return it. Raise ApiError (503) if the fork is stopping."""

@@ -15,7 +15,9 @@ from kube32_sim.apimachinery.util.clock import format_rfc3339, format_rfc3339_mi
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 
-KIND, PLURAL, PORT_FIELD = "Fork", "forks", "spec.port"
+KIND = "Fork"
+PLURAL = "forks"
+PORT_FIELD = "spec.port"
 MAX_FORKS = 16  # concurrent forks per cluster, including forks of forks
 
 

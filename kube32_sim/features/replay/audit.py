@@ -80,7 +80,8 @@ METHODS = {"create": "POST", "update": "PUT", "patch": "PATCH", "delete": "DELET
 
 def to_json(entry: AuditEntry) -> JsonObject:
     """Convert an entry to an `audit.k8s.io/v1` Event."""
-    info, timestamp = entry.request_info, format_rfc3339_micro(entry.time)
+    info = entry.request_info
+    timestamp = format_rfc3339_micro(entry.time)
     annotations = {
         CONTENT_TYPE_ANNOTATION: entry.content_type,
         REVISION_ANNOTATION: str(entry.revision or ""),
@@ -117,7 +118,8 @@ def to_json(entry: AuditEntry) -> JsonObject:
 
 def from_json(event: Mapping[str, Any]) -> AuditEntry | None:
     """Parse an audit event, or return None if it is not a completed write. Raises InvalidAuditEntryError."""
-    verb, uri = _get_str(event, "verb"), _get_str(event, "requestURI")
+    verb = _get_str(event, "verb")
+    uri = _get_str(event, "requestURI")
     if event.get("stage") != "ResponseComplete" or verb not in WRITE_VERBS:
         return None
     if not uri.startswith("/"):
@@ -127,7 +129,8 @@ def from_json(event: Mapping[str, Any]) -> AuditEntry | None:
         time = parse_time(timestamp)
     except ValueError:
         raise InvalidAuditEntryError(f"requestReceivedTimestamp: {timestamp!r} is not a valid RFC 3339 time") from None
-    annotations, status = _get_object(event, "annotations"), _get_object(event, "responseStatus")
+    annotations = _get_object(event, "annotations")
+    status = _get_object(event, "responseStatus")
     body = event.get("requestObject")
     code = status.get("code", 200)
     revision = str(annotations.get(REVISION_ANNOTATION) or "0")

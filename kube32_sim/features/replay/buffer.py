@@ -29,7 +29,8 @@ if TYPE_CHECKING:
 
 IDLE_TIMEOUT = 60.0  # real seconds without a poll before a recording expires
 MAX_BYTES = 64 << 20  # above this size, the oldest lines are dropped and reported as lost
-PAGE_SIZE, PAGE_BYTES = 1000, 4 << 20
+PAGE_SIZE = 1000
+PAGE_BYTES = 4 << 20
 MAX_RECORDINGS = 8
 PODS = ("", "pods")
 
@@ -45,7 +46,8 @@ class _Cursor:
     __slots__ = ("after", "polled_at")
 
     def __init__(self, after: int, polled_at: float) -> None:
-        self.after, self.polled_at = after, polled_at
+        self.after = after
+        self.polled_at = polled_at
 
 
 class RecordingBuffer:
@@ -58,7 +60,10 @@ class RecordingBuffer:
         self, store: Store, clock: Clock, authorizer: Authorizer, options: Callable[[], Mapping[str, Any]]
     ) -> None:
         self.is_enabled = False
-        self._store, self._clock, self._authorizer, self._options = store, clock, authorizer, options
+        self._store = store
+        self._clock = clock
+        self._authorizer = authorizer
+        self._options = options
         self._real_clock = RealClock()
         self._readers: dict[str, _Cursor] = {}
         self._lines: deque[_BufferedLine] = deque()
@@ -163,7 +168,8 @@ class RecordingBuffer:
             return
         self.is_enabled = True
         self._schedule_expiry()
-        self._placements, self._start_revision = PlacementTracker(self._clock.now()), self._store.revision
+        self._placements = PlacementTracker(self._clock.now())
+        self._start_revision = self._store.revision
         self._placements.add_existing(pod.summarize(summarize_existing_pod) for pod in self._store.list(PODS))
         self._unsubscribe = self._store.subscribe(self._on_event, [PODS], durable_only=True)
 

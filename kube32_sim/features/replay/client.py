@@ -33,7 +33,9 @@ class RecordingClient:
     """The client side of one named recording. It passes each object of the output file to `write`."""
 
     def __init__(self, client: RestClient, name: str, write: Callable[[JsonObject], None]) -> None:
-        self._client, self._name, self._write = client, name, write
+        self._client = client
+        self._name = name
+        self._write = write
         self.stats = RecordingStats()
         self._cursor = 0
         self._start_revision = 0

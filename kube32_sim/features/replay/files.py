@@ -21,7 +21,9 @@ from kube32_sim.features.snapshot.files import STDIO, read_file
 from kube32_sim.features.snapshot.reader import SnapshotContents, SourceLocation
 from kube32_sim.options import CommandError
 
-RECORDING_KIND, STEP_KIND, END_KIND = "Recording", "PlacementStep", "RecordingEnd"
+RECORDING_KIND = "Recording"
+STEP_KIND = "PlacementStep"
+END_KIND = "RecordingEnd"
 MAX_ERRORS = 20
 
 
@@ -99,7 +101,8 @@ class _RecordingParser:
             self.problems.append(f"{location}: {error}")
 
     def _add_object(self, obj: JsonObject, line: bytes, source: SourceLocation) -> None:
-        kind, spec = obj.get("kind"), obj.get("spec")
+        kind = obj.get("kind")
+        spec = obj.get("spec")
         if obj.get("apiVersion") == audit.API_VERSION:
             self._add_event(obj)
         elif obj.get("apiVersion") == API_VERSION and kind in (RECORDING_KIND, STEP_KIND, END_KIND, "Snapshot"):
@@ -132,7 +135,8 @@ class _RecordingParser:
             recording.state.header = spec
 
     def build_recording(self) -> Recording:
-        recording, objects = self._recording, self._definitions + self._objects
+        recording = self._recording
+        objects = self._definitions + self._objects
         recording.state.lines = [line for line, _ in objects]
         recording.state.sources = [source for _, source in objects]
         recording.entries.sort(key=lambda entry: entry.time)

@@ -47,7 +47,9 @@ class PlacementStep:
 
 def parse_step(obj: Mapping[str, Any]) -> PlacementStep:
     """Parse a placement step. Raise ValueError if it is invalid."""
-    after, pod, step_type = obj.get("after"), obj.get("pod"), obj.get("what")
+    after = obj.get("after")
+    pod = obj.get("pod")
+    step_type = obj.get("what")
     if (
         not isinstance(after, int | float)
         or not isinstance(pod, str)
@@ -99,7 +101,8 @@ class PlacementTracker:
         metadata = pod["metadata"]
         uid = metadata["uid"]
         key = self._keys_by_uid.get(uid) or self._assign_key(uid, metadata["name"], compute_pod_identity(pod))
-        before, after = self._states.get(uid, ("", "")), (GONE, "") if deleted else _get_placement_state(pod)
+        before = self._states.get(uid, ("", ""))
+        after = (GONE, "") if deleted else _get_placement_state(pod)
         if before == after or before[0] == GONE:
             return None
         self._states[uid] = after
@@ -118,7 +121,8 @@ class PlacementTracker:
         if identity.endswith("#"):
             self._sequence_numbers[identity] += 1
             key += str(self._sequence_numbers[identity])
-        self._keys_by_uid[uid], self._names[key] = key, name
+        self._keys_by_uid[uid] = key
+        self._names[key] = name
         return key
 
     def peek_next_key(self, pod: JsonObject) -> str:
@@ -216,7 +220,8 @@ def compare(before: Iterable[PlacementStep], now: Iterable[PlacementStep]) -> Se
     real-time runs.
     """
     differences = []
-    old_steps, new_steps = _group_by_pod(before), _group_by_pod(now)
+    old_steps = _group_by_pod(before)
+    new_steps = _group_by_pod(now)
     for pod in dict.fromkeys((*old_steps, *new_steps)):
         difference = _find_first_difference(pod, old_steps.get(pod, []), new_steps.get(pod, []))
         if difference is not None:

@@ -162,7 +162,8 @@ async def replay_recording(
     Raises:
         CommandError: The initial state cannot be loaded.
     """
-    result, real_clock = ReplayResult(), RealClock()
+    result = ReplayResult()
+    real_clock = RealClock()
     async with target as cluster, HttpClient(cluster.access, timeout=None, program=PROGRAM) as client:
         if recording.state.lines:
             loaded = await load.load(client, "replay", recording.state, load.LoadOptions("Replace"), lambda _: None)
@@ -171,7 +172,8 @@ async def replay_recording(
         watcher = _PodWatcher(cluster)
         cluster.ids.name_override = _RecordedNames(recording.steps, watcher.placements).pop_name
         player = _Player(client, watcher.placements, recording.steps)
-        replay_start, recording_start = cluster.clock.now(), recording.start
+        replay_start = cluster.clock.now()
+        recording_start = recording.start
         for entry in recording.entries:
             delay = entry.time - recording_start - (cluster.clock.now() - replay_start)
             if delay > 0:
@@ -205,7 +207,8 @@ class _PodWatcher:
         self.stop = cluster.store.subscribe(self._on_event, [PODS])
 
     def _on_event(self, event: Event) -> None:
-        deleted, stored = event.type == "DELETED", event.stored
+        deleted = event.type == "DELETED"
+        stored = event.stored
         step = self.placements.observe(stored.get_object(), self._cluster.clock.now(), deleted=deleted)
         if step is not None:
             self.steps.append(ObservedStep(step, stored.uid, stored.revision))

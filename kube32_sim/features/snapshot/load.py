@@ -92,7 +92,8 @@ class _UploadPart(NamedTuple):
 def _split_parts(objects: SnapshotContents, options: LoadOptions) -> Iterator[_UploadPart]:
     """Yield the parts in which a snapshot is uploaded. An empty snapshot has one empty part."""
     ends = _iter_part_boundaries(objects.lines)
-    start, end = 0, next(ends)
+    start = 0
+    end = next(ends)
     for number in count():
         next_end = next(ends, None)
         lines = b"\n".join(objects.lines[start:end]).decode()
@@ -101,7 +102,8 @@ def _split_parts(objects: SnapshotContents, options: LoadOptions) -> Iterator[_U
             yield _UploadPart(spec | _build_final_part_spec(objects, options), end - start)
             return
         yield _UploadPart(spec, end - start)
-        start, end = end, next_end
+        start = end
+        end = next_end
 
 
 def _build_final_part_spec(objects: SnapshotContents, options: LoadOptions) -> JsonObject:

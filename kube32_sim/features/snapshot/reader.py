@@ -145,7 +145,8 @@ class _SnapshotParser:
                 raise CommandError(f"snapshots of different profiles cannot be combined: {', '.join(profiles)}")
             if profiles:
                 header["profile"] = profiles[0]
-        lines, sources = [line for line, _ in entries], [source for _, source in entries]
+        lines = [line for line, _ in entries]
+        sources = [source for _, source in entries]
         return SnapshotContents(lines, sources, header, self._warnings)
 
     def _parse_lines(self, lines: Sequence[bytes], display_name: str) -> None:
@@ -182,7 +183,8 @@ class _SnapshotParser:
         if not isinstance(value, dict):
             self.problems.append(f"{source}: expected an object")
             return
-        kind, api_version = value.get("kind"), value.get("apiVersion")
+        kind = value.get("kind")
+        api_version = value.get("apiVersion")
         if kind == _HEADER_KIND and api_version == sim.API_VERSION:
             spec = value.get("spec")
             self._headers.append(spec if isinstance(spec, dict) else {})

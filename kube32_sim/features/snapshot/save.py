@@ -53,7 +53,9 @@ class DiscoveredResource:
 
     @property
     def path(self) -> str:
-        group, version, plural = self.resource.group, self.resource.version, self.resource.plural
+        group = self.resource.group
+        version = self.resource.version
+        plural = self.resource.plural
         return f"/apis/{group}/{version}/{plural}" if group else f"/api/{version}/{plural}"
 
     @property

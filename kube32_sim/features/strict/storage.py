@@ -74,7 +74,8 @@ class FlashUsage(KindHook):
         if not (request.strict or from_controller):
             return
         size = surface.estimate_stored_size(obj)
-        modules, module = dict(self._modules.values()), _get_wasm_module_info(obj)
+        modules = dict(self._modules.values())
+        module = _get_wasm_module_info(obj)
         needed = size - old_size + (module[1] if module and module[0] not in modules else 0)
         if needed <= 0:
             return

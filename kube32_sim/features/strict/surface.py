@@ -144,7 +144,8 @@ def check_route(request: web.BaseRequest, info: RequestInfo) -> ApiError | None:
 
 def has_object_body(context: RequestContext) -> bool:
     """Return whether the request body is a stored object or a patch of one."""
-    info, resource_type = context.info, context.resource_type
+    info = context.info
+    resource_type = context.resource_type
     return info.verb in BODY_VERBS and resource_type.is_stored and info.subresource in ("", "status")
 
 

@@ -48,7 +48,9 @@ def wrap_with_warnings(
 
 
 def _find_differences(context: RequestContext, data: bytes, result: bytes) -> list[str]:
-    request, info, group_resource = context.request, context.info, context.resource_type.group_resource
+    request = context.request
+    info = context.info
+    group_resource = context.resource_type.group_resource
     error = surface.check_route(request, info) or surface.check_request_size(request, info)
     messages = []
     if data.startswith(b"k8s\0"):  # Decoding protobuf again is expensive.

@@ -47,7 +47,8 @@ def describe_write(entry: JournalEntry, predecessor: JournalEntry | None) -> Des
     if entry.group_resource == PODS and entry.node != entry.previous_node:
         return actor, *(_describe_bind(entry) if entry.node else _describe_unbind(entry))
     if entry.cause is not None:
-        reason, message = entry.cause.reason, entry.cause.message
+        reason = entry.cause.reason
+        message = entry.cause.message
         if entry.cause.placement is not None:
             message = format_placement(entry.cause.placement)
         return actor, reason, message
@@ -125,7 +126,8 @@ def format_placement(placement: Placement) -> str:
 
 def format_score(placement: Placement) -> str:
     """Describe the selected node's score and how it compares with the runner-up, or return "" without a score."""
-    score, runner_up = placement.score, placement.runner_up
+    score = placement.score
+    runner_up = placement.runner_up
     if score is None:
         return ""
     if runner_up is None:

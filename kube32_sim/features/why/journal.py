@@ -22,7 +22,10 @@ MAX_ENTRIES = 20_000  # 5 to 15 MB when full
 PODS = ("", "pods")
 NODE_NAME = "spec.nodeName"
 
-CREATED, CHANGED, DELETED, REMOVED = "created", "changed", "deleted", "removed"
+CREATED = "created"
+CHANGED = "changed"
+DELETED = "deleted"
+REMOVED = "removed"
 """Journal actions. DELETED means that graceful deletion started, and REMOVED that the object left the store."""
 
 
@@ -107,7 +110,8 @@ class Journal:
         """Record the creation of an object if its type is tracked."""
         if stored.group_resource not in TRACKED_RESOURCES:
             return
-        node, placement = "", None
+        node = ""
+        placement = None
         if stored.group_resource == PODS:
             node = stored.get_field_value(NODE_NAME)
             placement = pop_placement(stored.uid)
@@ -115,7 +119,8 @@ class Journal:
 
     def after_change(self, request: WriteRequest, change: StoreWriteResult, *, removed: bool) -> None:
         """Record a relevant update, deletion or subresource write. `removed` means the object left the store."""
-        stored, previous = change.stored, change.previous
+        stored = change.stored
+        previous = change.previous
         if stored.group_resource not in TRACKED_RESOURCES or not change.changed:
             return
         was_deleting = previous is not None and previous.deleting
@@ -138,7 +143,8 @@ class Journal:
     def _record_pod_update(
         self, request: WriteRequest, stored: StoredObject, previous: StoredObject, cause: Cause | None
     ) -> None:
-        node, previous_node = stored.get_field_value(NODE_NAME), previous.get_field_value(NODE_NAME)
+        node = stored.get_field_value(NODE_NAME)
+        previous_node = previous.get_field_value(NODE_NAME)
         details: tuple[FieldChange, ...] = ()
         if node == previous_node and cause is None:
             if request.subresource in ("binding", "eviction"):
@@ -149,14 +155,17 @@ class Journal:
         self._append(request, CHANGED, stored, node=node, previous_node=previous_node, details=details)
 
     def _append(self, request: WriteRequest, action: str, stored: StoredObject, **fields: Any) -> None:
-        at, cause, owners = self._clock.now(), CURRENT_CAUSE.get(), stored.owners
+        at = self._clock.now()
+        cause = CURRENT_CAUSE.get()
+        owners = stored.owners
         identity = stored.group_resource, stored.namespace, stored.name, stored.uid
         requester = request.user.name, request.manager, request.subresource
         self._entries.append(JournalEntry(at, stored.revision, action, *identity, *requester, cause, owners, **fields))
 
 
 def _diff_spec(old: JsonObject, new: JsonObject) -> tuple[FieldChange, ...]:
-    before, after = old.get("spec") or {}, new.get("spec") or {}
+    before = old.get("spec") or {}
+    after = new.get("spec") or {}
     return tuple(islice(_diff_leaves("spec", before, after), MAX_FIELD_CHANGES))
 
 

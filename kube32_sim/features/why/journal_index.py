@@ -35,7 +35,8 @@ _NO_REPLACEMENT_REASONS = frozenset(
     ("ScaledDown", "TooMany", "Cleared", "NotWanted", "JobEnded", "Suspended", "OwnerGone", "NamespaceDeleted")
 )
 """Deletion reasons after which no replacement pod is created."""
-REPLICAS, TEMPLATE = "spec.replicas", "spec.template"
+REPLICAS = "spec.replicas"
+TEMPLATE = "spec.template"
 
 
 class IndexedEntry(NamedTuple):
@@ -113,7 +114,8 @@ class JournalIndex:
 
     def _find_trigger(self, cause: Cause, reference: ObjectRef, before: int) -> IndexedEntry | None:
         """Return the latest write to `reference` before position `before` that can explain `cause`, or None."""
-        history, predicate = self._find_by_ref(reference), _PREDICATE_BY_REASON.get(cause.reason, _is_create_or_update)
+        history = self._find_by_ref(reference)
+        predicate = _PREDICATE_BY_REASON.get(cause.reason, _is_create_or_update)
         return self._find_last(history, before, predicate)
 
     def _find_creation_causes(self, write: IndexedEntry, cause: Cause, reference: ObjectRef) -> list[IndexedEntry]:

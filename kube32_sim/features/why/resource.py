@@ -43,7 +43,8 @@ def derive_links_from_pod(pod: JsonObject, scheduled: bool) -> Iterator[CausalLi
 
     Pass `scheduled=True` to omit the link for the pod's binding, if another source already provides it.
     """
-    metadata, pod_ref = pod["metadata"], build_object_ref("Pod", pod)
+    metadata = pod["metadata"]
+    pod_ref = build_object_ref("Pod", pod)
     created = parse_optional_time(metadata.get("creationTimestamp"))
     manager = _get_first_manager(metadata)
     creator = f" by {manager}" if manager else ""
@@ -54,7 +55,8 @@ def derive_links_from_pod(pod: JsonObject, scheduled: bool) -> Iterator[CausalLi
     node = pod.get("spec", {}).get("nodeName", "")
     for condition in pod.get("status", {}).get("conditions") or ():
         at = parse_optional_time(condition.get("lastTransitionTime")) or created or 0.0
-        kind, status = condition.get("type"), condition.get("status")
+        kind = condition.get("type")
+        status = condition.get("status")
         if kind == "PodScheduled" and node and not scheduled:
             yield CausalLink(at, "unknown", "Bound", f"bound to {node}", pod_ref, node=node, source=OBJECT)
         elif kind == "PodScheduled" and status == "False" and condition.get("message"):
@@ -62,7 +64,8 @@ def derive_links_from_pod(pod: JsonObject, scheduled: bool) -> Iterator[CausalLi
                 at, "unknown", "FailedScheduling", f"unschedulable: {condition['message']}", pod_ref, source=OBJECT
             )
         elif kind == "DisruptionTarget" and status == "True":
-            reason, message = condition.get("reason") or "DisruptionTarget", condition.get("message") or ""
+            reason = condition.get("reason") or "DisruptionTarget"
+            message = condition.get("message") or ""
             yield CausalLink(at, "unknown", reason, message or "marked as a disruption target", pod_ref, source=OBJECT)
     deleted = parse_optional_time(metadata.get("deletionTimestamp"))
     if deleted is not None:
@@ -84,7 +87,8 @@ def derive_links_from_events(events: Iterable[JsonObject], pod_ref: ObjectRef) -
         times = [event.get("firstTimestamp"), event.get("eventTime"), event["metadata"].get("creationTimestamp")]
         at = next((at for at in map(parse_optional_time, times) if at is not None), 0.0)
         actor = event.get("reportingComponent") or (event.get("source") or {}).get("component") or "unknown"
-        message, node = str(event.get("message", "")), ""
+        message = str(event.get("message", ""))
+        node = ""
         if event["reason"] == "Scheduled":
             node = message.rpartition(" to ")[2]
         yield CausalLink(at, actor, event["reason"], message.removesuffix("."), pod_ref, node=node, source=EVENT)
@@ -339,7 +343,8 @@ class ExplanationResource:
         links = build_causal_chain(index, pod_ref.uid)
         creation = next((item for item in index.list_by_uid(pod_ref.uid) if item.entry.action == CREATED), None)
         if creation is not None:
-            cause, since = creation.entry.cause, format_rfc3339(self._journal.complete_since)
+            cause = creation.entry.cause
+            since = format_rfc3339(self._journal.complete_since)
             if cause is None or cause.trigger is None or index.find_causes(creation):
                 return links, []
             owner = f"{cause.trigger.kind} {cause.trigger.name}"
@@ -456,7 +461,8 @@ def _summarize(pod: JsonObject | None, links: Sequence[CausalLink]) -> str:
     if pod is None:
         node = next((link.node for link in reversed(links) if link.node and link.about.kind == "Pod"), "")
         return f"deleted; last bound to {node}" if node else "deleted"
-    node, phase = pod["spec"].get("nodeName", ""), pod.get("status", {}).get("phase", "Pending")
+    node = pod["spec"].get("nodeName", "")
+    phase = pod.get("status", {}).get("phase", "Pending")
     location = f"on {node}" if node else "without a node"
     if "deletionTimestamp" in pod["metadata"]:
         return f"being deleted, {phase} {location}"

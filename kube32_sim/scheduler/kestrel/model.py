@@ -33,7 +33,8 @@ def _read_node(obj: JsonObject) -> Node:
 
 def _read_pod(pod: JsonObject, previous: PodInfo | None) -> PodRequirements:
     if previous is not None and _can_reuse_requirements(previous, pod):
-        old, labels = previous.requirements, build_labels_with_namespace(pod)
+        old = previous.requirements
+        labels = build_labels_with_namespace(pod)
         return old if old.spec.labels == labels else replace(old, spec=replace(old.spec, labels=labels))
     result = translate_pod(pod)
     return PodRequirements(

@@ -16,7 +16,8 @@ from kube32_sim.kestrel.policies import KUBE32
 from kube32_sim.scheduler.cache import PodInfo, PodRequirements, ResourceModel
 
 PSRAM = "esp32.io/psram"
-_PREFIX, _ALIAS_PREFIX = "esp32.io/", "esp.io/"
+_PREFIX = "esp32.io/"
+_ALIAS_PREFIX = "esp.io/"
 UNSCHEDULABLE = "node(s) were unschedulable"
 NOT_READY = "node(s) were not ready"
 NAMED_BUSES = {"esp32.io/i2c-bus-": "esp32.io/i2c", "esp32.io/uart-": "esp32.io/uart"}
@@ -114,8 +115,10 @@ def _get_unschedulable_reason(node: JsonObject) -> str:
 
 def read_node(node: JsonObject) -> Node:
     """Convert a Node object to the scheduler's model, without subtracting pods. Ignore taints and zones."""
-    metadata, status = node["metadata"], node.get("status") or {}
-    allocatable, capacity = status.get("allocatable") or {}, status.get("capacity") or {}
+    metadata = node["metadata"]
+    status = node.get("status") or {}
+    allocatable = status.get("allocatable") or {}
+    capacity = status.get("capacity") or {}
     reported = _read_tracked_amounts(allocatable or capacity)
     return Node(
         metadata["name"],

@@ -59,7 +59,8 @@ def intern_selector(*requirements: Requirement) -> LabelSelector:
 
 def parse_node_term(term: JsonObject) -> NodeTerm:
     """Parse a NodeSelectorTerm. An empty or invalid term matches no node."""
-    labels, fields = term.get("matchExpressions") or (), term.get("matchFields") or ()
+    labels = term.get("matchExpressions") or ()
+    fields = term.get("matchFields") or ()
     return NodeTerm(_parse_expressions(labels) if labels or fields else NOTHING, _parse_expressions(fields))
 
 
@@ -79,7 +80,8 @@ def parse_preferred_nodes(node_affinity: JsonObject) -> tuple[tuple[int, NodeTer
 def _parse_expressions(expressions: Iterable[JsonObject]) -> LabelSelector:
     requirements = []
     for expression in expressions:
-        operator, values = _OPERATORS.get(expression.get("operator", "")), tuple(expression.get("values") or ())
+        operator = _OPERATORS.get(expression.get("operator", ""))
+        values = tuple(expression.get("values") or ())
         if operator is None or (operator in "<>" and not re.fullmatch(r"[0-9]{1,19}", ",".join(values))):
             return NOTHING
         requirements.append(Requirement(expression.get("key", ""), operator, values))

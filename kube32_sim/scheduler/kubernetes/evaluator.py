@@ -43,14 +43,16 @@ class CycleEvaluator:
         if nominated or self._cache.in_transaction:  # A rollback reuses `position` values, so do not cache.
             return self._decide(spec, nominated)
         if self._position != self._cache.position or len(self._decisions) > len(self._cache.waiting):
-            self._position, self._decisions = self._cache.position, {}
+            self._position = self._cache.position
+            self._decisions = {}
         if spec not in self._decisions:
             self._decisions[spec] = self._decide(spec, ""), self.runner_up
         decision, self.runner_up = self._decisions[spec]
         return decision
 
     def _decide(self, spec: PodSpec, nominated: str) -> Decision:
-        cycle, self.runner_up = self._start_cycle(spec), None
+        cycle = self._start_cycle(spec)
+        self.runner_up = None
         rows = self._snapshot.rows
         if cycle.pod.blocked_reason or not rows:
             return Decision(None, cycle.pod.blocked_reason or "no nodes available to schedule pods")
@@ -63,7 +65,8 @@ class CycleEvaluator:
         if not diagnosis.feasible.any():
             return _run_post_filters(cycle, diagnosis, nominated)
         if nominated and diagnosis.feasible[rows[nominated]]:
-            score, node = None, nominated
+            score = None
+            node = nominated
         else:
             score, node = self._select_best_node(cycle, diagnosis.feasible)
         volumes = select_volumes(cycle, rows[node]) if "VolumeBinding" in cycle.profile.filters else ()
@@ -80,16 +83,19 @@ class CycleEvaluator:
 
         Ties go to the node whose name sorts first, whereas kube-scheduler breaks them at random.
         """
-        totals, names = np.where(feasible, sum(run_scores(cycle, feasible).values()), -1), self._snapshot.names
+        totals = np.where(feasible, sum(run_scores(cycle, feasible).values()), -1)
+        names = self._snapshot.names
         best = int(totals.argmax())
-        score, totals[best] = int(totals[best]), -1
+        score = int(totals[best])
+        totals[best] = -1
         second = int(totals.argmax())
         self.runner_up = (int(totals[second]), names[second]) if totals[second] >= 0 else None
         return score, names[best]
 
     def explain_rejections(self, spec: PodSpec, names: Iterable[str]) -> dict[str, str]:
         """Map each node in `names` that rejects the pod to its comma-separated rejection reasons."""
-        diagnosis, rows = run_filters(self._start_cycle(spec)), self._snapshot.rows
+        diagnosis = run_filters(self._start_cycle(spec))
+        rows = self._snapshot.rows
         return {
             name: ", ".join(reason for nodes, reason, _ in diagnosis.rejections if nodes[rows[name]])
             for name in names

@@ -128,8 +128,10 @@ class KubernetesPod(PodSpec):
 
 
 def read_node(obj: JsonObject) -> KubernetesNode:
-    name, labels = obj["metadata"]["name"], obj["metadata"].get("labels") or {}
-    spec, status = obj.get("spec") or {}, obj.get("status") or {}
+    name = obj["metadata"]["name"]
+    labels = obj["metadata"].get("labels") or {}
+    spec = obj.get("spec") or {}
+    status = obj.get("status") or {}
     taints = [Taint(*(taint.get(field) or "" for field in Taint._fields)) for taint in spec.get("taints") or ()]
     allocatable = parse_amounts(status.get("allocatable") or status.get("capacity") or {})
     if reports_free_resources(obj):  # Boards report no pod limit, and kube-scheduler would take that as 0.
@@ -152,7 +154,9 @@ def read_node(obj: JsonObject) -> KubernetesNode:
 
 def read_pod(obj: JsonObject, previous: PodInfo | None = None) -> PodRequirements:
     """Return a pod's scheduling requirements. Pods with equal scheduling fields share a cached result."""
-    metadata, spec, status = obj["metadata"], obj.get("spec") or {}, obj.get("status") or {}
+    metadata = obj["metadata"]
+    spec = obj.get("spec") or {}
+    status = obj.get("status") or {}
     fields = {field: spec[field] for field in _SPEC_FIELDS if field in spec}
     statuses = (*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ()))
     by_name = {entry.get("name"): entry for entry in statuses}
@@ -163,7 +167,8 @@ def read_pod(obj: JsonObject, previous: PodInfo | None = None) -> PodRequirement
         ]
     if "resources" in fields:
         fields["resources"] = get_resized_resources(spec, status, status)
-    fields["namespace"], fields["labels"] = metadata.get("namespace") or "default", metadata.get("labels") or {}
+    fields["namespace"] = metadata.get("namespace") or "default"
+    fields["labels"] = metadata.get("labels") or {}
     fields["claims"] = dict(_iter_claims(metadata.get("name", ""), spec))
     if spec.get("resourceClaims") and not spec.get("nodeName"):  # Bound replicas can share one record.
         fields["resourceClaims"] = list(map(tuple, list_claim_references(obj)))
@@ -175,7 +180,8 @@ def read_pod(obj: JsonObject, previous: PodInfo | None = None) -> PodRequirement
         if owner.get("controller"):
             fields["owner"] = owner.get("apiVersion"), owner.get("kind"), owner.get("name")
     if metadata.get("deletionTimestamp"):
-        fields["terminating"], fields["preempted"] = True, any(map(_is_preemption, status.get("conditions") or ()))
+        fields["terminating"] = True
+        fields["preempted"] = any(map(_is_preemption, status.get("conditions") or ()))
     return _parse_pod(orjson.dumps(fields))
 
 
@@ -209,12 +215,14 @@ def _is_preemption(condition: JsonObject) -> bool:
 @lru_cache(maxsize=4096)
 def _parse_pod(encoded: bytes) -> PodRequirements:
     fields = orjson.loads(encoded)
-    namespace, labels = fields["namespace"], fields["labels"]
+    namespace = fields["namespace"]
+    labels = fields["labels"]
     containers = fields["initContainers"] + fields["containers"]
     nodes, attracting, repelling = (
         (fields.get("affinity") or {}).get(kind) or {} for kind in ("nodeAffinity", "podAffinity", "podAntiAffinity")
     )
-    requests, defaults = compute_pod_requests(fields), SCORING_DEFAULTS
+    requests = compute_pod_requests(fields)
+    defaults = SCORING_DEFAULTS
     if fields.get("resources"):
         defaults = {name: amount for name, amount in defaults.items() if name not in requests}
     amounts = tuple(requests.get(resource, 0) for resource in RESOURCES)

@@ -48,7 +48,9 @@ def preempt(cycle: SchedulingCycle, diagnosis: Diagnosis, nominated: str) -> Dec
 
     The decision's message is only this plugin's reason, and is empty if preemption helps.
     """
-    snapshot, pod, resolvable = cycle.snapshot, cycle.pod, diagnosis.select_resolvable_nodes()
+    snapshot = cycle.snapshot
+    pod = cycle.pod
+    resolvable = diagnosis.select_resolvable_nodes()
     if not pod.preempts:
         return Decision(None, "preemption: not eligible due to preemptionPolicy=Never.", nominated=nominated)
     if nominated and resolvable[snapshot.rows[nominated]] and _has_terminating_victims(cycle, nominated):
@@ -122,10 +124,8 @@ def _find_pdb_violations(cycle: SchedulingCycle, victims: list[Victim]) -> set[s
     for namespace in {victim.pod.namespace for victim in victims}:
         for budget in cycle.snapshot.cache.get_objects("PodDisruptionBudget", namespace).values():
             # Unlike the Eviction API, kube-scheduler ignores empty selectors and pods without labels.
-            selector, status = (
-                compile_label_selector((budget.get("spec") or {}).get("selector")),
-                budget.get("status") or {},
-            )
+            selector = compile_label_selector((budget.get("spec") or {}).get("selector"))
+            status = budget.get("status") or {}
             if selector.matches_all:
                 continue
             covered = [

@@ -109,17 +109,23 @@ class Snapshot:
         if self._layout != table.layout:
             self.names = sorted(self.nodes)
             self.rows = {name: row for row, name in enumerate(self.names)}
-            self._node_results, self._pod_sums, self._log = {}, {}, []
+            self._node_results = {}
+            self._pod_sums = {}
+            self._log = []
         if len(self._log) > MAX_LOG_LENGTH:
             trimmed = len(self._log) - MAX_LOG_LENGTH // 2
-            self._log, self._log_start = self._log[trimmed:], self._log_start + trimmed
-        self._position, self._layout = table.position, table.layout
+            self._log = self._log[trimmed:]
+            self._log_start = self._log_start + trimmed
+        self._position = table.position
+        self._layout = table.layout
 
     def _update_node(self, name: str) -> None:
-        old_node, old_pods = self.nodes.pop(name, None), self.bound.pop(name, {})
+        old_node = self.nodes.pop(name, None)
+        old_pods = self.bound.pop(name, {})
         self.nominated.pop(name, None)
         if node := self.cache.table.nodes.get(name):
-            self.nodes[name], self.bound[name] = replace(cast(KubernetesNode, node), free=()), {}
+            self.nodes[name] = replace(cast(KubernetesNode, node), free=())
+            self.bound[name] = {}
             if self.nodes[name] != old_node:
                 self._node_results.clear()
                 for (function, args), values in self._node_arrays.items():
@@ -245,7 +251,8 @@ class SchedulingCycle:
 
 
 def _build_topology(snapshot: Snapshot, key: str) -> Topology:
-    values, numbers = [snapshot.nodes[name].labels.get(key) for name in snapshot.names], dict[str, int]()
+    values = [snapshot.nodes[name].labels.get(key) for name in snapshot.names]
+    numbers = dict[str, int]()
     domains = [numbers.setdefault(value or "", len(numbers)) for value in values]
     labeled = np.array([value is not None for value in values], np.bool_)
     return Topology(labeled, np.array(domains, np.int64), len(numbers) == len(values) and None not in values)

@@ -19,7 +19,8 @@ def find_matching_volumes(volumes: Iterable[JsonObject], claim: JsonObject) -> l
 
     If a suitable volume is reserved for the claim through its `claimRef`, the list contains only that volume.
     """
-    selector, matching = compile_label_selector(claim["spec"].get("selector") or {}), []
+    selector = compile_label_selector(claim["spec"].get("selector") or {})
+    matching = []
     for volume in volumes:
         if reference := (volume.get("spec") or {}).get("claimRef"):
             if refers_to(reference, claim) and not find_mismatch(volume, claim, reserved=True):
@@ -35,7 +36,9 @@ def find_matching_volumes(volumes: Iterable[JsonObject], claim: JsonObject) -> l
 
 def find_mismatch(volume: JsonObject, claim: JsonObject, *, reserved: bool = False) -> str:
     """Return why a volume cannot satisfy a claim, or "". `reserved` skips the class and access mode checks."""
-    spec, wanted, metadata = volume.get("spec") or {}, claim["spec"], volume["metadata"]
+    spec = volume.get("spec") or {}
+    wanted = claim["spec"]
+    metadata = volume["metadata"]
     attributes = "volumeAttributesClassName"
     checks = {
         f'the volume is marked for deletion "{metadata["name"]}"': not metadata.get("deletionTimestamp"),

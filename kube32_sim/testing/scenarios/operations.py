@@ -33,7 +33,8 @@ class ScenarioOperations(ClusterOperations):
     def check_existed(self, reference: str, namespace: str = "", labels: str = "") -> None:
         """Raise ValueError if no object has ever matched a reference and a label selector."""
         target = parse_reference(self.cluster.registry.table, reference, namespace)
-        resource, selector = target.resource_type.group_resource, parse_label_selector(labels)
+        resource = target.resource_type.group_resource
+        selector = parse_label_selector(labels)
         if not target.resource_type.is_stored or resource in COMPUTED_RESOURCES:  # These may never reach the store.
             return
         if not any(

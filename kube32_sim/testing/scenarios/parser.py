@@ -48,7 +48,8 @@ def find_scenario_files(paths: Sequence[str]) -> list[Path]:
 
 def read_scenarios(path: Path) -> list[Scenario]:
     """Parse one scenario per YAML document. Raise `CommandError` with one line per invalid document."""
-    scenarios, problems = [], []
+    scenarios = []
+    problems = []
     for number, document in enumerate(parse_documents(_read_file(path)), 1):
         try:
             if document.error_message:
@@ -295,7 +296,8 @@ class _StepParser:
             raise ScenarioValidationError(f"{inner.format_path('for')}: {error}") from None
         timeout = inner.value.get("timeout")
         seconds = None if timeout is None else _parse_duration_field(timeout, inner.format_path("timeout"))
-        reference, labels = inner.get_string("object", required=True), inner.get_string("labels")
+        reference = inner.get_string("object", required=True)
+        labels = inner.get_string("labels")
         if labels and "/" in reference:
             raise ScenarioValidationError(f"{inner.format_path('labels')}: cannot be combined with an object's name")
         return steps.Wait(reference, condition, seconds, labels, namespace)

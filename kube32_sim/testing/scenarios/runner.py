@@ -43,11 +43,13 @@ class ScenarioReport:
 
 async def run(scenario: Scenario, on_step: Callable[[StepResult], object] = id) -> ScenarioReport:
     """Run a scenario up to the first failing step, calling `on_step` with each result."""
-    report, real_clock = ScenarioReport(scenario), RealClock()
+    report = ScenarioReport(scenario)
+    real_clock = RealClock()
     started = real_clock.monotonic()
     async with Cluster(ServeOptions(port=0, clock="virtual"), **scenario.options) as cluster:
         await cluster.settle()
-        operations, start = ScenarioOperations(cluster), cluster.clock.now()
+        operations = ScenarioOperations(cluster)
+        start = cluster.clock.now()
         for step in scenario.steps:
             problem = await _run_step(step, operations, start)
             outcome = StepResult(step, round(cluster.clock.now() - start, 6), problem)

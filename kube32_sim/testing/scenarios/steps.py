@@ -267,7 +267,8 @@ class ListCheck:
         if self.count is not None and len(objects) != self.count:
             problems.append(f"found {len(objects)}, expected {self.count}")
         for obj in objects:
-            name, node = obj["metadata"]["name"], (obj.get("spec") or {}).get("nodeName") or ""
+            name = obj["metadata"]["name"]
+            node = (obj.get("spec") or {}).get("nodeName") or ""
             phase = (obj.get("status") or {}).get("phase", "")
             placement = f"on {node}" if node else "unscheduled"
             if "deletionTimestamp" in obj["metadata"]:

@@ -99,7 +99,8 @@ class GoStruct:
         return tuple((name, entry.type) for name, entry in entries if entry is not None and entry.always_written)
 
     def _build_field(self, name: str, definition: JsonObject) -> GoField:
-        key, named = f"{self.name}.{name}", gotypes.NAMED_TYPES
+        key = f"{self.name}.{name}"
+        named = gotypes.NAMED_TYPES
         kind = resolve_go_type(definition, named.get(key) or named.get(f"{self.group}.{key}", ""))
         if kind.kind == "struct":
             value = self._is_value_struct(name, kind)

@@ -29,7 +29,8 @@ def decode(data: bytes, expected: tuple[str, str] = ("", "")) -> tuple[str, str,
         api_version, kind, raw = unwrap(data)
     except (DecodeError, ValueError) as error:
         raise _build_unrecognized_error(data, expected[1], _format_error(error)) from None
-    api_version, kind = api_version or expected[0], kind or expected[1]
+    api_version = api_version or expected[0]
+    kind = kind or expected[1]
     try:
         value = read_object(api_version, kind, raw)
         encode_within_limits(value)

@@ -68,7 +68,8 @@ def _require_bytes(value: int | bytes, number: int) -> bytes:
 def read(data: bytes) -> WireMessage:
     """Parse a serialized message, raising ValueError if it is malformed."""
     fields: dict[int, list[int | bytes]] = {}
-    offset, end = 0, len(data)
+    offset = 0
+    end = len(data)
     while offset < end:
         tag = data[offset]
         offset += 1
@@ -81,11 +82,13 @@ def read(data: bytes) -> WireMessage:
             offset += 1
             if size > 0x7F:
                 size, offset = _read_varint(data, offset - 1)
-            value, offset = data[offset : offset + size], offset + size
+            value = data[offset : offset + size]
+            offset = offset + size
         elif kind == 0:
             value, offset = _read_varint(data, offset)
         elif kind in _FIXED_SIZES:
-            value, offset = data[offset : offset + _FIXED_SIZES[kind]], offset + _FIXED_SIZES[kind]
+            value = data[offset : offset + _FIXED_SIZES[kind]]
+            offset = offset + _FIXED_SIZES[kind]
         else:
             raise ValueError(f"unsupported protobuf wire type {kind}")
         if offset > end:

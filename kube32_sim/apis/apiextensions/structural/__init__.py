@@ -114,12 +114,15 @@ class StructuralSchema:
         return errors
 
     def _collect_errors(self, obj: JsonObject, old: JsonObject | None, only_status: bool) -> list[FieldError]:
-        schema, path = self._validation_schema, ""
+        schema = self._validation_schema
+        path = ""
         if only_status:
             if "status" not in obj:
                 return []
             path = "status"
-            schema, obj, old = (schema.get("properties") or {}).get(path, {}), obj[path], (old or {}).get(path)
+            schema = (schema.get("properties") or {}).get(path, {})
+            obj = obj[path]
+            old = (old or {}).get(path)
         result = validate_value(schema, obj) if old is None else validate_object(schema, obj, old)
         return [violation.to_field_error(path) for violation in result.violations.values()]
 
@@ -150,7 +153,8 @@ class StructuralSchema:
     @cached_property
     def _validation_schema(self) -> JsonObject:
         """The schema without apiVersion and kind, which are checked and removed during decoding."""
-        properties, required = self._schema.get("properties") or {}, self._schema.get("required") or []
+        properties = self._schema.get("properties") or {}
+        required = self._schema.get("required") or []
         if not any(name in properties or name in required for name in _TYPE_META_FIELDS):
             return self._schema
         result = {**self._schema, "required": [name for name in required if name not in _TYPE_META_FIELDS]}

@@ -17,13 +17,16 @@ class CorrelatedObject:
     __slots__ = ("_equal", "_old_items", "_schema", "new", "old")
 
     def __init__(self, schema: JsonObject, new: Any, old: Any) -> None:
-        self._schema, self.new, self.old = schema, new, old
+        self._schema = schema
+        self.new = new
+        self.old = old
         self._equal: bool | None = None
         self._old_items: dict[tuple[Any, ...], Any] | None = None
 
     def correlate_field(self, name: str) -> CorrelatedObject | None:
         """Return the new and old values of a field, or None if either is missing or the field has no schema."""
-        new, old = self.new, self.old
+        new = self.new
+        old = self.old
         if not isinstance(new, dict) or not isinstance(old, dict) or name not in new or name not in old:
             return None
         schema = get_child_schema(self._schema, name)
@@ -63,7 +66,8 @@ class CorrelatedObject:
         return self._equal
 
     def _are_values_equal(self) -> bool:
-        new, old = self.new, self.old
+        new = self.new
+        old = self.old
         if isinstance(new, dict) and isinstance(old, dict):
             return len(new) == len(old) and all(_is_unchanged(self.correlate_field(name)) for name in new)
         if isinstance(new, list) and isinstance(old, list) and self._is_map_list and new and old:

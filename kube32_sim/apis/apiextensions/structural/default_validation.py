@@ -33,7 +33,9 @@ def _validate_subschema_defaults(
 ) -> list[FieldError]:
     """Validate defaults recursively. `steps` is the path from `root`, the innermost enclosing resource."""
     if is_embedded(schema):
-        root, steps, inside_meta = schema, (), False
+        root = schema
+        steps = ()
+        inside_meta = False
     errors: list[FieldError] = []
     if schema.get("default") is not None:
         default = schema["default"]

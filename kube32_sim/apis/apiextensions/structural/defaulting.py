@@ -56,7 +56,8 @@ class Defaulter:
         self._composites = [(name, value, count_values(value)) for name, value in composites]
         defaulters = {name: build_defaulter(subschema) for name, subschema in properties.items()}
         self._children = [(name, child) for name, child in defaulters.items() if child is not None]
-        additional, items = get_additional_properties(schema), get_items_schema(schema)
+        additional = get_additional_properties(schema)
+        items = get_items_schema(schema)
         self._additional = None if additional is None else build_defaulter(additional)
         self._items = (
             None if items is None else Defaulter(items) if _should_default_null(items) else build_defaulter(items)

@@ -104,7 +104,8 @@ def _compile_predicate(schema: JsonObject, kind: type) -> Predicate | None:
 
 
 def _compile_type(schema: JsonObject, kind: type) -> Predicate | None:
-    types, format_name = get_allowed_types(schema), get_known_format(schema)
+    types = get_allowed_types(schema)
+    format_name = get_known_format(schema)
     if not types and not format_name:
         return None
     if kind in (str, list) and format_name and not {"number", "integer"} & set(types):
@@ -121,7 +122,9 @@ def _compile_type(schema: JsonObject, kind: type) -> Predicate | None:
 def _compile_string(schema: JsonObject) -> Predicate | None:
     if not has_string_constraints(schema):
         return None
-    maximum, minimum, pattern = schema.get("maxLength"), schema.get("minLength"), schema.get("pattern")
+    maximum = schema.get("maxLength")
+    minimum = schema.get("minLength")
+    pattern = schema.get("pattern")
     format_name = get_known_format(schema)
     check_format = get_format_checker(format_name) if format_name else None
     try:
@@ -149,7 +152,8 @@ def _compile_number(schema: JsonObject) -> Predicate | None:
 def _compile_integer(schema: JsonObject) -> Predicate | None:
     if not has_number_constraints(schema):
         return None
-    minimum, maximum = schema.get("minimum"), schema.get("maximum")
+    minimum = schema.get("minimum")
+    maximum = schema.get("maximum")
     bounds = [bound for bound in (minimum, maximum) if bound is not None]
     plain = not any(schema.get(key) for key in ("multipleOf", "exclusiveMinimum", "exclusiveMaximum"))
     if not plain or get_allowed_types(schema) != ("integer",):
@@ -163,7 +167,9 @@ def _compile_integer(schema: JsonObject) -> Predicate | None:
 
 
 def _compile_list(schema: JsonObject) -> Predicate | None:
-    minimum, maximum, unique = schema.get("minItems"), schema.get("maxItems"), bool(schema.get("uniqueItems"))
+    minimum = schema.get("minItems")
+    maximum = schema.get("maxItems")
+    unique = bool(schema.get("uniqueItems"))
     item_schema = get_items_schema(schema)
     if minimum is None and maximum is None and not unique and item_schema is None:
         return None
@@ -201,7 +207,8 @@ class _FieldPredicates(dict[str, PredicatesByType | None]):
 
 
 def _compile_object(schema: JsonObject) -> Predicate | None:
-    minimum, maximum = schema.get("minProperties"), schema.get("maxProperties")
+    minimum = schema.get("minProperties")
+    maximum = schema.get("maxProperties")
     required = tuple(schema.get("required") or ())
     has_fields = bool(schema.get("properties")) or get_additional_properties(schema) is not None
     if minimum is None and maximum is None and not required and not has_fields:

@@ -44,7 +44,8 @@ def _with_typed_metadata(schema: JsonObject) -> JsonObject:
         properties |= _META
     if properties:
         result["properties"] = properties
-    additional, items = get_additional_properties(schema), get_items_schema(schema)
+    additional = get_additional_properties(schema)
+    items = get_items_schema(schema)
     if additional is not None:
         result["additionalProperties"] = _with_typed_metadata(additional)
     if items is not None:

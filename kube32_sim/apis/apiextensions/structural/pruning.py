@@ -68,7 +68,8 @@ class Pruner:
 
     def _prune_fields(self, value: JsonObject, unknown: list[str], path: Path) -> JsonObject:
         pruned: JsonObject = {}
-        properties, embedded = self._properties, self._embedded
+        properties = self._properties
+        embedded = self._embedded
         for name, item in value.items():
             if embedded and name in META_FIELDS:
                 pruned[name] = item if self._root else deep_copy(item)

@@ -146,7 +146,9 @@ def validate_string(schema: JsonObject, value: str, name: str) -> list[SchemaVio
 
 
 def _check_length_and_pattern(schema: JsonObject, value: str, name: str) -> SchemaViolation | None:
-    maximum, minimum, pattern = schema.get("maxLength"), schema.get("minLength"), schema.get("pattern")
+    maximum = schema.get("maxLength")
+    minimum = schema.get("minLength")
+    pattern = schema.get("pattern")
     if maximum is not None and len(value) > maximum:
         message = f"{name} in body should be at most {maximum} chars long"
         return SchemaViolation(ViolationCode.TOO_LONG, name, message, value, maximum)
@@ -172,7 +174,8 @@ def validate_number(schema: JsonObject, value: float, name: str) -> list[SchemaV
     As in upstream, a constraint that does not fit the schema's type and format is itself reported as a violation.
     Otherwise, a fractional constraint is truncated before it is applied to an integer value.
     """
-    types, format_name = get_allowed_types(schema), get_known_format(schema)
+    types = get_allowed_types(schema)
+    format_name = get_known_format(schema)
     kind = next((item for item in ("integer", "number") if item in types), "")
     violations = []
     if not _is_in_range(value, kind, format_name):
@@ -347,7 +350,8 @@ def _validate_null(schema: JsonObject, name: str) -> ValidationResult:
 
 
 def _validate_type(schema: JsonObject, value: Any, name: str) -> ValidationResult:
-    types, format_name = get_allowed_types(schema), get_known_format(schema)
+    types = get_allowed_types(schema)
+    format_name = get_known_format(schema)
     kind, value_format = get_json_type(value)
     numeric = "number" in types or "integer" in types
     is_valid = (
@@ -372,7 +376,8 @@ def _validate_enum(schema: JsonObject, value: Any, name: str) -> ValidationResul
 
 
 def _validate_list(schema: JsonObject, value: list[Any], name: str, pair: CorrelatedObject | None) -> ValidationResult:
-    result, items = ValidationResult((), 1), get_items_schema(schema)
+    result = ValidationResult((), 1)
+    items = get_items_schema(schema)
     if items is not None:
         for index, item in enumerate(value):
             if result.is_full:
@@ -382,7 +387,8 @@ def _validate_list(schema: JsonObject, value: list[Any], name: str, pair: Correl
                     items, item, f"{name}[{index}]", pair.correlate_item(index) if pair is not None else None
                 )
             )
-    minimum, maximum = schema.get("minItems"), schema.get("maxItems")
+    minimum = schema.get("minItems")
+    maximum = schema.get("maxItems")
     if minimum is not None and len(value) < minimum:
         result.add_violation(build_invalid_value_violation(name, f"should have at least {minimum} items", len(value)))
     if maximum is not None and len(value) > maximum:
@@ -402,7 +408,8 @@ def _validate_fields(
     schema: JsonObject, value: JsonObject, name: str, pair: CorrelatedObject | None
 ) -> ValidationResult:
     result = ValidationResult()
-    minimum, maximum = schema.get("minProperties"), schema.get("maxProperties")
+    minimum = schema.get("minProperties")
+    maximum = schema.get("maxProperties")
     if minimum is not None and len(value) < minimum:
         result.add_violation(
             build_invalid_value_violation(name, f"should have at least {minimum} properties", len(value))
@@ -411,7 +418,8 @@ def _validate_fields(
         result.add_violation(
             build_too_many_items_violation(name, f"should have at most {maximum} properties", len(value), maximum)
         )
-    properties, additional = schema.get("properties") or {}, get_additional_properties(schema)
+    properties = schema.get("properties") or {}
+    additional = get_additional_properties(schema)
     if additional is not None:
         for key in [key for key in value if key not in properties]:
             if result.is_full:

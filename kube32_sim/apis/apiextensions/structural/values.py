@@ -10,7 +10,8 @@ from kube32_sim.apimachinery.managedfields.gotext import format_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural.formats import get_format_checker
 
-MAX_INT64, MIN_INT64 = (1 << 63) - 1, -(1 << 63)
+MAX_INT64 = (1 << 63) - 1
+MIN_INT64 = -(1 << 63)
 _MAX_SAFE_INTEGER = (1 << 53) - 1  # the largest float that go-openapi accepts as an integer
 
 _NUMERIC_FORMATS = {"integer": ("int32", "int64"), "number": ("float", "double")}

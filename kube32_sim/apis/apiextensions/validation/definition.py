@@ -142,7 +142,8 @@ def validate_conversion(conversion: JsonObject | None, *, preserve_unknown: bool
     """Validate `spec.conversion`."""
     if conversion is None:
         return []
-    strategy, webhook = conversion.get("strategy", ""), conversion.get("webhook") or {}
+    strategy = conversion.get("strategy", "")
+    webhook = conversion.get("webhook") or {}
     errors: list[FieldError] = []
     if preserve_unknown and strategy != "None":
         reason = "must be None if spec.preserveUnknownFields is true"
@@ -158,10 +159,12 @@ def validate_conversion(conversion: JsonObject | None, *, preserve_unknown: bool
 
 
 def _validate_webhook(webhook: JsonObject) -> list[FieldError]:
-    config, field_path = webhook.get("clientConfig"), f"{_CONVERSION_PATH}.webhookClientConfig"
+    config = webhook.get("clientConfig")
+    field_path = f"{_CONVERSION_PATH}.webhookClientConfig"
     missing = [required(field_path, "required when strategy is set to Webhook")]
     errors = missing if config is None else validate_client_config(config, field_path)
-    versions, path = webhook.get("conversionReviewVersions"), f"{_CONVERSION_PATH}.conversionReviewVersions"
+    versions = webhook.get("conversionReviewVersions")
+    path = f"{_CONVERSION_PATH}.conversionReviewVersions"
     return errors + (validate_review_versions(versions, path) if versions else [required(path)])
 
 
@@ -226,7 +229,8 @@ def validate_subresources(subresources: JsonObject | None, path: str) -> list[Fi
 
 
 def _validate_scale_path(scale: JsonObject, field: str, path: str, *prefixes: str) -> list[FieldError]:
-    field_path, text = f"{path}.scale.{field}", scale.get(field, "")
+    field_path = f"{path}.scale.{field}"
+    text = scale.get(field, "")
     if not text:
         return [required(field_path)]
     errors = _validate_json_path(text, field_path)
@@ -282,7 +286,8 @@ _STORED_VERSION_MSG = (
 
 def validate_crd(obj: JsonObject) -> list[FieldError]:
     """Return the field errors of a new CRD, excluding generic metadata validation."""
-    spec, metadata = obj["spec"], obj["metadata"]
+    spec = obj["spec"]
+    metadata = obj["metadata"]
     expected = f"{(spec.get('names') or {}).get('plural', '')}.{spec.get('group', '')}"
     errors = [
         invalid_value(f"metadata.{field}", metadata[field], 'must be spec.names.plural+"."+spec.group')
@@ -294,7 +299,8 @@ def validate_crd(obj: JsonObject) -> list[FieldError]:
 
 def validate_crd_update(obj: JsonObject, old: JsonObject) -> list[FieldError]:
     """Return the field errors of a CRD update, relaxing the rules that the old CRD already violates."""
-    spec, old_spec = obj["spec"], old["spec"]
+    spec = obj["spec"]
+    old_spec = old["spec"]
     errors = _validate_spec(spec, RatchetOptions(old=get_schemas_by_version(old_spec)))
     if errors:
         errors = _validate_spec(spec, build_ratchet_options(old_spec))
@@ -309,7 +315,8 @@ def validate_crd_status(obj: JsonObject) -> list[FieldError]:
 
 def _validate_non_spec_fields(obj: JsonObject, old: JsonObject | None) -> list[FieldError]:
     """Validate a CRD's status and approval annotation, and reject newly enabling `spec.preserveUnknownFields`."""
-    spec, errors = obj["spec"], validate_crd_status(obj)
+    spec = obj["spec"]
+    errors = validate_crd_status(obj)
     errors += _validate_stored_versions((obj.get("status") or {}).get("storedVersions"), spec.get("versions") or [])
     errors += validate_approval(obj, old)
     if spec.get("preserveUnknownFields") and not (old and old["spec"].get("preserveUnknownFields")):
@@ -321,7 +328,8 @@ def _validate_stored_versions(stored: list[str] | None, versions: list[JsonObjec
     path = "status.storedVersions"
     if not stored:
         return [invalid_value(path, stored, "must have at least one stored version")]
-    unmatched, errors = {name: index for index, name in enumerate(stored)}, []
+    unmatched = {name: index for index, name in enumerate(stored)}
+    errors = []
     for version in versions:
         if unmatched.pop(version.get("name", ""), None) is None and version.get("storage"):
             errors.append(invalid_value(path, stored, f"must have the storage version {version.get('name', '')}"))
@@ -331,7 +339,8 @@ def _validate_stored_versions(stored: list[str] | None, versions: list[JsonObjec
 
 
 def _validate_immutable(spec: JsonObject, old_spec: JsonObject, established: bool) -> list[FieldError]:
-    crd_names, old = spec.get("names") or {}, old_spec.get("names") or {}
+    crd_names = spec.get("names") or {}
+    old = old_spec.get("names") or {}
     errors: list[FieldError] = []
     if established:
         errors += validate_immutable(spec.get("scope"), old_spec.get("scope"), "spec.scope")
@@ -341,7 +350,8 @@ def _validate_immutable(spec: JsonObject, old_spec: JsonObject, established: boo
 
 
 def _validate_spec(spec: JsonObject, ratchet: RatchetOptions) -> list[FieldError]:
-    internal, preserve_unknown = to_internal(spec), bool(spec.get("preserveUnknownFields"))
+    internal = to_internal(spec)
+    preserve_unknown = bool(spec.get("preserveUnknownFields"))
     errors = _validate_group(spec.get("group", "")) + validate_one_of(spec, "spec", "scope", _SCOPES)
     errors += _validate_schemas_present(internal, ratchet, preserve_unknown)
     if preserve_unknown and _any_schema_matches(spec, lambda node: node.get("default") is not None):
@@ -395,7 +405,8 @@ def _validate_version(
     version: JsonObject, path: str, internal: InternalSpec, ratchet: RatchetOptions
 ) -> list[FieldError]:
     """Validate the version-specific fields of one version."""
-    name, schema = version.get("name", ""), _get_openapi_schema(version.get("schema"))
+    name = version.get("name", "")
+    schema = _get_openapi_schema(version.get("schema"))
     errors = _validate_label(name, f"{path}.name", allow_empty=False)
     errors += validate_deprecation(version, path)
     if schema is not None:
@@ -435,7 +446,8 @@ def _has_status_subresource(subresources: JsonObject | None) -> bool:
 
 
 def _validate_version_list(internal: InternalSpec) -> list[FieldError]:
-    versions, version_names = internal.versions, [entry.get("name", "") for entry in internal.versions]
+    versions = internal.versions
+    version_names = [entry.get("name", "") for entry in internal.versions]
     reasons = []
     if len(set(version_names)) < len(version_names):
         reasons.append("must contain unique version names")

@@ -65,7 +65,8 @@ def _validate_default(node: _SchemaNode) -> list[FieldError]:
 
 def _walk_nodes(node: _SchemaNode) -> Iterator[_SchemaNode]:
     """Yield the subschemas that have rules or defaults. Children come first, to match upstream's error order."""
-    schema, path = node.schema, node.path
+    schema = node.schema
+    path = node.path
     cardinality = node.cardinality.compute_child_cardinality(schema)
     for name, inner in sorted((schema.get("properties") or {}).items()):
         yield from _walk_nodes(_build_child_node(node, inner, f"{path}.properties[{name}]", cardinality))

@@ -37,7 +37,8 @@ def validate_map_type(schema: JsonObject, path: str) -> list[FieldError]:
 
 def _require_type(schema: JsonObject, path: str, kind: str, key: str) -> list[FieldError]:
     """Require the type `kind` for a schema that uses the extension `key`."""
-    actual, reason = schema.get("type", ""), f"must be {kind} if {key} is specified"
+    actual = schema.get("type", "")
+    reason = f"must be {kind} if {key} is specified"
     if not actual:
         return [required(f"{path}.type", reason)]
     return [] if actual == kind else [invalid_value(f"{path}.type", actual, reason)]
@@ -122,14 +123,16 @@ def validate_list_keys(schema: JsonObject, path: str) -> list[FieldError]:
 
     Each key field of a `map` list must also be non-nullable, and must be required or have a default.
     """
-    items, kind = schema.get("items"), schema.get(LIST_TYPE)
+    items = schema.get("items")
+    kind = schema.get(LIST_TYPE)
     if not isinstance(items, dict) or kind not in ("set", "map"):
         return []
     errors: list[FieldError] = []
     if items.get("nullable"):
         reason = f"cannot be nullable when x-kubernetes-list-type is {kind}"
         errors.append(forbidden_field(f"{path}.items.nullable", reason))
-    properties, required_fields = items.get("properties") or {}, items.get("required") or ()
+    properties = items.get("properties") or {}
+    required_fields = items.get("required") or ()
     for key in (schema.get(MAP_KEYS) or ()) if kind == "map" else ():
         field = properties.get(key)
         if field is None:
@@ -166,7 +169,8 @@ def validate_rules(schema: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_rule_strings(rule: JsonObject, path: str) -> list[FieldError]:
-    text, message = rule.get("rule", "").strip(), rule.get("message", "")
+    text = rule.get("rule", "").strip()
+    message = rule.get("message", "")
     stripped = message.strip()
     if not text:
         return [required(f"{path}.rule", "rule is not specified")]
@@ -252,7 +256,8 @@ class OpenAPIValidator:
             self._check_extensions(schema, path)
 
     def _check_forbidden_fields(self, schema: JsonObject, path: str, position: _SchemaPosition) -> None:
-        kind, errors = schema.get("type", ""), self.errors
+        kind = schema.get("type", "")
+        errors = self.errors
         if kind and self._options.require_known_types and kind not in TYPES:
             errors.append(not_supported(f"{path}.type", kind, TYPES))
         if schema.get("default") is not None:
@@ -322,7 +327,8 @@ class OpenAPIValidator:
             self.visit(child, f"{path}.properties[{name}]", child_position, depth)
 
     def _check_extensions(self, schema: JsonObject, path: str) -> None:
-        errors, options = self.errors, self._options
+        errors = self.errors
+        options = self._options
         if schema.get(PRESERVE_UNKNOWN_FIELDS) is False:
             errors.append(invalid_value(f"{path}.{PRESERVE_UNKNOWN_FIELDS}", False, "must be true or undefined"))
         errors += validate_map_type(schema, path)

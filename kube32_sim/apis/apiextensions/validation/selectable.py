@@ -116,7 +116,8 @@ def validate_selectable_fields(fields: list[JsonObject], schema: JsonObject, pat
     errors: list[FieldError] = []
     seen: set[str] = set()
     for index, field in enumerate(fields):
-        field_path, text = f"{path}[{index}].jsonPath", field.get("jsonPath", "")
+        field_path = f"{path}[{index}].jsonPath"
+        text = field.get("jsonPath", "")
         if not text:
             errors.append(required(field_path))
             continue

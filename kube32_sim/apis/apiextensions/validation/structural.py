@@ -20,7 +20,9 @@ from kube32_sim.apis.apiextensions.validation.nodes import (
     is_trivial,
 )
 
-_ROOT, _ITEM, _FIELD = "at the root", "for specified array items", "for specified object fields"
+_ROOT = "at the root"
+_ITEM = "for specified array items"
+_FIELD = "for specified object fields"
 """Schema levels, worded as in the error for a missing type."""
 _INT_OR_STRING_ANY_OF = [{"type": "integer"}, {"type": "string"}]
 _IF_EMBEDDED_MSG = "must be object if x-kubernetes-embedded-resource is true"
@@ -58,7 +60,8 @@ _ALTERNATIVES = frozenset((*COMBINATORS, "not"))
 
 
 def _validate_invariants(schema: JsonObject, path: str, level: str, errors: list[FieldError]) -> None:
-    items, values = schema.get("items"), schema.get("additionalProperties")
+    items = schema.get("items")
+    values = schema.get("additionalProperties")
     if items is not None:
         _validate_invariants(items, f"{path}.items", _ITEM, errors)
     elif schema.get("type") == "array":

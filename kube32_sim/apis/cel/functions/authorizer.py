@@ -18,8 +18,11 @@ from kube32_sim.apis.cel.functions.declarations import Overload, declare_method
 from kube32_sim.apis.cel.values import OpaqueValue
 
 _PACKAGE = "kubernetes.authorization."
-AUTHORIZER, PATH_CHECK, GROUP_CHECK = f"{_PACKAGE}Authorizer", f"{_PACKAGE}PathCheck", f"{_PACKAGE}GroupCheck"
-RESOURCE_CHECK, DECISION = f"{_PACKAGE}ResourceCheck", f"{_PACKAGE}Decision"
+AUTHORIZER = f"{_PACKAGE}Authorizer"
+PATH_CHECK = f"{_PACKAGE}PathCheck"
+GROUP_CHECK = f"{_PACKAGE}GroupCheck"
+RESOURCE_CHECK = f"{_PACKAGE}ResourceCheck"
+DECISION = f"{_PACKAGE}Decision"
 
 _authorizers_by_id: WeakValueDictionary[int, AuthorizerValue] = WeakValueDictionary()
 _id_counter = count(1)

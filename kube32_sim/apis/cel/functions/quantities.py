@@ -9,7 +9,8 @@ from kube32_sim.apimachinery import quantity
 from kube32_sim.apis.cel.functions.declarations import QUANTITY, Overload, declare_function, declare_method
 from kube32_sim.apis.cel.values import OpaqueValue
 
-_MIN_INT, _MAX_INT = -(2**63), 2**63 - 1
+_MIN_INT = -(2**63)
+_MAX_INT = 2**63 - 1
 
 
 def _from_nanos(nanos: int) -> OpaqueValue:

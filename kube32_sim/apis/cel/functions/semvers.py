@@ -10,7 +10,8 @@ from kube32_sim.apimachinery.util.integers import parse_clamped
 from kube32_sim.apis.cel.functions.declarations import SEMVER, Overload, can_parse, declare_function, declare_method
 from kube32_sim.apis.cel.values import OpaqueValue
 
-_DIGITS, _WORD = re.compile(r"[0-9]+"), re.compile(r"[0-9A-Za-z-]+")
+_DIGITS = re.compile(r"[0-9]+")
+_WORD = re.compile(r"[0-9A-Za-z-]+")
 _MAX_UINT64 = 2**64 - 1
 
 
@@ -49,7 +50,8 @@ def parse_semver(text: str) -> OpaqueValue:
     parts = text.split(".", 2)
     if len(parts) != 3:
         raise ValueError("No Major.Minor.Patch elements found")
-    major, minor = _parse_number(parts[0], "major"), _parse_number(parts[1], "minor")
+    major = _parse_number(parts[0], "major")
+    minor = _parse_number(parts[1], "minor")
     rest, plus, build = parts[2].partition("+")
     patch, dash, prerelease = rest.partition("-")
     number = _parse_number(patch, "patch")

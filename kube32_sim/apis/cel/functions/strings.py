@@ -17,7 +17,9 @@ from kube32_sim.apis.cel.values import (
     NO_OVERLOAD_MSG,
 )
 
-_STR, _INT, _STRINGS = "string", "int", "list<string>"
+_STR = "string"
+_INT = "int"
+_STRINGS = "list<string>"
 _WHITESPACE = " \t\n\v\f\r\x85\xa0\u1680\u2028\u2029\u202f\u205f\u3000" + "".join(map(chr, range(0x2000, 0x200B)))
 _ESCAPES = dict(zip('\\"\a\b\f\n\r\t\v', '\\"abfnrtv', strict=True))  # The backslash must be replaced first.
 

@@ -45,7 +45,8 @@ def parse_timestamp(text: str) -> Timestamp:
 
 def parse_duration(text: str) -> Duration:
     """Parse a Go duration with nanosecond precision, or raise `ValueError`."""
-    position, nanos = int(text.startswith(("+", "-"))), 0
+    position = int(text.startswith(("+", "-")))
+    nanos = 0
     if text[position:] == "0":
         return Duration(0)
     while match := _DURATION_PART.match(text, position):

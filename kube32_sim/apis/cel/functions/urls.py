@@ -70,7 +70,8 @@ def _parse(text: str) -> GoUrl:
     host = ""
     if rest.startswith("//") and (scheme or not rest.startswith("///")):
         authority, slash, path = rest[2:].partition("/")
-        host, rest = _parse_host(authority), slash + path
+        host = _parse_host(authority)
+        rest = slash + path
     _check_escapes(rest)
     return GoUrl(scheme, host, quote(rest, safe=_PATH_SAFE_CHARS), query)
 

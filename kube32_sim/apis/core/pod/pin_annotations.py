@@ -51,7 +51,8 @@ def parse_pins(name: str, text: str) -> tuple[int, ...]:
     if len(set(pins)) < len(pins):
         raise ValueError(f"{' and '.join(syntax.pins)} must be different pins")
     for key, value in settings.items():
-        valid, number = syntax.options[key], parse_number(value) or 0
+        valid = syntax.options[key]
+        number = parse_number(value) or 0
         if not any(value == item if isinstance(item, str) else item[0] <= number <= item[1] for item in valid):
             choices = (item if isinstance(item, str) else f"between {item[0]} and {item[1]}" for item in valid)
             raise ValueError(f"{key} must be {' or '.join(choices)}")

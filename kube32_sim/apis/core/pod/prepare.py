@@ -37,7 +37,8 @@ def _iter_label_key_requirements(pod: JsonObject) -> Iterator[tuple[JsonObject, 
 
     The requirements pair the term's `matchLabelKeys` and `mismatchLabelKeys` with the values of the pod's labels.
     """
-    spec, labels = pod["spec"], pod["metadata"].get("labels") or {}
+    spec = pod["spec"]
+    labels = pod["metadata"].get("labels") or {}
     terms = list(spec.get("topologySpreadConstraints") or ())
     for kind in ("podAffinity", "podAntiAffinity"):
         affinity = (spec.get("affinity") or {}).get(kind) or {}

@@ -83,7 +83,8 @@ class PodStrategy(Strategy):
         If the new status omits `qosClass` or an `observedGeneration`, the old value is preserved.
         """
         reset_non_status_fields(obj, old, "ownerReferences", "deletionTimestamp")
-        status, old_status = obj["status"], old.get("status", {})
+        status = obj["status"]
+        old_status = old.get("status", {})
         for field in ("qosClass", "observedGeneration"):
             if field in old_status and not status.get(field):
                 status[field] = old_status[field]
@@ -111,7 +112,8 @@ class PodStrategy(Strategy):
 
 def sync_pod_ips(status: JsonObject) -> None:
     """Sync `podIP` with the first entry of `podIPs`. On a mismatch, `podIP` takes precedence."""
-    address, first = status.get("podIP"), (status.get("podIPs") or [{}])[0].get("ip")
+    address = status.get("podIP")
+    first = (status.get("podIPs") or [{}])[0].get("ip")
     if address and address != first:
         status["podIPs"] = [{"ip": address}]
     elif first and not address:
@@ -146,7 +148,8 @@ def _build_resized_spec(obj: JsonObject, old: JsonObject) -> JsonObject:
     if "resources" in obj["spec"]:
         spec["resources"] = obj["spec"]["resources"]
     for field in ("containers", "initContainers"):
-        new, previous = obj["spec"].get(field) or [], old["spec"].get(field) or []
+        new = obj["spec"].get(field) or []
+        previous = old["spec"].get(field) or []
         if [item.get("name") for item in new] != [item.get("name") for item in previous]:
             spec[field] = new
         elif previous:

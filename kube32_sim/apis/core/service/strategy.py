@@ -55,7 +55,8 @@ class ServiceStrategy(SpecStrategy):
 
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_update(obj, old, context)
-        spec, old_spec = obj["spec"], old["spec"]
+        spec = obj["spec"]
+        old_spec = old["spec"]
         _preserve_allocated_values(spec, old_spec)
         _normalize_cluster_ips(spec, old_spec)
         _infer_families(spec, old_spec)
@@ -135,8 +136,10 @@ def _preserve_node_ports(spec: JsonObject, old_spec: JsonObject) -> None:
 
 def _normalize_cluster_ips(spec: JsonObject, old_spec: JsonObject) -> None:
     """Keep `clusterIPs` in sync for clients that only set `clusterIP`."""
-    primary, old_primary = spec.get("clusterIP", ""), old_spec.get("clusterIP", "")
-    addresses, old_addresses = spec.get("clusterIPs") or [], old_spec.get("clusterIPs") or []
+    primary = spec.get("clusterIP", "")
+    old_primary = old_spec.get("clusterIP", "")
+    addresses = spec.get("clusterIPs") or []
+    old_addresses = old_spec.get("clusterIPs") or []
     if old_addresses and not addresses and primary == old_primary:
         spec["clusterIPs"] = old_addresses
     elif primary != old_primary and addresses == old_addresses:

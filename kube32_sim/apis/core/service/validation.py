@@ -28,7 +28,8 @@ from kube32_sim.apis.validation import (
 CLUSTER_IP_NONE = "None"
 FAMILIES = ("IPv4", "IPv6")
 POLICIES = ("PreferDualStack", "RequireDualStack", "SingleStack")
-_IPS_PATH, _FAMILIES_PATH = "spec.clusterIPs", "spec.ipFamilies"
+_IPS_PATH = "spec.clusterIPs"
+_FAMILIES_PATH = "spec.ipFamilies"
 _IMMUTABLE_MSG = "may not change once set"
 
 
@@ -41,7 +42,8 @@ def validate_cluster_ips(spec: JsonObject) -> list[FieldError]:
     """Validate cluster IPs and IP families, like upstream's `ValidateServiceClusterIPsRelatedFields`."""
     if spec.get("type") == "ExternalName":
         return []
-    addresses, families = spec.get("clusterIPs") or [], spec.get("ipFamilies") or []
+    addresses = spec.get("clusterIPs") or []
+    families = spec.get("ipFamilies") or []
     errors = _validate_primary_ip(spec.get("clusterIP", ""), addresses)
     for index, family in enumerate(families):
         if family not in FAMILIES:
@@ -101,7 +103,8 @@ def validate_cluster_ips_update(spec: JsonObject, old_spec: JsonObject) -> list[
     """
     if "ExternalName" in (spec.get("type"), old_spec.get("type")):
         return []
-    headless, was_headless = is_headless(spec), is_headless(old_spec)
+    headless = is_headless(spec)
+    was_headless = is_headless(old_spec)
     if headless and was_headless:
         return []
     errors = _validate_ips_update(spec, old_spec)
@@ -109,7 +112,9 @@ def validate_cluster_ips_update(spec: JsonObject, old_spec: JsonObject) -> list[
 
 
 def _validate_ips_update(spec: JsonObject, old_spec: JsonObject) -> list[FieldError]:
-    new, old, path = spec.get("clusterIPs") or [], old_spec.get("clusterIPs") or [], _IPS_PATH
+    new = spec.get("clusterIPs") or []
+    old = old_spec.get("clusterIPs") or []
+    path = _IPS_PATH
     if len(new) == len(old):
         pairs = enumerate(zip(new, old, strict=True))
         return [
@@ -126,7 +131,9 @@ def _validate_ips_update(spec: JsonObject, old_spec: JsonObject) -> list[FieldEr
 
 
 def _validate_families_update(spec: JsonObject, old_spec: JsonObject) -> list[FieldError]:
-    new, old, path = spec.get("ipFamilies") or [], old_spec.get("ipFamilies") or [], f"{_FAMILIES_PATH}[0]"
+    new = spec.get("ipFamilies") or []
+    old = old_spec.get("ipFamilies") or []
+    path = f"{_FAMILIES_PATH}[0]"
     if len(new) == len(old):
         return [
             invalid_value(path, new, _IMMUTABLE_MSG)
@@ -172,7 +179,8 @@ def needs_health_check(spec: JsonObject) -> bool:
 def validate_service(service: JsonObject) -> list[FieldError]:
     """Validate a Service. Cluster IP errors hide all others, because upstream allocates IPs first."""
     spec = service["spec"]
-    ports, kind = spec.get("ports") or [], spec.get("type", "")
+    ports = spec.get("ports") or []
+    kind = spec.get("type", "")
     if errors := validate_cluster_ips(spec):
         return errors
     errors += _validate_topology_annotations(service["metadata"].get("annotations") or {})
@@ -194,7 +202,8 @@ def validate_service(service: JsonObject) -> list[FieldError]:
     return errors + _validate_traffic_policies(spec, kind)
 
 
-TOPOLOGY_HINTS, TOPOLOGY_MODE = "service.kubernetes.io/topology-aware-hints", "service.kubernetes.io/topology-mode"
+TOPOLOGY_HINTS = "service.kubernetes.io/topology-aware-hints"
+TOPOLOGY_MODE = "service.kubernetes.io/topology-mode"
 
 
 def _validate_topology_annotations(annotations: Mapping[str, str]) -> list[FieldError]:
@@ -226,7 +235,9 @@ def _validate_external_name(spec: JsonObject) -> list[FieldError]:
 
 def _validate_port(port: JsonObject, require_name: bool, seen: set[str], path: str) -> list[FieldError]:
     errors: list[FieldError] = []
-    name, number, target = port.get("name", ""), port.get("port", 0), port.get("targetPort", 0)
+    name = port.get("name", "")
+    number = port.get("port", 0)
+    target = port.get("targetPort", 0)
     if name:
         errors += validate_format(name, names.validate_dns1123_label, f"{path}.name")
         if name in seen:
@@ -246,7 +257,8 @@ def _validate_port(port: JsonObject, require_name: bool, seen: set[str], path: s
 
 def _validate_session_affinity(spec: JsonObject) -> list[FieldError]:
     errors = validate_one_of(spec, "spec", "sessionAffinity", ("ClientIP", "None"))
-    config, path = spec.get("sessionAffinityConfig"), "spec.sessionAffinityConfig"
+    config = spec.get("sessionAffinityConfig")
+    path = "spec.sessionAffinityConfig"
     if spec.get("sessionAffinity") == "ClientIP":
         errors += _validate_client_ip_affinity(config, path)
     elif spec.get("sessionAffinity") == "None" and config is not None:
@@ -304,7 +316,8 @@ def _validate_load_balancer(service: JsonObject, spec: JsonObject, kind: str) ->
 
 
 def _validate_load_balancer_class(spec: JsonObject) -> list[FieldError]:
-    balancer, path = spec.get("loadBalancerClass"), "spec.loadBalancerClass"
+    balancer = spec.get("loadBalancerClass")
+    path = "spec.loadBalancerClass"
     if balancer is None:
         return []
     if spec.get("type") != "LoadBalancer":
@@ -335,7 +348,8 @@ def _validate_traffic_policies(spec: JsonObject, kind: str) -> list[FieldError]:
     elif external:
         reason = "may only be set for externally-accessible services"
         errors.append(invalid_value("spec.externalTrafficPolicy", external, reason))
-    health, path = spec.get("healthCheckNodePort", 0), "spec.healthCheckNodePort"
+    health = spec.get("healthCheckNodePort", 0)
+    path = "spec.healthCheckNodePort"
     if health and needs_health_check(spec):
         errors += validate_format(health, names.validate_port_number, path)
     elif health:
@@ -353,7 +367,8 @@ def _validate_traffic_policies(spec: JsonObject, kind: str) -> list[FieldError]:
 
 def validate_service_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
     """Validate changes to a Service. Invalid cluster IPs are left for `validate_service` to report."""
-    spec, old_spec = new["spec"], old["spec"]
+    spec = new["spec"]
+    old_spec = old["spec"]
     if validate_cluster_ips(spec):
         return []
     errors = validate_cluster_ips_update(spec, old_spec)
@@ -377,7 +392,9 @@ def validate_service_status(service: JsonObject) -> list[FieldError]:
     if status.get("ingress") and service["spec"].get("type") != "LoadBalancer":
         return [forbidden_field("status.loadBalancer.ingress", "may only be used when `spec.type` is 'LoadBalancer'")]
     for index, entry in enumerate(status.get("ingress") or ()):
-        path, ip, mode = f"status.loadBalancer.ingress[{index}]", entry.get("ip", ""), entry.get("ipMode")
+        path = f"status.loadBalancer.ingress[{index}]"
+        ip = entry.get("ip", "")
+        mode = entry.get("ipMode")
         if ip:
             errors += validate_ip(ip, f"{path}.ip")
         if mode is None:

@@ -71,7 +71,8 @@ def get_network_policy_warnings(policy: JsonObject) -> list[str]:
     for field, peers in (("ingress", "from"), ("egress", "to")):
         for index, rule in enumerate(policy["spec"].get(field) or ()):
             for position, peer in enumerate(rule.get(peers) or ()):
-                block, path = peer.get("ipBlock") or {}, f"spec.{field}[{index}].{peers}[{position}].ipBlock"
+                block = peer.get("ipBlock") or {}
+                path = f"spec.{field}[{index}].{peers}[{position}].ipBlock"
                 warnings += get_cidr_warnings(block.get("cidr", ""), f"{path}.cidr")
                 for except_index, text in enumerate(block.get("except") or ()):
                     warnings += get_cidr_warnings(text, f"{path}.except[{except_index}]")

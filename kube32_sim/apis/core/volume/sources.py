@@ -40,7 +40,8 @@ def _validate_secret_location(source: JsonObject, path: str) -> list[FieldError]
 
 
 def _validate_glusterfs(source: JsonObject, path: str) -> list[FieldError]:
-    errors, namespace = SOURCE_VALIDATORS["glusterfs"](source, path), source.get("endpointsNamespace")
+    errors = SOURCE_VALIDATORS["glusterfs"](source, path)
+    namespace = source.get("endpointsNamespace")
     if namespace is None:
         return errors
     empty = "if the endpointnamespace is set, it must be a valid namespace name"
@@ -72,7 +73,8 @@ def _validate_storage_os(source: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_local_volume(source: JsonObject, path: str) -> list[FieldError]:
-    text, subpath = source.get("path", ""), f"{path}.path"
+    text = source.get("path", "")
+    subpath = f"{path}.path"
     return validate_no_backsteps(text, subpath) if text else [required(subpath)]
 
 
@@ -88,7 +90,8 @@ def _validate_csi(source: JsonObject, path: str) -> list[FieldError]:
 def _validate_secret_reference(reference: JsonObject, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for field, check in (("name", names.validate_dns1123_subdomain), ("namespace", names.validate_dns1123_label)):
-        value, subpath = reference.get(field, ""), f"{path}.{field}"
+        value = reference.get(field, "")
+        subpath = f"{path}.{field}"
         errors += validate_format(value, check, subpath) if value else [required(subpath)]
     return errors
 

@@ -53,7 +53,8 @@ def validate_claim(spec: JsonObject, path: str = "spec") -> list[FieldError]:
         errors.append(required(f"{path}.accessModes", "at least 1 access mode is required"))
     errors += validate_label_selector(spec.get("selector"), f"{path}.selector")
     errors += validate_access_modes(spec, f"{path}.accessModes")
-    size, subpath = _get_requested_size(spec), f"{path}.resources[storage]"
+    size = _get_requested_size(spec)
+    subpath = f"{path}.resources[storage]"
     errors += [required(subpath)] if size is None else validate_positive_quantity(size, subpath)
     errors += validate_class_name(spec.get("storageClassName"), f"{path}.storageClassName")
     mode = spec.get("volumeMode")
@@ -69,11 +70,13 @@ def _get_requested_size(spec: JsonObject) -> Any:
 
 def _validate_data_sources(spec: JsonObject, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
-    source, reference = spec.get("dataSource"), spec.get("dataSourceRef")
+    source = spec.get("dataSource")
+    reference = spec.get("dataSourceRef")
     if source is not None:
         errors += _validate_data_source(source, f"{path}.dataSource")
     if reference is not None:
-        subpath, namespace = f"{path}.dataSourceRef", reference.get("namespace", "")
+        subpath = f"{path}.dataSourceRef"
+        namespace = reference.get("namespace", "")
         errors += _validate_data_source(reference, subpath)
         reasons = names.validate_dns1123_label(namespace) if namespace else ()
         errors += [invalid_value(f"{subpath}.namespace", namespace, reason) for reason in reasons]
@@ -87,7 +90,8 @@ def _validate_data_sources(spec: JsonObject, path: str) -> list[FieldError]:
 
 def _validate_data_source(source: JsonObject, path: str) -> list[FieldError]:
     errors = [required(f"{path}.{field}") for field in ("name", "kind") if not source.get(field)]
-    group, kind = source.get("apiGroup", ""), source.get("kind", "")
+    group = source.get("apiGroup", "")
+    kind = source.get("kind", "")
     if not group and kind != "PersistentVolumeClaim":
         reason = "must be 'PersistentVolumeClaim' when referencing the default apiGroup"
         errors.append(invalid_value(path, kind, reason))
@@ -107,7 +111,8 @@ def normalize_data_sources(spec: JsonObject, old_spec: JsonObject | None) -> Non
             spec.pop("dataSourceRef")
         if "dataSourceRef" not in spec and not _is_claim_or_snapshot(spec.get("dataSource")):
             del spec["dataSource"]
-    source, reference = spec.get("dataSource"), spec.get("dataSourceRef")
+    source = spec.get("dataSource")
+    reference = spec.get("dataSourceRef")
     if source is not None and reference is None:
         spec["dataSourceRef"] = dict(source)
     elif reference is not None and source is None and not reference.get("namespace"):
@@ -117,7 +122,8 @@ def normalize_data_sources(spec: JsonObject, old_spec: JsonObject | None) -> Non
 def _is_claim_or_snapshot(source: JsonObject | None) -> bool:
     if source is None:
         return True
-    group, kind = source.get("apiGroup", ""), source.get("kind", "")
+    group = source.get("apiGroup", "")
+    kind = source.get("kind", "")
     return (group, kind) in (("", "PersistentVolumeClaim"), (_SNAPSHOT_GROUP, "VolumeSnapshot"))
 
 
@@ -131,7 +137,8 @@ def validate_claim_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
 
     The volume name and storage class may be set once. A bound claim may also change its size and attributes class.
     """
-    spec, old_spec = dict(new["spec"]), dict(old["spec"])
+    spec = dict(new["spec"])
+    old_spec = dict(old["spec"])
     errors = _validate_class_annotation(new, old, spec, old_spec)
     if not old_spec.get("volumeName"):
         spec.pop("volumeName", None)
@@ -155,7 +162,8 @@ def _validate_class_annotation(
     If the update validly sets `storageClassName` for the first time, the annotation may be removed. The field is then
     deleted from `spec`, so that the caller's immutability check ignores it.
     """
-    name, previous = _get_class_annotation(new), _get_class_annotation(old)
+    name = _get_class_annotation(new)
+    previous = _get_class_annotation(old)
     is_newly_set = "storageClassName" in spec and "storageClassName" not in old_spec
     if is_newly_set and previous in (None, spec["storageClassName"]):
         del spec["storageClassName"]
@@ -179,10 +187,8 @@ def _with_old_size(spec: JsonObject, old_spec: JsonObject) -> JsonObject:
 
 def _validate_size_decrease(new: JsonObject, old: JsonObject) -> list[FieldError]:
     """Allow a storage request to shrink only to a size that exceeds the current capacity."""
-    requested, previous = (
-        _parse_size_in_nanos(_get_requested_size(new["spec"])),
-        _parse_size_in_nanos(_get_requested_size(old["spec"])),
-    )
+    requested = _parse_size_in_nanos(_get_requested_size(new["spec"]))
+    previous = _parse_size_in_nanos(_get_requested_size(old["spec"]))
     capacity = _parse_size_in_nanos(((old.get("status") or {}).get("capacity") or {}).get("storage"))
     if requested < previous and requested <= capacity:
         return [forbidden_field(_SIZE_PATH, "field can not be less than status.capacity")]
@@ -195,7 +201,8 @@ def _parse_size_in_nanos(size: Any) -> int:
 
 def _validate_attributes_class_update(spec: JsonObject, old: JsonObject) -> list[FieldError]:
     """Reject the removal of a claim's attributes class once a class has been applied to its volume."""
-    name, current = spec.get("volumeAttributesClassName"), "currentVolumeAttributesClassName"
+    name = spec.get("volumeAttributesClassName")
+    current = "currentVolumeAttributesClassName"
     if name or name == old["spec"].get("volumeAttributesClassName") or current not in (old.get("status") or {}):
         return []
     new_value = "nil" if name is None else "empty string"
@@ -292,7 +299,8 @@ def _validate_capacity(capacity: JsonObject) -> list[FieldError]:
     if "storage" not in capacity or len(capacity) > 1:
         errors.append(not_supported("spec.capacity", dict(sorted(capacity.items())) or None, ("storage",)))
     for name in sorted(capacity):
-        path, value = f"spec.capacity[{name}]", capacity[name]
+        path = f"spec.capacity[{name}]"
+        value = capacity[name]
         errors += _validate_amount(value, path) + validate_positive_quantity(value, path)
     return errors
 
@@ -307,7 +315,8 @@ def _validate_node_affinity(affinity: JsonObject | None, path: str) -> list[Fiel
 
 
 def _validate_attributes_class(spec: JsonObject) -> list[FieldError]:
-    name, path = spec.get("volumeAttributesClassName"), "spec.volumeAttributesClassName"
+    name = spec.get("volumeAttributesClassName")
+    path = "spec.volumeAttributesClassName"
     if name is None:
         return []
     errors = validate_class_name(name, path) if name else [required(path, "an empty string is disallowed")]
@@ -343,13 +352,15 @@ def validate_persistent_volume_update(new: JsonObject, old: JsonObject) -> list[
 
     As in upstream, the error paths for mode and affinity have no `spec.` prefix.
     """
-    spec, old_spec = new["spec"], old["spec"]
+    spec = new["spec"]
+    old_spec = old["spec"]
     errors: list[FieldError] = []
     if _get_immutable_source_fields(spec, old_spec) != get_sources(old_spec):
         reason = "spec.persistentvolumesource is immutable after creation"
         errors.append(forbidden_field("spec.persistentvolumesource", reason))
     errors += validate_immutable(spec.get("volumeMode"), old_spec.get("volumeMode"), "volumeMode")
-    affinity, previous = spec.get("nodeAffinity"), old_spec.get("nodeAffinity")
+    affinity = spec.get("nodeAffinity")
+    previous = old_spec.get("nodeAffinity")
     if previous is not None and affinity != previous:
         reason = f"{IMMUTABLE_MSG}, except for updating from beta label to GA"
         errors.append(invalid_value("nodeAffinity", _format_affinity(affinity), reason))
@@ -364,8 +375,10 @@ def _get_immutable_source_fields(spec: JsonObject, old_spec: JsonObject) -> Json
 
     Adding that reference is the only allowed change to a volume's source.
     """
-    source, added = get_sources(spec), "controllerExpandSecretRef"
-    csi, previous = source.get("csi"), old_spec.get("csi")
+    source = get_sources(spec)
+    added = "controllerExpandSecretRef"
+    csi = source.get("csi")
+    previous = old_spec.get("csi")
     if csi is not None and previous is not None and added not in previous and added in csi:
         source["csi"] = {key: value for key, value in csi.items() if key != added}
     return source
@@ -399,7 +412,8 @@ DEPRECATED_VOLUMES = {
 
 
 def get_volume_warnings(obj: JsonObject) -> list[str]:
-    annotations, spec = obj["metadata"].get("annotations") or {}, obj["spec"]
+    annotations = obj["metadata"].get("annotations") or {}
+    spec = obj["spec"]
     warnings = get_deprecated_class_warnings(obj)
     if _MOUNT_OPTIONS_ANNOTATION in annotations:
         reason = 'deprecated since v1.31; use "mountOptions" attribute instead'

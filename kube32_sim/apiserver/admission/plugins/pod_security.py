@@ -349,7 +349,8 @@ def _get_policy(context: WriteContext, mode: str) -> tuple[str, str]:
     """
     namespace = context.cluster.get(NAMESPACES, "", context.namespace)
     labels = ((namespace or {}).get("metadata") or {}).get("labels") or {}
-    level, version = labels.get(_LABEL_PREFIX + mode), labels.get(f"{_LABEL_PREFIX}{mode}-version")
+    level = labels.get(_LABEL_PREFIX + mode)
+    version = labels.get(f"{_LABEL_PREFIX}{mode}-version")
     if mode == "warn" and level is None:
         level = labels.get(f"{_LABEL_PREFIX}enforce")
         version = version or labels.get(f"{_LABEL_PREFIX}enforce-version")
@@ -395,7 +396,8 @@ def _get_security_labels(namespace: JsonObject | None) -> JsonObject:
 def _validate_labels(labels: JsonObject) -> list[FieldError]:
     errors: list[FieldError] = []
     for mode in ("enforce", "audit", "warn"):
-        level, version = labels.get(_LABEL_PREFIX + mode), labels.get(f"{_LABEL_PREFIX}{mode}-version")
+        level = labels.get(_LABEL_PREFIX + mode)
+        version = labels.get(f"{_LABEL_PREFIX}{mode}-version")
         if level is not None and level not in _VALID_LEVELS:
             path = f"metadata.labels[{_LABEL_PREFIX}{mode}]"
             errors.append(invalid_value(path, level, f"must be one of {', '.join(_VALID_LEVELS)}"))
@@ -418,7 +420,8 @@ def collect_namespace_warnings(obj: JsonObject, old: JsonObject, context: WriteC
     Pods with the same violations share a warning. Pods are checked only if the update tightens the enforced level or
     changes the enforced version.
     """
-    labels, old_labels = _get_security_labels(obj), _get_security_labels(old)
+    labels = _get_security_labels(obj)
+    old_labels = _get_security_labels(old)
     level, old_level = (source.get(f"{_LABEL_PREFIX}enforce", "privileged") for source in (labels, old_labels))
     version, old_version = (source.get(f"{_LABEL_PREFIX}enforce-version", "latest") for source in (labels, old_labels))
     if _validate_labels(labels) or level not in LEVELS or (level, version) == (old_level, old_version):

@@ -43,7 +43,8 @@ def check(
         return
     applicable: list[tuple[JsonObject, ResourceList]] = []
     for quota in context.cluster.list(QUOTAS, context.namespace):
-        name, status = quota["metadata"]["name"], quota.get("status") or {}
+        name = quota["metadata"]["name"]
+        status = quota.get("status") or {}
         hard = parse_resource_list(status.get("hard")) if by_status else parse_hard_limits(quota)
         hard = {key: hard[key] for key in sorted(hard) if find_group_resource(key) == group_resource}
         if not hard or not matches_scopes(quota.get("spec") or {}, group_resource, obj):

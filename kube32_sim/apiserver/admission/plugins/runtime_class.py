@@ -27,7 +27,8 @@ def _get_runtime_class(obj: JsonObject, context: WriteContext) -> JsonObject:
 def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig) -> None:
     if verb != "create" or not config.resolve_classes:
         return
-    spec, runtime_class = obj["spec"], _get_runtime_class(obj, context)
+    spec = obj["spec"]
+    runtime_class = _get_runtime_class(obj, context)
     overhead = _get_overhead(runtime_class)
     if overhead:
         if spec.get("overhead") and not _are_quantities_equal(spec["overhead"], overhead):
@@ -92,7 +93,8 @@ def _toleration_covers(wide: JsonObject, narrow: JsonObject) -> bool:
 
 def validate(obj: JsonObject, context: WriteContext) -> None:
     """Raise a 403 ApiError if the pod's overhead differs from that of its RuntimeClass."""
-    existing, overhead = obj["spec"].get("overhead") or {}, _get_overhead(_get_runtime_class(obj, context))
+    existing = obj["spec"].get("overhead") or {}
+    overhead = _get_overhead(_get_runtime_class(obj, context))
     if overhead and not _are_quantities_equal(existing, overhead):
         raise build_forbidden_error(context, obj, _OVERHEAD_MISMATCH)
     if existing and not overhead:

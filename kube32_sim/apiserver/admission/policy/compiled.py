@@ -116,7 +116,8 @@ class CommonPolicyFields(NamedTuple):
 def compile_common_fields(obj: JsonObject) -> CommonPolicyFields:
     """Compile the fields that validating and mutating policies share."""
     spec = obj["spec"]
-    params, fail_open = spec.get("paramKind"), spec.get("failurePolicy") == "Ignore"
+    params = spec.get("paramKind")
+    fail_open = spec.get("failurePolicy") == "Ignore"
     compiler = ExpressionCompiler(params=params is not None, composed=True)
     fields = {
         "name": obj["metadata"]["name"],

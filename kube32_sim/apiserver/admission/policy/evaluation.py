@@ -54,7 +54,8 @@ def build_request_variables(request: AdmissionRequest, resource_type: ResourceTy
 
 def _build_request(request: AdmissionRequest, resource_type: ResourceType) -> JsonObject:
     """Build an `admission.k8s.io` AdmissionRequest without its UID, objects and empty fields."""
-    kind, request_kind = request.get_object_type(resource_type), request.get_object_type()
+    kind = request.get_object_type(resource_type)
+    request_kind = request.get_object_type()
     fields: JsonObject = {
         "kind": build_group_version_kind(kind),
         "resource": build_group_version_resource(resource_type),
@@ -142,7 +143,8 @@ class EvaluationContext:
 
         request = self._request
         self._authorizer_value = AuthorizerValue(request.user, self._authorizer)
-        resource_type, namespace = request.resource_type, get_namespace_name(request)
+        resource_type = request.resource_type
+        namespace = get_namespace_name(request)
         gvr = resource_type.group, resource_type.version, resource_type.plural
         attributes = AuthorizationAttributes("", *gvr, request.subresource, namespace, request.name)
         self._values["authorizer"] = self._authorizer_value.as_opaque()

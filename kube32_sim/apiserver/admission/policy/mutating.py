@@ -98,7 +98,8 @@ def apply_operations(resource_type: ResourceType, obj: JsonObject, value: Any) -
 
 
 def _format_patch_error(operation: JsonObject) -> str:
-    name, path = operation.get("op", ""), operation.get("path", "")
+    name = operation.get("op", "")
+    path = operation.get("path", "")
     if name not in ("add", "remove", "replace", "move", "copy"):
         return f"JSONPath: Unexpected kind: {name}"
     if name in ("move", "copy"):
@@ -205,7 +206,8 @@ def mutate(
 
 
 def _format_failure(failure: PolicyFailure) -> str:
-    name, binding = failure.policy.name, failure.binding
+    name = failure.policy.name
+    binding = failure.binding
     subject = f'policy "{name}"' if binding is None else f"policy '{name}' with binding '{binding.name}'"
     return f"{subject} denied request: {failure.message}"
 
@@ -256,7 +258,8 @@ def _is_too_large(patch: Any) -> bool:
 
     The CEL cost limit does not prevent this, because an expression can cheaply reference one value many times.
     """
-    size, pending = 0, [(patch, 0)]
+    size = 0
+    pending = [(patch, 0)]
     while pending:
         value, depth = pending.pop()
         if isinstance(value, str | bytes):

@@ -88,7 +88,8 @@ def _find_types_to_check(spec: JsonObject, table: ResourceTable) -> list[Resourc
 
 
 def _expand_rule(rule: JsonObject) -> Iterator[tuple[str, str, str]]:
-    groups, versions = rule.get("apiGroups") or (), rule.get("apiVersions") or ()
+    groups = rule.get("apiGroups") or ()
+    versions = rule.get("apiVersions") or ()
     if any("*" in name for name in (*groups, *versions)):
         return
     plurals = [name for name in rule.get("resources") or () if "*" not in name and "/" not in name]

@@ -64,7 +64,8 @@ def compile_validating(obj: JsonObject) -> ValidatingPolicy:
     spec = obj["spec"]
     validations = []
     for item in spec.get("validations") or ():
-        source, message_source = item["expression"], item.get("messageExpression")
+        source = item["expression"]
+        message_source = item.get("messageExpression")
         fallback = item.get("message", "").strip() or f"failed expression: {source.strip()}"
         expression = compiler.compile(source, returns=(BOOL,))
         message = compiler.compile(message_source, returns=(STRING,), authorizer=False) if message_source else None
@@ -89,7 +90,8 @@ def validate(
             if not invocation.policy.fail_open:
                 rejections.append((invocation.policy, invocation.binding, Denial(invocation.message)))
             continue
-        policy, binding = invocation.policy, invocation.binding
+        policy = invocation.policy
+        binding = invocation.binding
         assert isinstance(policy, ValidatingPolicy)
         evaluation = EvaluationContext(
             request, invocation.resource_type, authorizer, params=invocation.params, variables=policy.variables

@@ -29,7 +29,8 @@ from kube32_sim.storage.interface import Store
 from kube32_sim.version import VERSION
 
 HTTPS_PORT = 443
-_SERVICES, _ENDPOINTS = ("", "services"), ("", "endpoints")
+_SERVICES = ("", "services")
+_ENDPOINTS = ("", "endpoints")
 _SERVICE_SUFFIX = ".svc"
 
 
@@ -278,7 +279,8 @@ class WebhookClient:
 
 
 async def _read_limited_body(response: aiohttp.ClientResponse) -> bytes:
-    parts, size = [], 0
+    parts = []
+    size = 0
     async for chunk in response.content.iter_any():
         parts.append(chunk)
         size += len(chunk)

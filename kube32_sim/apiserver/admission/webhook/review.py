@@ -22,7 +22,8 @@ from kube32_sim.apiserver.admission.request import (
     build_group_version_resource,
 )
 
-GROUP, KIND = "admission.k8s.io", "AdmissionReview"
+GROUP = "admission.k8s.io"
+KIND = "AdmissionReview"
 MAX_RESPONSE_BYTES = 16 << 20  # enough for a base64-encoded patch that replaces an object of the maximum size
 UNKNOWN_VERSIONS = (
     "could not create admission objects: webhook does not accept known AdmissionReview versions (v1, v1beta1)"
@@ -45,7 +46,8 @@ class AdmissionResponse(NamedTuple):
 
 def build_review(uid: str, version: str, request: AdmissionRequest, resource_type: ResourceType) -> JsonObject:
     """Build the AdmissionReview for a request, with its objects in the version of `resource_type`."""
-    object_type, requested_type = request.get_object_type(resource_type), request.get_object_type()
+    object_type = request.get_object_type(resource_type)
+    requested_type = request.get_object_type()
     body: JsonObject = {
         "uid": uid,
         "kind": build_group_version_kind(object_type),
@@ -146,7 +148,8 @@ def _convert_response(response: JsonObject, version: str, *, mutating: bool) -> 
 
 
 def _extract_patch(response: JsonObject, version: str, *, mutating: bool) -> Any:
-    encoded, kind = response.get("patch") or "", response.get("patchType")
+    encoded = response.get("patch") or ""
+    kind = response.get("patchType")
     if not isinstance(encoded, str):
         raise _build_failed_call_error(_format_type_error(encoded, "response.patch", "[]uint8"))
     if version == "v1":
@@ -241,7 +244,9 @@ def build_patch_failed_error(reason: str) -> ApiError:
 
 def build_denied_error(name: str, status: JsonObject) -> ApiError:
     """Convert a webhook's denial to an ApiError. As in upstream, the code defaults to 400."""
-    code, reason, details = status.get("code"), status.get("reason"), status.get("details")
+    code = status.get("code")
+    reason = status.get("reason")
+    details = status.get("details")
     reason = reason if isinstance(reason, str) else ""
     message = status.get("message") or reason
     text = f"admission webhook {format_go_value(name)} denied the request" + (

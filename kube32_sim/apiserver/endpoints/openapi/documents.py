@@ -189,7 +189,8 @@ class DocumentCache:
         prefix, _, rest = name.partition("/")
         group, _, version = rest.rpartition("/") if prefix == "apis" else ("", "", rest)
         if prefix == "apis" and rest and not group:
-            group, version = version, ""
+            group = version
+            version = ""
         if not version:
             return self._build_discovery(name, group)
         resource_types = self._table.list_resource_types(group, version)

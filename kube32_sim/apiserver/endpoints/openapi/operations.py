@@ -73,7 +73,10 @@ def describe_operation(resource_type: ResourceType, verb: str, sub: Subresource 
 
 def _build_operation_id(route: _Route) -> str:
     """Return a globally unique operationId."""
-    resource_type, verb, sub, all_namespaces = route.resource_type, route.verb, route.sub, route.all_namespaces
+    resource_type = route.resource_type
+    verb = route.verb
+    sub = route.sub
+    all_namespaces = route.all_namespaces
     group = f"{convert_group_to_camel_case(resource_type.group)}{capitalize_first(resource_type.version)}"
     scope = "Namespaced" if resource_type.namespaced and not all_namespaces else ""
     suffix = capitalize_first(sub.name) if sub else ""
@@ -373,7 +376,8 @@ def _iter_paths(resource_type: ResourceType) -> Iterable[_Path]:
     verbs = resource_type.verbs
     scope = ("namespace",) if resource_type.namespaced else ()
     namespace = "{namespace}" if resource_type.namespaced else ""
-    item, item_params = build_path(resource_type, namespace, "{name}"), ("name", *scope)
+    item = build_path(resource_type, namespace, "{name}")
+    item_params = ("name", *scope)
     lists = (("list", "get"), ("create", "post"), ("deletecollection", "delete"))
     operations = [_Route(method, verb, resource_type) for verb, method in lists if verb in verbs]
     yield build_path(resource_type, namespace), scope, operations

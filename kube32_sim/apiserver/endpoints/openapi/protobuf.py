@@ -20,14 +20,22 @@ from kube32_sim.apimachinery.serializer.protobuf.wire import (
 from kube32_sim.apimachinery.types import JsonObject
 
 # Document
-_SWAGGER, _INFO, _PATHS, _DEFINITIONS, _SECURITY, _SCHEMES = 1, 2, 8, 9, 12, 13
+_SWAGGER = 1
+_INFO = 2
+_PATHS = 8
+_DEFINITIONS = 9
+_SECURITY = 12
+_SCHEMES = 13
 # SecurityDefinitionsItem, ApiKeySecurity
 _API_KEY = 2
 _API_KEY_FIELDS = {"type": 1, "name": 2, "in": 3, "description": 4}
 # Info
-_TITLE, _VERSION = 1, 2
+_TITLE = 1
+_VERSION = 2
 # Definitions, Properties, NamedSchema, NamedAny
-_ENTRY, _NAME, _VALUE = 1, 1, 2
+_ENTRY = 1
+_NAME = 1
+_VALUE = 2
 # Schema
 _SCHEMA_STRINGS = {"$ref": 1, "format": 2, "title": 3, "description": 4, "pattern": 13}
 _SCHEMA_NUMBERS = {"multipleOf": 6, "maximum": 7, "minimum": 9}
@@ -40,33 +48,47 @@ _SCHEMA_COUNTS = {
     "maxProperties": 17,
     "minProperties": 18,
 }
-_REQUIRED, _ENUM = 19, 20
-_ADDITIONAL, _TYPE, _ITEMS, _PROPERTIES, _EXTENSION = 21, 22, 23, 25, 31
+_REQUIRED = 19
+_ENUM = 20
+_ADDITIONAL = 21
+_TYPE = 22
+_ITEMS = 23
+_PROPERTIES = 25
+_EXTENSION = 31
 # Any (holds YAML text; JSON is valid YAML)
 _YAML = 2
 # AdditionalPropertiesItem: a schema or a boolean
-_SCHEMA, _BOOLEAN = 1, 2
+_SCHEMA = 1
+_BOOLEAN = 2
 # Paths: NamedPathItem
 _PATH = 2
 # PathItem
 _METHODS = {"get": 2, "put": 3, "post": 4, "delete": 5, "options": 6, "head": 7, "patch": 8}
-_PATH_PARAMETERS, _PATH_EXTENSION = 9, 10
+_PATH_PARAMETERS = 9
+_PATH_EXTENSION = 10
 # Operation
 _OPERATION_STRINGS = {"description": 3, "operationId": 5}
 _OPERATION_LISTS = {"tags": 1, "produces": 6, "consumes": 7, "schemes": 10}
-_PARAMETERS, _RESPONSES, _OPERATION_EXTENSION = 8, 9, 13
+_PARAMETERS = 8
+_RESPONSES = 9
+_OPERATION_EXTENSION = 13
 # ParametersItem, Parameter
-_PARAMETER, _BODY, _NON_BODY = 1, 1, 2
+_PARAMETER = 1
+_BODY = 1
+_NON_BODY = 2
 # BodyParameter
 _BODY_FIELDS = {"description": 1, "name": 2, "in": 3}
-_BODY_REQUIRED, _BODY_SCHEMA = 4, 5
+_BODY_REQUIRED = 4
+_BODY_SCHEMA = 5
 # NonBodyParameter: (field number of the variant, field number of `type` in that variant)
 _KINDS = {"query": (3, 6), "path": (4, 5)}
 _UNIQUE = {"query": 20, "path": 19}
 _PARAMETER_FIELDS = {"in": 2, "description": 3, "name": 4}
 _PARAMETER_REQUIRED = 1
 # ResponseValue, Response, SchemaItem
-_RESPONSE, _RESPONSE_DESCRIPTION, _RESPONSE_SCHEMA = 1, 1, 2
+_RESPONSE = 1
+_RESPONSE_DESCRIPTION = 1
+_RESPONSE_SCHEMA = 2
 
 
 def _encode_any(value: Any) -> bytes:

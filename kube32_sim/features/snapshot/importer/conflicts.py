@@ -54,8 +54,10 @@ _BOOTSTRAP_NAMES: Mapping[GroupResource, str] = {
 }
 """The names of the objects that are created automatically in every namespace, by resource."""
 _RBAC_BOOTSTRAP_LABEL = ("rbac.authorization.k8s.io", "kubernetes.io/bootstrapping", "rbac-defaults")
-_EVENTS, _NODES = ("", "events"), ("", "nodes")
-_ADDRESSES, _LEASES = ("networking.k8s.io", "ipaddresses"), ("coordination.k8s.io", "leases")
+_EVENTS = ("", "events")
+_NODES = ("", "nodes")
+_ADDRESSES = ("networking.k8s.io", "ipaddresses")
+_LEASES = ("coordination.k8s.io", "leases")
 _LEASE_NAMESPACE = "kube-node-lease"
 
 

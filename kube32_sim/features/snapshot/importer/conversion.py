@@ -24,9 +24,12 @@ from kube32_sim.features.snapshot.importer.validation import ValidatedObject
 from kube32_sim.kubelet.imported_nodes import format_runs_as_annotation
 from kube32_sim.kubelet.node_status import is_ready
 
-NODES, PODS = ("", "nodes"), ("", "pods")
-DEPLOYMENTS, DAEMON_SETS = ("apps", "deployments"), ("apps", "daemonsets")
-REPLICA_SETS, REVISIONS = ("apps", "replicasets"), ("apps", "controllerrevisions")
+NODES = ("", "nodes")
+PODS = ("", "pods")
+DEPLOYMENTS = ("apps", "deployments")
+DAEMON_SETS = ("apps", "daemonsets")
+REPLICA_SETS = ("apps", "replicasets")
+REVISIONS = ("apps", "controllerrevisions")
 
 
 @dataclass(frozen=True, slots=True)

@@ -41,7 +41,8 @@ from kube32_sim.options import DEFAULT_LIMITS, DEFAULT_PROFILE
 from kube32_sim.storage.gc_pause import pause_gc
 from kube32_sim.storage.objects import EncodedObject
 
-KIND, PLURAL = "Snapshot", "snapshots"
+KIND = "Snapshot"
+PLURAL = "snapshots"
 ExclusiveRunner = Callable[[Callable[[], Awaitable[ImportResult]]], Awaitable[ImportResult]]
 MAX_SESSIONS = 4  # concurrent imports; a further one evicts the oldest
 MAX_BYTES = 1 << 30  # staged data of all imports together
@@ -84,7 +85,8 @@ class _ImportSession:
         for line in data.split(b"\n"):
             if not line.strip():
                 continue
-            number, self.lines = self.lines, self.lines + 1
+            number = self.lines
+            self.lines = self.lines + 1
             try:
                 validated, obj = self.validator.validate(line, number)
                 self._add_object(validated, obj)
@@ -94,7 +96,8 @@ class _ImportSession:
                 field_errors += [_with_line_path(number, field_error) for field_error in invalid.field_errors]
         if field_errors:
             self.failed = True
-            self.objects, self.object_bytes = [], 0
+            self.objects = []
+            self.object_bytes = 0
         return field_errors
 
     def _add_object(self, validated: ValidatedObject, obj: JsonObject) -> None:
@@ -166,14 +169,16 @@ class SnapshotResource:
 
     async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         """Stage one part of a snapshot, and import the snapshot if this is the last part."""
-        metadata, spec = obj.get("metadata") or {}, obj.get("spec") or {}
+        metadata = obj.get("metadata") or {}
+        spec = obj.get("spec") or {}
         name = metadata.get("name", "")
         if not name:
             raise errors.invalid(
                 GROUP, KIND, "", [errors.required("metadata.name", "all parts of a snapshot must share a name")]
             )
         request = request._replace(name=name)
-        policy, time = _parse_conflict_policy(name, spec), _parse_snapshot_time(name, spec)
+        policy = _parse_conflict_policy(name, spec)
+        time = _parse_snapshot_time(name, spec)
         self._check_profile(name, spec.get("profile", ""))
         session = self._get_session(name, spec)
         data = spec.get("lines", "").encode("utf-8", "surrogatepass")

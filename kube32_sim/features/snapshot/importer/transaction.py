@@ -164,7 +164,8 @@ class ImportTransaction:
     async def run(self) -> ImportResult:
         """Import the objects. After an ApiError, `format_recovery_hint` describes how to continue."""
         self._objects.sort(key=lambda validated: get_import_rank(validated.resource_type))
-        objects, self._objects = self._objects, []
+        objects = self._objects
+        self._objects = []
         if not self._options.dry_run and objects and objects[0].resource_type.group_resource == CRD_RESOURCE:
             objects = await self._import_crds(objects)
         loaded_crds = self._result.loaded
@@ -248,7 +249,8 @@ class ImportTransaction:
         services = [validated for validated in objects if validated.resource_type.group_resource == SERVICES]
         if not services:
             return
-        imported, conflicts = {validated.key for validated in services}, list[FieldError]()
+        imported = {validated.key for validated in services}
+        conflicts = list[FieldError]()
         existing = (stored for stored in self._store.list(SERVICES) if stored.key not in imported)
         holders = {address: stored.key for stored in existing for address in get_cluster_ips(stored.get_object())}
         for validated in services:
@@ -298,7 +300,8 @@ class ImportTransaction:
     async def _import_crd(self, validated: ValidatedObject) -> None:
         """Create or update a CustomResourceDefinition and start serving its type."""
         obj = self._resolve_metadata(validated)
-        store, group_resource = self._store, CRD_RESOURCE
+        store = self._store
+        group_resource = CRD_RESOURCE
         existing = store.get(group_resource, validated.key)
         if existing is None:
             stored = (await store.create(group_resource, validated.key, obj)).stored
@@ -340,7 +343,8 @@ class ImportTransaction:
 
     async def _put_local(self, validated: ValidatedObject) -> None:
         """Store an object when there are no concurrent writers, reusing its encoding if possible."""
-        group_resource, encoded = validated.resource_type.group_resource, validated.encoded
+        group_resource = validated.resource_type.group_resource
+        encoded = validated.encoded
         if (
             encoded is None
             or not self._can_store_unchanged(validated)
@@ -410,7 +414,8 @@ class ImportTransaction:
 
     async def _put(self, validated: ValidatedObject, obj: JsonObject) -> None:
         """Create or replace an object. A concurrent write raises one of the errors that `_try_write` handles."""
-        group_resource, uid = validated.resource_type.group_resource, obj["metadata"]["uid"]
+        group_resource = validated.resource_type.group_resource
+        uid = obj["metadata"]["uid"]
         existing = self._store.get(group_resource, validated.key)
         if existing is not None and existing.uid == uid:
             await self._store.update(group_resource, validated.key, _build_replace_updater(uid, obj))

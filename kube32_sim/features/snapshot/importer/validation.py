@@ -33,7 +33,8 @@ from kube32_sim.storage.objects import NO_LABELS, EncodedObject, encode_object
 
 GroupVersionKind = tuple[str, str, str]
 
-_POD_SPEC_PATH, _TEMPLATE_SPEC_PATH = ("spec",), ("spec", "template", "spec")
+_POD_SPEC_PATH = ("spec",)
+_TEMPLATE_SPEC_PATH = ("spec", "template", "spec")
 _SPEC_PATH_BY_KIND: Mapping[tuple[str, str], tuple[str, ...]] = {
     ("", "Pod"): _POD_SPEC_PATH,
     ("", "ReplicationController"): _TEMPLATE_SPEC_PATH,
@@ -249,7 +250,8 @@ class ImportValidator:
 def _parse_type_meta(value: Any) -> tuple[str, str]:
     if not isinstance(value, dict):
         raise InvalidObjectError([FieldError("FieldValueInvalid", "", "a snapshot item must be a JSON object")])
-    api_version, kind = value.get("apiVersion"), value.get("kind")
+    api_version = value.get("apiVersion")
+    kind = value.get("kind")
     named = isinstance(api_version, str) and isinstance(kind, str) and api_version and kind
     if named and isinstance(value.get("metadata"), dict):
         return str(api_version), str(kind)

@@ -61,9 +61,11 @@ def translate_node(node: JsonObject) -> tuple[Node, list[FieldProblem]]:
     Allocatable resources serve as the capacity. A node without a zone label gets a zone of its own, and
     PreferNoSchedule taints are dropped. The returned problems mention neither the missing label nor the dropped taints.
     """
-    name, labels = node["metadata"]["name"], node["metadata"].get("labels") or {}
+    name = node["metadata"]["name"]
+    labels = node["metadata"].get("labels") or {}
     zone = labels.get(ZONE_LABEL, f"/{name}")  # cannot collide: label values contain no slash
-    taints, problems = _parse_taints(node), list(_validate_node(node))
+    taints = _parse_taints(node)
+    problems = list(_validate_node(node))
     amounts = (0, 0) if problems else get_node_allocatable(node)
     hard_taints = tuple(taint for taint in taints if taint.effect in EFFECTS)
     if (node.get("spec") or {}).get("unschedulable") and UNSCHEDULABLE not in hard_taints:
@@ -117,7 +119,8 @@ class PodTranslation:
 def translate_pod(pod: JsonObject) -> PodTranslation:
     """Convert a pod to Kestrel's model. For a pod that does not exist yet, also call `validate_new_pod`."""
     spec = pod["spec"]
-    affinity, anti = parse_required_terms(pod, "podAffinity"), parse_required_terms(pod, "podAntiAffinity")
+    affinity = parse_required_terms(pod, "podAffinity")
+    anti = parse_required_terms(pod, "podAntiAffinity")
     accounting_problems = list(_find_accounting_problems(pod))
     try:
         amounts = compute_effective_requests(pod)
@@ -183,8 +186,10 @@ def _translate_request(spec: JsonObject, amounts: tuple[int, ...]) -> Request:
 def translate_tolerations(items: Iterable[JsonObject]) -> Iterator[Toleration]:
     """Yield tolerations in Kestrel's model, skipping PreferNoSchedule, invalid and unsupported tolerations."""
     for toleration in items:
-        key, operator = toleration.get("key") or "", toleration.get("operator") or "Equal"
-        value, effect = toleration.get("value") or "", toleration.get("effect") or ""
+        key = toleration.get("key") or ""
+        operator = toleration.get("operator") or "Equal"
+        value = toleration.get("value") or ""
+        effect = toleration.get("effect") or ""
         if effect != PREFER_NO_SCHEDULE and (operator == "Exists" or (operator == "Equal" and key)):
             yield Toleration(key, operator, value, effect)
 

@@ -40,7 +40,8 @@ def compute_effective_requests(pod: JsonObject) -> tuple[int, ...]:
     During a resize, this is the maximum of the desired, allocated and actuated requests. The desired requests are
     ignored if the resize is infeasible. Raises `QuantityError` for an invalid quantity.
     """
-    spec, status = pod["spec"], pod.get("status") or {}
+    spec = pod["spec"]
+    status = pod.get("status") or {}
     totals = [_sum_requests(spec, get_container_requests_or_limits)]
     statuses = {
         entry["name"]: entry

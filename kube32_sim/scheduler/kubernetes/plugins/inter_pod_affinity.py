@@ -43,7 +43,8 @@ def filter_anti_affinity(cycle: SchedulingCycle) -> Iterator[Rejection]:
 
 def filter_existing_anti_affinity(cycle: SchedulingCycle) -> Iterator[Rejection]:
     """Reject nodes whose topology domain has a pod whose required anti-affinity matches the incoming pod."""
-    snapshot, pod = cycle.snapshot, cycle.pod
+    snapshot = cycle.snapshot
+    pod = cycle.pod
     terms = _find_terms_selecting_pod(cycle, snapshot.anti_affinity)
     # kube-scheduler skips the plugin, and so ignores nominated pods, unless it has another term to check.
     if cycle.changes and (
@@ -76,7 +77,8 @@ def score_inter_pod_affinity(cycle: SchedulingCycle, feasible: Mask) -> Numbers 
     if not any(map(np.count_nonzero, parts)):
         return None
     scores = sum(parts, cycle.snapshot.create_zero_array())
-    lowest, highest = int(scores[feasible].min()), int(scores[feasible].max())
+    lowest = int(scores[feasible].min())
+    highest = int(scores[feasible].max())
     return (MAX_SCORE * ((scores - lowest) / max(highest - lowest, 1))).astype(np.int64)
 
 
@@ -120,7 +122,8 @@ def _resolve_namespaces(cycle: SchedulingCycle, term: PodTerm) -> PodTerm:
 
 
 def _find_terms_selecting_pod(cycle: SchedulingCycle, terms: Iterable[PodTerm]) -> set[PodTerm]:
-    pod, labels = cycle.pod, _get_namespace_labels(cycle, cycle.pod.namespace)
+    pod = cycle.pod
+    labels = _get_namespace_labels(cycle, cycle.pod.namespace)
     return {
         term
         for term in terms

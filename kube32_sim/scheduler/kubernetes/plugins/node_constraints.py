@@ -117,7 +117,8 @@ def compute_node_affinity_mask(cycle: SchedulingCycle) -> Mask:
 
 
 def _match_nodes(snapshot: Snapshot, selector: Labels, terms: tuple[NodeTerm, ...] | None) -> Mask:
-    matching, required = ~snapshot.select_all_nodes(), dict(selector).items()
+    matching = ~snapshot.select_all_nodes()
+    required = dict(selector).items()
     for name in find_allowed_node_names(terms) or snapshot.names:
         if (node := snapshot.nodes.get(name)) and required <= node.labels.items():
             matching[snapshot.rows[name]] = terms is None or any(term.matches(name, node.labels) for term in terms)

@@ -157,7 +157,8 @@ def score_image_locality(cycle: SchedulingCycle, feasible: Mask) -> Numbers:
 
 
 def _score_images(snapshot: Snapshot, images: tuple[str, ...]) -> Numbers:
-    total, limit = snapshot.create_zero_array(), MAX_IMAGE_BYTES * max(len(images), 1)
+    total = snapshot.create_zero_array()
+    limit = MAX_IMAGE_BYTES * max(len(images), 1)
     for image in images:
         sizes = snapshot.map_nodes(_get_image_size, image)
         total += (sizes * (np.count_nonzero(sizes) / len(sizes))).astype(np.int64)

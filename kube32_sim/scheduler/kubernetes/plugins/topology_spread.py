@@ -27,12 +27,11 @@ def filter_topology_spread(cycle: SchedulingCycle) -> Iterator[Rejection]:
     constraints = [constraint for constraint in _list_constraints(cycle) if constraint.required]
     if not constraints:
         return
-    labeled, remaining = _select_labeled_nodes(cycle, constraints), cycle.snapshot.select_all_nodes()
+    labeled = _select_labeled_nodes(cycle, constraints)
+    remaining = cycle.snapshot.select_all_nodes()
     for constraint in constraints:
-        topology, eligible = (
-            cycle.snapshot.get_topology(constraint.topology_key),
-            _select_eligible_nodes(cycle, constraint, labeled),
-        )
+        topology = cycle.snapshot.get_topology(constraint.topology_key)
+        eligible = _select_eligible_nodes(cycle, constraint, labeled)
         counts = topology.sum_by_domain(_count_pods(cycle, constraint) * eligible)
         minimum = counts[eligible].min() if topology.count_domains(eligible) >= constraint.min_domains else 0
         skewed = counts + constraint.selector.matches(cycle.pod.pod_labels) - minimum > constraint.max_skew
@@ -57,7 +56,8 @@ def score_topology_spread(cycle: SchedulingCycle, feasible: Mask) -> Numbers | N
     if not constraints:
         return None
     labeled = _select_labeled_nodes(cycle, explicit)
-    scored, crowding = feasible & labeled, np.zeros(len(feasible))
+    scored = feasible & labeled
+    crowding = np.zeros(len(feasible))
     if not scored.any():
         return cycle.snapshot.create_zero_array()
     for constraint in constraints:
@@ -73,7 +73,8 @@ def score_topology_spread(cycle: SchedulingCycle, feasible: Mask) -> Numbers | N
         crowding += (counts * log(domains + 2) + (constraint.max_skew - 1)) * topology.labeled
     rounded = (crowding + 0.5).astype(np.int64)
     candidates = rounded[scored]
-    lowest, highest = int(candidates.min()), int(candidates.max())
+    lowest = int(candidates.min())
+    highest = int(candidates.max())
     return np.where(scored, MAX_SCORE * (highest + lowest - rounded) // highest if highest else MAX_SCORE, 0)
 
 
@@ -88,7 +89,8 @@ def _list_constraints(cycle: SchedulingCycle) -> Sequence[SpreadConstraint]:
 
 def _deduce_selector(cycle: SchedulingCycle) -> LabelSelector | None:
     """Return the selector of default constraints: pods with the same Services and controller. None if there is none."""
-    pod, cache = cycle.pod, cycle.snapshot.cache
+    pod = cycle.pod
+    cache = cycle.snapshot.cache
     labels: dict[str, str] = {}
     requirements: tuple[Requirement, ...] = ()
     for service in cache.get_objects("Service", pod.namespace).values():

@@ -84,7 +84,8 @@ def validate_containers(containers: Sequence[JsonObject], pod: PodContext, path:
 
 def _validate_restart_policy(container: JsonObject, path: str) -> list[FieldError]:
     """Validate a container's `restartPolicy` and `restartPolicyRules`."""
-    policy, rules = container.get("restartPolicy"), container.get("restartPolicyRules") or ()
+    policy = container.get("restartPolicy")
+    rules = container.get("restartPolicyRules") or ()
     errors: list[FieldError] = []
     if policy is None:
         if rules:
@@ -97,13 +98,15 @@ def _validate_restart_policy(container: JsonObject, path: str) -> list[FieldErro
 
 
 def _validate_restart_rule(rule: JsonObject, path: str) -> list[FieldError]:
-    action, codes = rule.get("action", ""), rule.get("exitCodes")
+    action = rule.get("action", "")
+    codes = rule.get("exitCodes")
     errors: list[FieldError] = []
     if action not in ("Restart", "RestartAllContainers"):
         errors.append(not_supported(f"{path}.action", action, ("Restart", "RestartAllContainers")))
     if codes is None:
         return [*errors, required(f"{path}.exitCodes", "must be specified")]
-    operator, values = codes.get("operator", ""), codes.get("values") or ()
+    operator = codes.get("operator", "")
+    values = codes.get("values") or ()
     if operator not in ("In", "NotIn"):
         errors.append(not_supported(f"{path}.exitCodes.operator", operator, ("In", "NotIn")))
     return errors + validate_max_items(values, f"{path}.exitCodes.values", _MAX_EXIT_CODES)
@@ -271,7 +274,8 @@ def _validate_resize_policy(policies: Sequence[JsonObject], restart_policy: str,
     errors: list[FieldError] = []
     seen: set[str] = set()
     for index, policy in enumerate(policies):
-        resource, restart = policy.get("resourceName", ""), policy.get("restartPolicy", "")
+        resource = policy.get("resourceName", "")
+        restart = policy.get("restartPolicy", "")
         if resource in seen:
             errors.append(duplicate(f"{path}[{index}]", resource))
         seen.add(resource)

@@ -91,7 +91,8 @@ def _validate_value_from(variable: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_key_reference(reference: JsonObject, path: str) -> list[FieldError]:
-    name, key = reference.get("name", ""), reference.get("key")
+    name = reference.get("name", "")
+    key = reference.get("key")
     errors = validate_format(name, validate_dns1123_subdomain, f"{path}.name")
     return errors + validate_required(key, validate_config_map_key, f"{path}.key")
 
@@ -117,7 +118,8 @@ def validate_file_key_ref_volumes(spec: JsonObject, path: str) -> list[FieldErro
                 continue
             if volumes is None:
                 volumes = {volume.get("name", ""): volume for volume in spec.get("volumes") or ()}
-            name, name_path = reference.get("volumeName", ""), f"{subpath}.env[{index}].valueFrom.fileKeyRef.volumeName"
+            name = reference.get("volumeName", "")
+            name_path = f"{subpath}.env[{index}].valueFrom.fileKeyRef.volumeName"
             if name not in volumes:
                 errors.append(not_found_field(name_path, name))
             elif "emptyDir" not in volumes[name]:
@@ -127,7 +129,8 @@ def validate_file_key_ref_volumes(spec: JsonObject, path: str) -> list[FieldErro
 
 def validate_field_reference(reference: JsonObject, fields: Collection[str], path: str) -> list[FieldError]:
     """Validate that a downward API `fieldRef` selects one of `fields`, or a single label or annotation."""
-    version, field = reference.get("apiVersion"), reference.get("fieldPath")
+    version = reference.get("apiVersion")
+    field = reference.get("fieldPath")
     if not version:
         return [required(f"{path}.apiVersion")]
     if not field:

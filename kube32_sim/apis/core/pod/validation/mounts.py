@@ -27,7 +27,8 @@ def validate_mounts(
     errors: list[FieldError] = []
     seen: set[str] = set()
     for index, mount in enumerate(mounts):
-        name, target = mount.get("name", ""), mount.get("mountPath", "")
+        name = mount.get("name", "")
+        target = mount.get("mountPath", "")
         if name and target and name in volumes and target not in seen and len(mount) == 2 and not devices:
             seen.add(target)
             continue
@@ -122,7 +123,9 @@ def validate_devices(
     names: set[str] = set()
     paths: set[str] = set()
     for index, device in enumerate(devices):
-        item_path, name, target = f"{path}[{index}]", device.get("name", ""), device.get("devicePath", "")
+        item_path = f"{path}[{index}]"
+        name = device.get("name", "")
+        target = device.get("devicePath", "")
         errors += _validate_device_name(name, names, volumes, f"{item_path}.name")
         if not target:
             errors.append(required(f"{item_path}.devicePath"))

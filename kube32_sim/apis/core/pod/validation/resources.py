@@ -168,7 +168,8 @@ def _validate_claims(claims: Collection[JsonObject], pod_claims: Collection[str]
     errors: list[FieldError] = []
     seen: set[str] = set()
     for index, claim in enumerate(claims):
-        subpath, name = f"{path}[{index}]", claim.get("name", "")
+        subpath = f"{path}[{index}]"
+        name = claim.get("name", "")
         if not name:
             errors.append(required(subpath))
             continue
@@ -201,7 +202,8 @@ def validate_pod_resource_claims(claims: Collection[JsonObject], path: str) -> l
     errors: list[FieldError] = []
     seen: set[str] = set()
     for index, claim in enumerate(claims):
-        subpath, name = f"{path}[{index}]", claim.get("name", "")
+        subpath = f"{path}[{index}]"
+        name = claim.get("name", "")
         sources = [field for field in _CLAIM_SOURCES if claim.get(field) is not None]
         if not name:
             errors.append(required(f"{subpath}.name"))
@@ -230,7 +232,8 @@ def validate_pod_resources(spec: JsonObject, claim_names: Collection[str], path:
     if resources.get("claims") is not None:
         errors.append(forbidden_field(f"{path}.claims", "claims may not be set for Resources at pod-level"))
     errors += validate_resources(resources, claim_names, path, _validate_pod_resource_name)
-    requests, limits = parse_resource_list(resources.get("requests")), parse_resource_list(resources.get("limits"))
+    requests = parse_resource_list(resources.get("requests"))
+    limits = parse_resource_list(resources.get("limits"))
     huge_pages = {name: amount for name, amount in limits.items() if is_huge_page(name)}
     for kind, amounts in (("requests", requests), ("limits", huge_pages)):
         totals = aggregate_resources(spec, kind)

@@ -40,8 +40,10 @@ def validate_tolerations(tolerations: Sequence[JsonObject], path: str) -> list[F
 
 
 def _validate_toleration(toleration: JsonObject, path: str) -> list[FieldError]:
-    key, operator = toleration.get("key", ""), toleration.get("operator", "")
-    effect, value = toleration.get("effect", ""), toleration.get("value", "")
+    key = toleration.get("key", "")
+    operator = toleration.get("operator", "")
+    effect = toleration.get("effect", "")
+    value = toleration.get("value", "")
     errors: list[FieldError] = []
     if key:
         errors += validate_format(key, validate_qualified_name, f"{path}.key")
@@ -110,7 +112,8 @@ def _validate_node_term(term: JsonObject, check_values: bool, path: str) -> list
 
 
 def _validate_field_requirement(requirement: JsonObject, path: str) -> list[FieldError]:
-    key, operator = requirement.get("key", ""), requirement.get("operator", "")
+    key = requirement.get("key", "")
+    operator = requirement.get("operator", "")
     values = requirement.get("values") or ()
     errors: list[FieldError] = []
     if operator not in ("In", "NotIn"):
@@ -140,11 +143,13 @@ def _validate_pod_term(term: JsonObject, path: str) -> list[FieldError]:
     errors += validate_label_selector(term.get("namespaceSelector"), f"{path}.namespaceSelector")
     for namespace in term.get("namespaces") or ():
         errors += validate_format(namespace, validate_dns1123_label, f"{path}.namespace")
-    keys, mismatch_keys = term.get("matchLabelKeys") or (), term.get("mismatchLabelKeys") or ()
+    keys = term.get("matchLabelKeys") or ()
+    mismatch_keys = term.get("mismatchLabelKeys") or ()
     errors += _validate_label_keys(keys, term.get("labelSelector"), f"{path}.matchLabelKeys")
     errors += _validate_label_keys(mismatch_keys, term.get("labelSelector"), f"{path}.mismatchLabelKeys")
     errors += _validate_merged_label_keys(keys, term.get("labelSelector"), path)
-    reason, excluded = "exists in both matchLabelKeys and mismatchLabelKeys", set(mismatch_keys)
+    reason = "exists in both matchLabelKeys and mismatchLabelKeys"
+    excluded = set(mismatch_keys)
     errors += [
         invalid_value(f"{path}.matchLabelKeys[{i}]", key, reason) for i, key in enumerate(keys) if key in excluded
     ]
@@ -187,7 +192,8 @@ def validate_spread_constraints(constraints: Sequence[JsonObject], path: str) ->
     remaining = Counter((item.get("topologyKey", ""), item.get("whenUnsatisfiable", "")) for item in constraints)
     for index, constraint in enumerate(constraints):
         item_path = f"{path}[{index}]"
-        key, action = constraint.get("topologyKey", ""), constraint.get("whenUnsatisfiable", "")
+        key = constraint.get("topologyKey", "")
+        action = constraint.get("whenUnsatisfiable", "")
         skew = constraint.get("maxSkew", 0)
         if skew <= 0:
             errors.append(invalid_value(f"{item_path}.maxSkew", skew, "must be greater than zero"))
@@ -214,7 +220,8 @@ def _validate_spread_options(constraint: JsonObject, action: str, path: str) -> 
     for field in ("nodeAffinityPolicy", "nodeTaintsPolicy"):
         if field in constraint and constraint[field] not in ("Honor", "Ignore"):
             errors.append(not_supported(f"{path}.{field}", constraint[field], ("Honor", "Ignore")))
-    keys, selector = constraint.get("matchLabelKeys") or (), constraint.get("labelSelector")
+    keys = constraint.get("matchLabelKeys") or ()
+    selector = constraint.get("labelSelector")
     errors += _validate_label_keys(keys, selector, f"{path}.matchLabelKeys")
     errors += _validate_merged_label_keys(keys, selector, path)
     return errors + validate_label_selector(constraint.get("labelSelector"), f"{path}.labelSelector")

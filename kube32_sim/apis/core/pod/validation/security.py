@@ -59,7 +59,8 @@ def validate_windows_options(options: JsonObject | None, path: str) -> list[Fiel
     if options is None:
         return []
     errors: list[FieldError] = []
-    name, credential = options.get("gmsaCredentialSpecName"), options.get("gmsaCredentialSpec")
+    name = options.get("gmsaCredentialSpecName")
+    credential = options.get("gmsaCredentialSpec")
     if name is not None:
         errors += validate_format(name, validate_dns1123_subdomain, f"{path}.gmsaCredentialSpecName")
     if credential is not None:
@@ -251,7 +252,8 @@ def _validate_enum(parent: JsonObject, field: str, supported: tuple[str, ...], p
 def _validate_seccomp(profile: JsonObject | None, path: str) -> list[FieldError]:
     if profile is None:
         return []
-    kind, local = profile.get("type", ""), profile.get("localhostProfile")
+    kind = profile.get("type", "")
+    local = profile.get("localhostProfile")
     errors: list[FieldError] = []
     if not kind:
         errors.append(required(f"{path}.type", "type is required when seccompProfile is set"))
@@ -271,7 +273,8 @@ def _validate_seccomp(profile: JsonObject | None, path: str) -> list[FieldError]
 def _validate_app_armor(profile: JsonObject | None, path: str) -> list[FieldError]:
     if profile is None:
         return []
-    kind, local = profile.get("type", ""), profile.get("localhostProfile")
+    kind = profile.get("type", "")
+    local = profile.get("localhostProfile")
     subpath = f"{path}.localhostProfile"
     if not kind:
         return [required(f"{path}.type", "type is required when appArmorProfile is set")]
@@ -296,7 +299,8 @@ def _validate_sysctls(sysctls: list[JsonObject], spec: JsonObject, path: str) ->
     errors: list[FieldError] = []
     seen: set[str] = set()
     for index, sysctl in enumerate(sysctls):
-        subpath, name = f"{path}[{index}].name", sysctl.get("name", "")
+        subpath = f"{path}[{index}].name"
+        name = sysctl.get("name", "")
         if not name:
             errors.append(required(subpath))
         elif len(name) > 253 or not _is_sysctl(name):

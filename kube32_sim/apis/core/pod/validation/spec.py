@@ -93,7 +93,8 @@ def validate_pod_object(pod: JsonObject, exempt: Collection[str] = ()) -> list[F
 
     An invalid pod deletion cost is allowed if its annotation key is in `exempt`.
     """
-    spec, metadata = pod["spec"], pod["metadata"]
+    spec = pod["spec"]
+    metadata = pod["metadata"]
     errors: list[FieldError] = []
     if annotations := metadata.get("annotations"):
         errors += validate_pod_annotations(annotations, spec, "metadata.annotations", exempt)
@@ -128,7 +129,8 @@ def _validate_token_volumes(spec: JsonObject) -> list[FieldError]:
 
 def validate_pod_template(template: JsonObject, path: str) -> list[FieldError]:
     """Validate a PodTemplateSpec."""
-    metadata, spec = template.get("metadata") or {}, template.get("spec") or {}
+    metadata = template.get("metadata") or {}
+    spec = template.get("spec") or {}
     annotations = metadata.get("annotations")
     errors = validate_template_metadata(metadata, path)
     if annotations:

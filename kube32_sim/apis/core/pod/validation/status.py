@@ -33,9 +33,12 @@ _HEALTH_STATES = ("Healthy", "Unhealthy", "Unknown")
 def validate_pod_status(new: JsonObject, old: JsonObject) -> list[FieldError]:
     """Validate a write to a pod's status subresource."""
     errors = validate_annotation_changes(new, old)
-    status, old_status, spec = new.get("status", {}), old.get("status", {}), old["spec"]
+    status = new.get("status", {})
+    old_status = old.get("status", {})
+    spec = old["spec"]
     for index, condition in enumerate(status.get("conditions") or ()):
-        kind, subpath = condition.get("type", ""), f"status.conditions[{index}]"
+        kind = condition.get("type", "")
+        subpath = f"status.conditions[{index}]"
         errors += _validate_generation(condition, subpath)
         if kind not in _SYSTEM_CONDITIONS:
             errors += validate_format(kind, validate_qualified_name, f"{subpath}.Type")
@@ -138,7 +141,8 @@ def _validate_claims(statuses: Sequence[JsonObject], spec: JsonObject) -> list[F
     errors: list[FieldError] = []
     seen: set[str] = set()
     for index, status in enumerate(statuses):
-        subpath, name = f"status.resourceClaimStatuses[{index}].name", status.get("name", "")
+        subpath = f"status.resourceClaimStatuses[{index}].name"
+        name = status.get("name", "")
         if name not in names:
             errors.append(invalid_value(subpath, name, "must match the name of an entry in `spec.resourceClaims`"))
         if name in seen:
@@ -152,7 +156,8 @@ def _validate_claims(statuses: Sequence[JsonObject], spec: JsonObject) -> list[F
 
 def _validate_extended_resource_claim(status: JsonObject, spec: JsonObject) -> list[FieldError]:
     """Validate that `extendedResourceClaimStatus` maps existing container requests to claim requests."""
-    path, mappings = "status.extendedResourceClaimStatus", status.get("requestMappings") or ()
+    path = "status.extendedResourceClaimStatus"
+    mappings = status.get("requestMappings") or ()
     errors = [] if mappings else [required(f"{path}.requestMappings", "at least one request mapping is required")]
     containers = {item.get("name", ""): item for field in reversed(_CONTAINER_FIELDS) for item in spec.get(field) or ()}
     seen: set[tuple[str, ...]] = set()
@@ -170,7 +175,8 @@ def _validate_extended_resource_claim(status: JsonObject, spec: JsonObject) -> l
                 duplicate(f"{subpath}.{field}", value) for field, value in zip(_MAPPING_FIELDS, key, strict=True)
             ]
         seen.add(key)
-    subpath, name = f"{path}.resourceClaimName", status.get("resourceClaimName", "")
+    subpath = f"{path}.resourceClaimName"
+    name = status.get("resourceClaimName", "")
     return errors + validate_required(name, validate_dns1123_subdomain, subpath)
 
 
@@ -185,7 +191,8 @@ _NO_REQUEST_MSG = (
 def _validate_addresses(addresses: Sequence[JsonObject], old: Sequence[JsonObject], path: str) -> list[FieldError]:
     """Validate a list of IPs with at most one per family. Invalid IPs that are already stored are tolerated."""
     errors: list[FieldError] = []
-    texts, existing = [item.get("ip", "") for item in addresses], {item.get("ip", "") for item in old}
+    texts = [item.get("ip", "") for item in addresses]
+    existing = {item.get("ip", "") for item in old}
     for index, text in enumerate(texts):
         if text not in existing:
             errors += validate_ip(text, f"{path}[{index}]")
@@ -210,7 +217,8 @@ def _validate_container_users(statuses: Sequence[JsonObject], spec: JsonObject, 
     windows = (spec.get("os") or {}).get("name") == "windows"
     errors: list[FieldError] = []
     for index, status in enumerate(statuses):
-        user, subpath = (status.get("user") or {}).get("linux"), f"{path}[{index}].user.linux"
+        user = (status.get("user") or {}).get("linux")
+        subpath = f"{path}[{index}].user.linux"
         if user is not None and windows:
             errors.append(forbidden_field(subpath, "cannot be set for a windows pod"))
         elif user is not None:
@@ -257,7 +265,8 @@ def _validate_resource_is_requested(name: str, container: JsonObject, path: str)
             "'claim:<claimName>' if request is empty"
         )
     else:
-        names, reason = set(resources.get("requests") or ()), "must match one of the container's resource requests"
+        names = set(resources.get("requests") or ())
+        reason = "must match one of the container's resource requests"
     return [] if name in names else [invalid_value(path, name, reason)]
 
 
@@ -265,7 +274,8 @@ def _validate_resource_health(resources: Sequence[JsonObject], path: str) -> lis
     errors: list[FieldError] = []
     seen: set[str] = set()
     for index, resource in enumerate(resources):
-        health, identifier = resource.get("health", ""), resource.get("resourceID", "")
+        health = resource.get("health", "")
+        identifier = resource.get("resourceID", "")
         if health not in _HEALTH_STATES:
             errors.append(not_supported(f"{path}[{index}].health", health, _HEALTH_STATES))
         if identifier in seen:

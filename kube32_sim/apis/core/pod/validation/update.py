@@ -37,7 +37,8 @@ _ONLY_ADDITIONS_MSG = "only additions are allowed (no mutations or deletions)"
 def validate_pod_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
     """Validate an updated pod and reject changes to the immutable fields of its spec."""
     errors = validate_annotation_changes(new, old)
-    spec, old_spec = new["spec"], old["spec"]
+    spec = new["spec"]
+    old_spec = old["spec"]
     if spec == old_spec:  # Upstream validates annotations twice and reports their errors twice.
         annotations = new["metadata"].get("annotations") or {}
         if annotations == (old["metadata"].get("annotations") or {}):
@@ -180,13 +181,15 @@ def _revert_node_constraints(reverted: JsonObject, old: JsonObject) -> list[Fiel
     Return field errors if the update did anything but narrow the node selector or the required node affinity.
     """
     errors: list[FieldError] = []
-    selector, before = reverted.get("nodeSelector") or {}, old.get("nodeSelector") or {}
+    selector = reverted.get("nodeSelector") or {}
+    before = old.get("nodeSelector") or {}
     if any(selector.get(key) != value for key, value in before.items()):
         reason = "only additions to spec.nodeSelector are allowed (no mutations or deletions)"
         errors.append(invalid_value("spec.nodeSelector", format_map(selector), reason))
     _restore_field(reverted, old, "nodeSelector")
     affinity = dict(reverted.get("affinity") or {})
-    current, previous = affinity.pop("nodeAffinity", None), (old.get("affinity") or {}).get("nodeAffinity")
+    current = affinity.pop("nodeAffinity", None)
+    previous = (old.get("affinity") or {}).get("nodeAffinity")
     if current != previous:
         errors += _validate_affinity_only_narrowed(current or {}, previous or {})
         if previous is not None:
@@ -254,7 +257,8 @@ def validate_resize(new: JsonObject, old: JsonObject) -> list[FieldError]:
 
     CPU and memory requests and limits may be changed but not removed, and the pod's QoS class must stay the same.
     """
-    spec, old_spec = new["spec"], old["spec"]
+    spec = new["spec"]
+    old_spec = old["spec"]
     if MIRROR_POD_ANNOTATION in (old["metadata"].get("annotations") or {}):
         return [forbidden_field("[]", "static pods cannot be resized")]
     if (old_spec.get("os") or {}).get("name") == "windows":
@@ -300,7 +304,8 @@ def _validate_same_containers(new: Sequence[JsonObject], old: Sequence[JsonObjec
 
 def _validate_pod_level_resize(new: JsonObject, old: JsonObject) -> list[FieldError]:
     """Validate a resize of pod-level resources."""
-    resources, before = new.get("resources"), old.get("resources")
+    resources = new.get("resources")
+    before = old.get("resources")
     if before is not None and resources is None:
         return [forbidden_field("spec.resources", "pod-level resources cannot be removed")]
     errors = _validate_resources_not_removed(new, old, "spec.resources", "pod-level resource")
@@ -316,7 +321,8 @@ def _validate_pod_level_resize(new: JsonObject, old: JsonObject) -> list[FieldEr
 def _validate_resources_not_removed(
     new: JsonObject, old: JsonObject, path: str, subject: str = "resource"
 ) -> list[FieldError]:
-    resources, before = new.get("resources") or {}, old.get("resources") or {}
+    resources = new.get("resources") or {}
+    before = old.get("resources") or {}
     return [
         forbidden_field(f"{path}.{kind}", f"{subject} {kind} cannot be removed")
         for kind in ("requests", "limits")

@@ -141,7 +141,8 @@ def validate_portal_length(source: JsonObject, volume: str, path: str, reported_
 
 
 def _validate_flocker(source: JsonObject, path: str) -> list[FieldError]:
-    name, uid = source.get("datasetName", ""), source.get("datasetUUID", "")
+    name = source.get("datasetName", "")
+    uid = source.get("datasetUUID", "")
     errors: list[FieldError] = []
     if not name and not uid:
         errors.append(required(path, "one of datasetName and datasetUUID is required"))
@@ -171,7 +172,8 @@ def _validate_quobyte(source: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_fibre_channel(source: JsonObject, path: str) -> list[FieldError]:
-    names, identifiers = source.get("targetWWNs") or [], source.get("wwids") or []
+    names = source.get("targetWWNs") or []
+    identifiers = source.get("wwids") or []
     errors: list[FieldError] = []
     if not names and not identifiers:
         errors.append(required(f"{path}.targetWWNs", "must specify either targetWWNs or wwids, but not both"))
@@ -197,7 +199,9 @@ def _validate_flex_volume(source: JsonObject, path: str) -> list[FieldError]:
 
 def _validate_azure_disk(source: JsonObject, path: str) -> list[FieldError]:
     errors = require_fields("diskName", "diskURI")(source, path)
-    caching, kind, uri = source.get("cachingMode"), source.get("kind"), source.get("diskURI", "")
+    caching = source.get("cachingMode")
+    kind = source.get("kind")
+    uri = source.get("diskURI", "")
     if caching is not None and caching not in _CACHING_MODES:
         errors.append(not_supported(f"{path}.cachingMode", caching, _CACHING_MODES))
     if kind is not None and kind not in _DISK_KINDS:

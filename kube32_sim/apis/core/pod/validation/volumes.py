@@ -66,7 +66,8 @@ def validate_volume_source(volume: JsonObject, pod_name: str, path: str, *, is_p
     if not kinds:
         return [required(path, "must specify a volume type")]
     errors: list[FieldError] = []
-    first, name = kinds[0], volume.get("name", "")
+    first = kinds[0]
+    name = volume.get("name", "")
     check = _VALIDATORS.get(first)
     if check is not None:
         errors += check(volume[first] or {}, f"{path}.{_VALIDATION_PATHS.get(first, first)}")
@@ -213,7 +214,8 @@ def _validate_ephemeral_volume(source: JsonObject, path: str) -> list[FieldError
     template = source.get("volumeClaimTemplate")
     if template is None:
         return [required(f"{path}.volumeClaimTemplate")]
-    subpath, metadata = f"{path}.volumeClaimTemplate", template.get("metadata") or {}
+    subpath = f"{path}.volumeClaimTemplate"
+    metadata = template.get("metadata") or {}
     errors = validate_claim_template_metadata(metadata, f"{subpath}.metadata")
     return errors + validate_claim(template.get("spec") or {}, f"{subpath}.spec")
 

@@ -81,7 +81,8 @@ def _get_spec_warnings(spec: bytes) -> tuple[str, ...]:
 def get_pod_template_warnings(template: JsonObject, path: str) -> list[str]:
     """Return the warnings for a pod template at `path`, or for a Pod if `path` is empty."""
     prefix = f"{path}." if path else ""
-    spec, metadata = template.get("spec") or {}, template.get("metadata") or {}
+    spec = template.get("spec") or {}
+    metadata = template.get("metadata") or {}
     warnings: list[str] = []
     if "nodeSelector" in spec or "affinity" in spec or "topologySpreadConstraints" in spec:
         warnings += _get_placement_warnings(spec, f"{prefix}spec")
@@ -127,7 +128,8 @@ def _get_annotation_warnings(container: JsonObject, annotations: JsonObject, pat
     The AppArmor warning is omitted if `has_profile` is true. That is the case for a template with a pod-level profile,
     and for a Pod, which `get_app_armor_warnings` covers.
     """
-    name, security = container.get("name", ""), container.get("securityContext") or {}
+    name = container.get("name", "")
+    security = container.get("securityContext") or {}
     warnings: list[str] = []
     if f"{SECCOMP_CONTAINER}{name}" in annotations and "seccompProfile" not in security:
         warnings.append(f"{path}[{SECCOMP_CONTAINER}{name}]: {_SECCOMP_WARNING}")
@@ -168,7 +170,8 @@ def _get_placement_warnings(spec: JsonObject, path: str) -> list[str]:
             term.get("preference") or {}, f"{subpath}.{_PREFERRED}[{index}].preference", check_values=True
         )
     for index, constraint in enumerate(spec.get("topologySpreadConstraints") or ()):
-        location, key = f"{path}.topologySpreadConstraints[{index}]", constraint.get("topologyKey", "")
+        location = f"{path}.topologySpreadConstraints[{index}]"
+        key = constraint.get("topologyKey", "")
         if key in DEPRECATED_NODE_LABELS:
             warnings.append(f"{location}.topologyKey: {key} is {DEPRECATED_NODE_LABELS[key]}")
         if constraint.get("labelSelector") is None:
@@ -234,7 +237,8 @@ def _get_env_warnings(variables: Sequence[JsonObject], path: str) -> list[str]:
     warnings: list[str] = []
     seen: set[str] = set()
     for index, variable in enumerate(variables):
-        name, value = variable.get("name", ""), variable.get("value", "")
+        name = variable.get("name", "")
+        value = variable.get("value", "")
         if name in seen:
             reference = f"$({name})"
             if "valueFrom" in variable or value == reference or reference not in value:
@@ -270,7 +274,8 @@ def _get_port_name_warnings(containers: list[tuple[JsonObject, str]]) -> list[st
     first: dict[str, str] = {}
     for container, path in containers:
         for index, port in enumerate(container.get("ports") or ()):
-            name, subpath = port.get("name"), f"{path}.ports[{index}]"
+            name = port.get("name")
+            subpath = f"{path}.ports[{index}]"
             if not name:
                 continue
             other = first.setdefault(name, subpath)
