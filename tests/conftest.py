@@ -37,8 +37,7 @@ settings.register_profile(
 )
 settings.register_profile("quick", settings.get_profile("reproducible"), max_examples=20)
 settings.load_profile("reproducible")
-# A collection mostly frees the clusters of earlier tests. The running one survives it, and must be scanned again.
-gc.set_threshold(100_000, 20, 50)
+gc.set_threshold(100_000, 20, 50)  # Frequent garbage collections slow down the import of the test modules.
 os.environ.setdefault("GOGC", "400")  # With Go's default, each kubectl command takes a quarter more CPU time.
 
 
