@@ -229,9 +229,9 @@ _NON_NEGATIVE_FIELDS = (
     "maxFailedIndexes",
 )
 _MAX_INDEXES = 100_000
+# If a Job with backoffLimitPerIndex exceeds the first limit, the second caps its parallelism and maxFailedIndexes.
 _COMPLETIONS_SOFT_LIMIT = 100_000
 _LIMIT_FOR_HIGH_COMPLETIONS = 10_000
-"""If a Job with backoffLimitPerIndex exceeds the first limit, the second caps its parallelism and maxFailedIndexes."""
 
 
 def validate_job(job: JsonObject) -> list[FieldError]:

@@ -22,11 +22,11 @@ MAX_ENTRIES = 20_000  # 5 to 15 MB when full
 PODS = ("", "pods")
 NODE_NAME = "spec.nodeName"
 
+# Journal actions. DELETED means that graceful deletion started, and REMOVED that the object left the store.
 CREATED = "created"
 CHANGED = "changed"
 DELETED = "deleted"
 REMOVED = "removed"
-"""Journal actions. DELETED means that graceful deletion started, and REMOVED that the object left the store."""
 
 
 class FieldChange(NamedTuple):

@@ -20,10 +20,10 @@ from kube32_sim.apis.apiextensions.validation.nodes import (
     is_trivial,
 )
 
+# Schema levels, worded as in the error for a missing type.
 _ROOT = "at the root"
 _ITEM = "for specified array items"
 _FIELD = "for specified object fields"
-"""Schema levels, worded as in the error for a missing type."""
 _INT_OR_STRING_ANY_OF = [{"type": "integer"}, {"type": "string"}]
 _IF_EMBEDDED_MSG = "must be object if x-kubernetes-embedded-resource is true"
 _INT_OR_STRING_MSG = "must be false if x-kubernetes-int-or-string is true"
