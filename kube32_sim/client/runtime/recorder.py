@@ -30,7 +30,7 @@ YIELD_EVERY = 16  # events written between yields to the event loop
 MAX_NAME_LENGTH = 253
 MAX_NOTE_BYTES = 1024  # limit on the message of an event that has an eventTime
 
-EventKey = tuple[str, ...]
+EventKey = int
 
 
 @dataclass(slots=True, eq=False)
@@ -46,10 +46,13 @@ class _CachedEvent:
 
 
 def _build_event_key(emit: Emit) -> EventKey:
-    """Return the deduplication key, which excludes the time and the object's resourceVersion."""
+    """Return the deduplication key, which excludes the time and the object's resourceVersion.
+
+    The key is a 64-bit hash, because keeping the strings of every recent event would take a kilobyte per pod.
+    """
     involved = emit.involved_object
     parts = (str(involved.get(name, "")) for name in ("kind", "namespace", "name", "uid", "fieldPath"))
-    return (*parts, emit.type, emit.reason, emit.message, emit.component)
+    return hash((*parts, emit.type, emit.reason, emit.message, emit.component))
 
 
 def _get_event_namespace(emit: Emit) -> str:
