@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.resources import MAX_REMOVED_TYPES
 from kube32_sim.apimachinery.util.clock import EPOCH, VirtualClock
 from kube32_sim.apimachinery.util.timers import SWEEP_THRESHOLD, TimerQueue
 from kube32_sim.apis.builtin import build_builtin_table
-from kube32_sim.client.runtime.recorder import TTL, EventRecorder
+from kube32_sim.client.runtime.recorder import TTL, EventRecorder, _build_event_key
 from kube32_sim.storage.interface import CompactedError
 from kube32_sim.storage.memory import MemoryStore
 from tests.support.events import FakeEventClient, emit
@@ -77,4 +77,4 @@ async def test_event_recorder_drops_expired_entries() -> None:
     recorder.record(emit("0"))
     await clock.advance(TTL / 2 + 1)
     recorder.record(emit("new"))
-    assert [key[-2] for key in recorder._entries] == ["0", "new"]
+    assert list(recorder._entries) == [_build_event_key(emit("0")), _build_event_key(emit("new"))]

@@ -12,7 +12,7 @@ import pytest_asyncio
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import NAMESPACES, PODS, SERVICES, WatchEvent
+from kube32_sim.client import NAMESPACES, NODES, PODS, SERVICES, WatchEvent
 from tests.integration.rules.environment import ClusterEnv, MakeEnv, VirtualEnv
 from tests.integration.rules.scheduling import container, patch_pod_status
 from tests.support.objects import ENDPOINTS, SLICES, pod, service
@@ -373,6 +373,7 @@ async def layout(env: ClusterEnv) -> dict[str, str]:
 @pytest.mark.slow
 async def test_pods_keep_their_slice_under_churn(bare: ClusterEnv) -> None:
     rng = random.Random(1)
+    await bare.client.create(NODES, "", {"metadata": {"name": "n"}})  # Slices omit the pods of a missing node.
     await create_service(bare)
     for number in range(1000):
         await start_pod(bare, f"p{number}", f"10.0.{number // 250}.{number % 250}")
@@ -397,6 +398,7 @@ async def test_pods_keep_their_slice_under_churn(bare: ClusterEnv) -> None:
 @pytest.mark.upstream
 @pytest.mark.slow
 async def test_pod_change_updates_only_its_slice(bare: ClusterEnv) -> None:
+    await bare.client.create(NODES, "", {"metadata": {"name": "n"}})  # Slices omit the pods of a missing node.
     await create_service(bare)
     for number in range(1000):
         await start_pod(bare, f"p{number}", f"10.0.{number // 250}.{number % 250}")
