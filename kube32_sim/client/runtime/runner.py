@@ -40,7 +40,8 @@ log = logging.getLogger(__name__)
 
 INITIAL_SYNC_YIELD_EVERY = 64  # initial objects processed between yields to the event loop
 YIELD_EVERY = 16  # keys reconciled between yields to the event loop
-SLOW_RECONCILE_SECONDS = 0.02
+# A controller pauses after a slow reconciliation, or recounting a large namespace would starve its deletion.
+SLOW_RECONCILE_SECONDS = 0.005
 SLOW_RECONCILE_PAUSE_FACTOR = 3
 MAX_PAUSE_SECONDS = 3.0  # A reconciliation also seems slow if the process was suspended during it.
 INITIAL_BACKOFF, MAX_BACKOFF = 0.01, 60.0  # seconds; doubles after each failure of a key
