@@ -8,7 +8,7 @@ and the pod's status.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection
 from math import inf
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -34,7 +34,7 @@ from kube32_sim.kubelet.pod_state import (
     TerminatedState,
     interrupt_attempt,
 )
-from kube32_sim.kubelet.runtime.interface import ContainerKind, RuntimeView, is_sidecar
+from kube32_sim.kubelet.runtime.interface import RuntimeView, iter_containers
 
 BROWNOUT_MESSAGE = "Brownout detector was triggered"  # printed by an ESP32 when low voltage resets it
 POWER_LOSS_FAILURE = Rejection("Terminated", "Pod was lost because the node was powered off")
@@ -150,7 +150,7 @@ class _PodLifecycle:
         config_errors = {error.container: error.message for error in state.config_errors}
         self.lifecycles = [
             ContainerLifecycle(pod, spec, kind, runtime, self.effects, config_errors.get(spec["name"], ""))
-            for spec, kind in _iter_specs(pod)
+            for spec, kind in iter_containers(pod)
         ]
 
     def advance(self, now: float) -> AdvanceResult:
@@ -259,16 +259,6 @@ class _PodLifecycle:
             released = stop._replace(held=False, signal_at=max(stop.signal_at, now))
             self.containers[last] = self.containers[last]._replace(stop=released)
         return self.containers != before
-
-
-def _iter_specs(pod: JsonObject) -> Iterator[tuple[JsonObject, ContainerKind]]:
-    """Yield the spec and kind of each container, in the order of `PodState.all_containers`."""
-    for spec in pod["spec"].get("initContainers") or ():
-        yield spec, "sidecar" if is_sidecar(spec) else "init"
-    for spec in pod["spec"]["containers"]:
-        yield spec, "container"
-    for spec in pod["spec"].get("ephemeralContainers") or ():
-        yield spec, "ephemeral"
 
 
 def _can_delete(pod: JsonObject, state: PodState) -> bool:

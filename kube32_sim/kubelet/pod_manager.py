@@ -254,7 +254,7 @@ class PodManager:
         entry.pending_events.extend(result.events)
         if not _holds_resources(result.state):
             self._set_grant(entry, None)
-        running = [container.name for container in result.state.all_containers if container.running is not None]
+        running = {container.name for container in result.state.all_containers if container.running is not None}
         entry.runtime.stop_all_except(running)
         script_ended = bool(result.starts) and entry.runtime.start(result.starts, running)
         for container in result.state.all_containers:
@@ -358,7 +358,7 @@ class PodManager:
             if container.running is None and finished is not None:
                 entry.runtime.add_finished(container.name, container.restarts, finished.started)
         attempts = [container.running for container in state.all_containers if container.running is not None]
-        entry.runtime.start(attempts, [attempt.name for attempt in attempts], resumed=True)
+        entry.runtime.start(attempts, {attempt.name for attempt in attempts}, resumed=True)
 
     async def _look_up_volumes(self, entry: PodEntry) -> None:
         entry.volumes = await list_attachable_volumes(self._client, entry.pod)

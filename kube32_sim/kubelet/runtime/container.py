@@ -70,6 +70,8 @@ class PodHandle(Protocol):
     def containers(self) -> Mapping[str, Container]:
         """The latest attempt of each container that has started, by name and in start order."""
 
+    def get_container_spec(self, name: str) -> JsonObject: ...
+
     def write_log(self, container: Container, data: bytes, stream: Stream, time: float) -> None:
         """Append a script's output to a container's log, unless another source sets the log."""
 
@@ -148,9 +150,7 @@ class Container:
     @property
     def spec(self) -> JsonObject:
         """The container's entry in the pod's `containers`, `initContainers` or `ephemeralContainers`."""
-        pod_spec = self.owner.pod["spec"]
-        sections = ("containers", "initContainers", "ephemeralContainers")
-        return next(spec for section in sections for spec in pod_spec.get(section) or () if spec["name"] == self.name)
+        return self.owner.get_container_spec(self.name)
 
     def write(self, data: bytes, stream: Stream, time: float) -> None:
         """Log what the script printed at a Unix time."""

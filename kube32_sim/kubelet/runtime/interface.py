@@ -6,6 +6,7 @@ stays a pure function of the pod, its previous state and these answers.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from math import inf
 from typing import Literal, NamedTuple, Protocol
 
@@ -94,15 +95,19 @@ def get_security_setting(pod: JsonObject, container: JsonObject, name: str) -> i
     return None
 
 
+def iter_containers(pod: JsonObject) -> Iterator[tuple[JsonObject, ContainerKind]]:
+    """Yield the spec and kind of a pod's init, regular and ephemeral containers, in that order."""
+    for spec in pod["spec"].get("initContainers") or ():
+        yield spec, "sidecar" if is_sidecar(spec) else "init"
+    for spec in pod["spec"]["containers"]:
+        yield spec, "container"
+    for spec in pod["spec"].get("ephemeralContainers") or ():
+        yield spec, "ephemeral"
+
+
 def find_container(pod: JsonObject, name: str) -> tuple[JsonObject, ContainerKind]:
     """Return the spec and kind of a pod's container. Raise KeyError if there is none with that name."""
-    for spec in pod["spec"]["containers"]:
+    for spec, kind in iter_containers(pod):
         if spec["name"] == name:
-            return spec, "container"
-    for spec in pod["spec"].get("initContainers") or ():
-        if spec["name"] == name:
-            return spec, "sidecar" if is_sidecar(spec) else "init"
-    for spec in pod["spec"].get("ephemeralContainers") or ():
-        if spec["name"] == name:
-            return spec, "ephemeral"
+            return spec, kind
     raise KeyError(name)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import textwrap
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from math import inf
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
@@ -27,7 +27,6 @@ from kube32_sim.kubelet.runtime.interface import (
     ProbeKind,
     ProbeRequest,
     RunPlan,
-    find_container,
     get_hook,
     is_sidecar,
 )
@@ -137,6 +136,9 @@ class PodRuntime:
     def clock(self) -> Clock:
         return self._node.runtime.clock
 
+    def get_container_spec(self, name: str) -> JsonObject:
+        return self.cached.find_container(name)[0]
+
     def get_sandbox(self) -> PodSandbox | None:
         """Return the pod's sandbox, creating it on first use, or None in strict mode."""
         if self._sandbox is None and not self._node.runtime.strict:
@@ -165,7 +167,7 @@ class PodRuntime:
 
     def get_plan(self, attempt: Attempt) -> RunPlan:
         pod = self.pod
-        spec, kind = find_container(pod, attempt.name)
+        spec, kind = self.cached.find_container(attempt.name)
         container = self._get_container(attempt)
         script = _get_script_outcome(container)
         if self._sandbox is not None and self._sandbox.handles_sigterm(container):
@@ -184,7 +186,7 @@ class PodRuntime:
 
     def get_probe_result(self, name: str, kind: ProbeKind, due: float | None) -> ProbeResult | None:
         pod = self.pod
-        spec, _ = find_container(pod, name)
+        spec, _ = self.cached.find_container(name)
         behavior = self._node.runtime.behaviors.find(pod, spec)
         if behavior is not None and kind in behavior.probes:
             return ProbeResult(behavior.probes[kind], f"ContainerBehavior {behavior.name} sets probes.{kind} to false")
@@ -207,8 +209,7 @@ class PodRuntime:
         behaviors = self._node.runtime.behaviors
         if not behaviors:
             return None
-        pod = self.pod
-        return behaviors.find(pod, find_container(pod, name)[0])
+        return behaviors.find(self.pod, self.get_container_spec(name))
 
     def _get_container(self, attempt: Attempt) -> Container:
         """Return an attempt's record. One that `start` has not been given yet is described as it would start."""
@@ -219,7 +220,7 @@ class PodRuntime:
 
     def _describe_attempt(self, attempt: Attempt, *, resumed: bool) -> Container:
         pod = self.pod
-        spec, kind = find_container(pod, attempt.name)
+        spec, kind = self.cached.find_container(attempt.name)
         container = Container(self, attempt.name, attempt.restart_count, attempt.started_at, resumed=resumed)
         container.container_id = attempt.container_id
         container.behavior = self._node.runtime.behaviors.find_by_container_id(attempt.container_id)
@@ -256,7 +257,7 @@ class PodRuntime:
         container.running = False
         self.containers[name] = container
 
-    def start(self, attempts: Iterable[Attempt], running: Sequence[str], *, resumed: bool = False) -> bool:
+    def start(self, attempts: Iterable[Attempt], running: Collection[str], *, resumed: bool = False) -> bool:
         """Start or resume attempts, and return whether one of their scripts has already ended or fallen back.
 
         The attempts of containers that are not named in `running` have ended already, and only write their logs.
@@ -291,7 +292,7 @@ class PodRuntime:
         if self._sandbox is not None and name in self.containers:
             self._sandbox.send_sigterm(self.containers[name], time)
 
-    def stop_all_except(self, running: Sequence[str] = ()) -> None:
+    def stop_all_except(self, running: Collection[str] = ()) -> None:
         """End the attempts of all containers other than the named ones."""
         for container in self.containers.values():
             if container.name not in running:
@@ -371,7 +372,7 @@ class PodRuntime:
         # Other policies are also those of servers, such as JupyterHub's.
         if pod["spec"].get("restartPolicy") != "Never" or self._get_run(container).duration is not None:
             return
-        spec, kind = find_container(pod, container.name)
+        spec, kind = self.cached.find_container(container.name)
         is_endless = kind == "container" and sources.get_default_duration(pod, spec, kind) == inf
         if is_endless and sources.parse_annotations(pod).duration is None:
             self._warn_about_default(container, "runs until it is stopped")
