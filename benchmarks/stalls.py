@@ -91,7 +91,7 @@ def _iter_pattern_cases(bench: Bench) -> Iterator[Case]:
     digits = "".join(f"{number:b}" for number in range(bench.scale_count(2800)))
     for title, kind, patterns, text in (
         ("400,000 instructions", "Wide", [r"^\pL{0,330}$"], "x"),
-        ("10,000 optional characters", "Deep", ["x{0,1000}" * (bench.scale_count(10_000) // 1000 or 1)], "x"),
+        ("5,000 optional characters", "Deep", ["x{0,1000}" * (bench.scale_count(5000) // 1000 or 1)], "x"),
         ("200 patterns in 12 KB", "Multiple", [rf"{n}|\pL{{0,40}}" for n in range(bench.scale_count(200))], "x"),
         ("slow match on 30 KB", "Slow", ["1" + "[01]{1000}" * 4 + "x|y"], f"{digits}y"),
     ):
