@@ -10,6 +10,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.client import Client, Resource
 from kube32_sim.kubelet.runtime.container import Container, ProbeResult
+from kube32_sim.kubelet.runtime.interface import find_container
 from kube32_sim.kubelet.runtime.shell.process import ShellHost
 from kube32_sim.kubelet.runtime.shell.sandbox import PodSandbox, SandboxLimitError
 from kube32_sim.storage.logs import Stream
@@ -62,6 +63,9 @@ class FakePod:
         if (resource.plural, name) not in self.objects:
             raise ApiError(404, "NotFound", "not found")
         return self.objects[resource.plural, name]
+
+    def get_container_spec(self, name: str) -> JsonObject:
+        return find_container(self.pod, name)[0]
 
     def write_log(self, container: Container, data: bytes, stream: Stream, time: float) -> None:
         self.logs[container.name] += data.decode()
