@@ -62,6 +62,25 @@ def reconcile_quota(
     return ReconcileResult((update,), requeue_at)
 
 
+def _needs_recount(quota: JsonObject, event: Any, recount_time: float) -> bool:
+    """Return whether a store event changes the quota's usage before `recount_time`, when it is recounted anyway."""
+    group_resource = event.stored.group_resource
+    names = group_limits_by_resource(quota).get(group_resource)
+    if not names:
+        return False
+
+    def compute_usage(stored: Any) -> tuple[dict[str, Any], float]:
+        if stored is None:
+            return {}, recount_time
+        obj = stored.get_object()
+        amounts = compute_scoped_usage(quota["spec"], names, group_resource, obj)
+        # Ignore later expiries, or each pod that starts to terminate would cause a recount of its whole namespace.
+        return amounts, min(compute_usage_expiry(group_resource, obj), recount_time)
+
+    current = None if event.type == "DELETED" else event.stored
+    return compute_usage(event.previous) != compute_usage(current)
+
+
 class ResourceQuotaController(SweepingController):
     """Keeps `status.hard` and `status.used` of each ResourceQuota up to date."""
 
@@ -70,6 +89,7 @@ class ResourceQuotaController(SweepingController):
     def __init__(self, store: Store, table: ResourceTable) -> None:
         self._table = table
         self._quotas: dict[str, dict[str, JsonObject]] = {}  # by namespace and name
+        self._recount_times: dict[str, float] = {}  # by key: when the next terminating pod stops counting
         initial = [self._cache_quota(stored) for stored in store.list(QUOTA_RESOURCE)]
         self.source: AllResourcesSource = AllResourcesSource(store, self.map_event_to_keys, initial)
 
@@ -85,8 +105,9 @@ class ResourceQuotaController(SweepingController):
             else:
                 yield self._cache_quota(stored)
         for name, quota in self._quotas.get(stored.namespace, {}).items():
-            if self._has_usage_changed(quota, event):
-                yield f"{stored.namespace}/{name}"
+            key = f"{stored.namespace}/{name}"
+            if _needs_recount(quota, event, self._recount_times.get(key, inf)):
+                yield key
 
     def _cache_quota(self, stored: Any) -> str:
         self._quotas.setdefault(stored.namespace, {})[stored.name] = stored.get_object()
@@ -95,26 +116,9 @@ class ResourceQuotaController(SweepingController):
     def _drop_quota(self, stored: Any) -> None:
         quotas = self._quotas.get(stored.namespace, {})
         quotas.pop(stored.name, None)
+        self._recount_times.pop(f"{stored.namespace}/{stored.name}", None)
         if not quotas:
             self._quotas.pop(stored.namespace, None)
-
-    @staticmethod
-    def _has_usage_changed(quota: JsonObject, event: Any) -> bool:
-        """Return whether the event changes the object's usage under the quota."""
-        group_resource = event.stored.group_resource
-        names = group_limits_by_resource(quota).get(group_resource)
-        if not names:
-            return False
-
-        def compute_usage(stored: Any) -> tuple[dict[str, Any], float]:
-            if stored is None:
-                return {}, inf
-            obj = stored.get_object()
-            amounts = compute_scoped_usage(quota["spec"], names, group_resource, obj)
-            return amounts, compute_usage_expiry(group_resource, obj)
-
-        current = None if event.type == "DELETED" else event.stored
-        return compute_usage(event.previous) != compute_usage(current)
 
     def prepare(self, key: str, lister: Lister) -> Iterator[object]:
         namespace, _, name = key.partition("/")
@@ -131,7 +135,9 @@ class ResourceQuotaController(SweepingController):
         for group_resource, objects in self._list_counted_objects(quota, lister).items():
             summarize_usage = get_usage_summarizer(group_resource)
             usages[group_resource] = [obj.summarize(summarize_usage) for obj in objects]
-        return reconcile_quota(quota, usages, now)
+        result = reconcile_quota(quota, usages, now)
+        self._recount_times[key] = result.requeue_at or inf
+        return result
 
     def _list_counted_objects(self, quota: JsonObject, lister: Lister) -> dict[GroupResource, Sequence[LazyObject]]:
         served = frozenset(self._table.list_group_resources())

@@ -1,8 +1,10 @@
 """Tests for the controller that maintains the status of ResourceQuotas."""
 
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
+from kube32_controllers.common import resource_quota
 from kube32_controllers.common.resource_quota import QUOTAS, ResourceQuotaController, reconcile_quota
 
 from kube32_sim.apimachinery.util.clock import VirtualClock
@@ -147,6 +149,30 @@ async def test_status_tracks_created_and_deleted_objects(virtual_cluster):
     before = (await client.get(QUOTAS, "default", "q"))["metadata"]["resourceVersion"]
     await clock.advance(600)
     assert (await client.get(QUOTAS, "default", "q"))["metadata"]["resourceVersion"] == before
+
+
+async def test_terminating_pod_causes_a_recount_only_if_it_stops_counting_first(monkeypatch):
+    recounts = Mock(wraps=reconcile_quota)
+    monkeypatch.setattr(resource_quota, "reconcile_quota", recounts)
+    async with Cluster(nodes=0, clock="virtual", profile="kubernetes", controllers="resourcequota") as cluster:
+        client = cluster.client
+        await client.create(QUOTAS, "default", quota_manifest({"pods": "9"}))
+        for name in ("slow", "slower", "fast"):
+            await client.create(PODS, "default", objects.pod(name, spec={"nodeName": "lost"}))
+
+        async def count_recounts_of_deletion(name, grace_period):
+            await cluster.settle()
+            recounts.reset_mock()
+            await client.delete(PODS, "default", name, options={"gracePeriodSeconds": grace_period})
+            await cluster.settle()
+            return recounts.call_count
+
+        assert await count_recounts_of_deletion("slow", 20) == 1
+        assert await count_recounts_of_deletion("slower", 30) == 0
+        assert await count_recounts_of_deletion("fast", 10) == 1
+        for used in ("2", "1", "0"):  # A pod counts for twice its grace period.
+            await cluster.advance(20)
+            assert (await client.get(QUOTAS, "default", "q"))["status"]["used"] == {"pods": used}
 
 
 @pytest.mark.parametrize(("controllers", "filled"), [("none", False), ("namespace", True)])
