@@ -99,6 +99,8 @@ class StoreLister:
 
     def select(self, resource: Resource, namespace: str, selector: LabelSelector = EVERYTHING) -> Sequence[LazyObject]:
         candidates = self._store.list(to_group_resource(resource), namespace)
+        if selector.matches_all:
+            return candidates
         return [stored for stored in candidates if selector.matches(stored.labels)]
 
     async def prefetch_owned(self, resource: Resource, *uids: str) -> StoreLister:
