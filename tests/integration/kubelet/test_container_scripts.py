@@ -257,6 +257,30 @@ async def test_volume_that_exceeds_its_size_limit_causes_a_warning(pods: PodClus
     assert 'volume "large" exceeds its sizeLimit' in warning
 
 
+@pytest.mark.parametrize(
+    ("command", "warns"),
+    [
+        ("test -f /data/tried || { echo yes > /data/tried; exit 1; }", True),
+        ("[[ -e /data/tried ]] || { date | tee /data/tried; exit 1; }", True),
+        ("[ -e /data/tried ] || { cp /etc/hostname /data/tried; exit 1; }", True),
+        ("test -f /data/tried || echo yes > /data/tried", False),
+        ("echo yes > /data/tried; date >> /data/log; cp /etc/hostname /data/name; exit 1", False),
+        ("test -f /tmp/tried || { echo yes > /tmp/tried; exit 1; }", False),
+    ],
+)
+async def test_failure_after_testing_for_a_marker_of_an_earlier_pod_causes_a_warning(
+    pods: PodCluster, command: str, warns: bool
+) -> None:
+    requests = pods.cluster.log_requests()
+    await pods.create(
+        container(command=["sh", "-c", command], volumeMounts=[{"name": "data", "mountPath": "/data"}]),
+        volumes=[{"name": "data", "hostPath": {"path": "/data"}}],
+        restartPolicy="Never",
+    )
+    warnings = requests.pop_warnings()
+    assert ["assumed that /data/tried did not exist" in warning for warning in warnings] == ([True] if warns else [])
+
+
 async def test_pod_that_never_finishes_because_its_command_is_not_run_causes_a_warning(pods: PodCluster) -> None:
     requests = pods.cluster.log_requests()
     await pods.create(script("python app.py"), name="server", restartPolicy="OnFailure")

@@ -91,6 +91,7 @@ class Execution:
         container_name: Set only for a container's own command.
         interactive: Someone is watching, as with `exec`. Missing programs and files are then ordinary errors.
         unknown_path: The first path that an interactive script looked for, and that a real container might have.
+        assumed_missing_path: A file that the script tested for and then created, and that a real container might have.
         time: The script's Unix time. It can be ahead of the clock, or behind it while a resumed script catches up.
         output: What the script has printed at `time`, and the event loop has not seen yet.
         log_output: Likewise, what a probe, hook or `exec` has written to the main process's output.
@@ -122,6 +123,7 @@ class Execution:
         self.container_name = container_name
         self.interactive = interactive
         self.unknown_path = ""
+        self.assumed_missing_path = ""
         self.has_stdin = has_stdin
         self.stdin = bytearray()
         self.stdin_closed = not has_stdin

@@ -415,6 +415,11 @@ class PodSandbox:
             outcome = await process.run(math.inf if container.running else self._clock.now())
         finally:
             attempt.process = None
+        if isinstance(outcome, Exited) and outcome.code and (path := process.execution.assumed_missing_path):
+            self._owner.warn(
+                f'container "{container.name}" failed after the sandbox assumed that {path} did not exist; it has no '
+                "files from the image or from earlier pods, so set the result with a ContainerBehavior"
+            )
         return outcome or Abandoned("the script did not end"), process.execution.time
 
     async def _run_main(self, container: Container, command: Sequence[str]) -> None:

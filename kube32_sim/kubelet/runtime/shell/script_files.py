@@ -48,7 +48,7 @@ class ScriptFiles:
         self._execution = execution
         self._files = execution.context.files
         self._search_path = {*PROGRAM_DIRECTORIES, *execution.context.variables["PATH"].split(":")}
-        self._unknown_paths: list[str] = []
+        self._unknown_paths: dict[str, int] = {}  # with the number of lookups
         self._fresh_volumes: set[str] = set()
         self._random: random.Random | None = None
         self.staged_input = b""
@@ -67,7 +67,7 @@ class ScriptFiles:
         """
         if not self._unknown_paths:
             return
-        path = self._unknown_paths[0]
+        path = next(iter(self._unknown_paths))
         directory, name = posixpath.split(path)
         if self._execution.interactive:
             self._unknown_paths.clear()
@@ -134,11 +134,14 @@ class ScriptFiles:
             self.check_lookups()
         return {name: self._files.stat(posixpath.join(path, name)) for name in names}
 
-    def write(self, path: str, data: bytes, *, append: bool = False) -> None:
+    def write(self, path: str, data: bytes, *, append: bool = False, own_lookups: int = 1) -> None:
+        """Write to a file. `own_lookups` is how often bashkit looks up the path as part of this operation."""
         if path in _STREAM_PATHS:
             to_log = path != RAW_OUTPUT and not self._execution.container_name
             self._execution.print(data, _STREAM_PATHS[path], to_log=to_log)
         elif path not in _DEVICES:
+            if self._unknown_paths.get(path, 0) > own_lookups:  # The script has tested whether the file exists.
+                self._execution.assumed_missing_path = path
             self._prepare_change(path)
             try:
                 self._files.write(path, data, append=append, writer=self._execution.container_name)
@@ -148,7 +151,7 @@ class ScriptFiles:
 
     def copy(self, source: str, target: str) -> None:
         is_new = target not in _DEVICES and self.find(target) is None
-        self.write(target, self.read(source))
+        self.write(target, self.read(source), own_lookups=3)
         if is_new:
             self.chmod(target, self.stat(source).mode & 0o755)
 
@@ -200,10 +203,9 @@ class ScriptFiles:
         raise create_error(errno.ENOENT, path)
 
     def _note_unknown(self, path: str) -> None:
-        if path not in self._unknown_paths:
-            self._unknown_paths.append(path)
-            if len(self._unknown_paths) > 100:
-                self.check_lookups()
+        self._unknown_paths[path] = self._unknown_paths.get(path, 0) + 1
+        if len(self._unknown_paths) > 100:
+            self.check_lookups()
 
     def _prepare_change(self, path: str) -> None:
         if _KERNEL_PATH.match(path) and self.find(path) is None and self._files.find_mount(path).path == "/":
@@ -216,7 +218,9 @@ class ScriptFiles:
         parent = posixpath.dirname(path)
         if self.find(parent) is None and not self._files.is_known(parent):
             self._files.make_directory(parent, parents=True)  # The image may have the directory.
-        self._unknown_paths = [unknown for unknown in self._unknown_paths if not is_within(path, unknown)]
+        for unknown in tuple(self._unknown_paths):
+            if is_within(path, unknown):
+                del self._unknown_paths[unknown]
 
     def _check_space(self, error: OSError) -> None:
         if error.errno in (errno.ENOSPC, errno.ENAMETOOLONG) and not self._execution.interactive:
