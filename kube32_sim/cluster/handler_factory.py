@@ -37,6 +37,7 @@ from kube32_sim.features.faults.resource import FaultScenarioResource
 from kube32_sim.features.replay.buffer import RecordingBuffer
 from kube32_sim.features.strict.warnings import wrap_with_warnings
 from kube32_sim.options import ServeOptions
+from kube32_sim.storage.interface import Store
 from kube32_sim.storage.watch import WatchBroadcaster
 
 
@@ -83,12 +84,6 @@ def build_handlers(
         liveness_error=lambda: deps.store.connection_error,
         has_crashed=lambda: deps.clock.crashes.has_crashed,
     )
-    middleware: list[Middleware] = [partial(wrap_with_faults, faults)]
-    inner_middleware: list[Middleware] = [partial(wrap_with_node_faults, deps.store)]
-    if profile.api.warn_about_boards:
-        middleware.append(partial(wrap_with_warnings, registry.blobs))
-        if "scheduler" in profile.controllers:
-            inner_middleware.append(OvercommitDetector(deps.store, record_event).wrap)
     handler = ApiHandler(
         registry=registry,
         broadcaster=broadcaster,
@@ -99,12 +94,26 @@ def build_handlers(
         request_metrics=request_metrics,
         inflight=inflight,
         commands=commands,
-        middleware=middleware,
-        inner_middleware=inner_middleware,
+        middleware=_list_middleware(profile, registry, faults),
+        inner_middleware=_list_inner_middleware(profile, deps.store, record_event),
         request_filter=_build_strict_filter(registry, non_resource_handler) if profile.api.strict else None,
         audit=RecordingSink(recording_buffer, registry),
     )
     return handler, non_resource_handler
+
+
+def _list_middleware(profile: Profile, registry: Registry, faults: FaultScenarioResource) -> list[Middleware]:
+    middleware: list[Middleware] = [partial(wrap_with_faults, faults)]
+    if profile.api.warn_about_boards:
+        middleware.append(partial(wrap_with_warnings, registry.blobs))
+    return middleware
+
+
+def _list_inner_middleware(profile: Profile, store: Store, record_event: Callable[[Emit], None]) -> list[Middleware]:
+    middleware: list[Middleware] = [partial(wrap_with_node_faults, store)]
+    if profile.api.warn_about_boards and "scheduler" in profile.controllers:
+        middleware.append(OvercommitDetector(store, record_event).wrap)
+    return middleware
 
 
 def _label_secret(client: LocalClient, clock: Clock, namespace: str, name: str, labels: Mapping[str, str]) -> None:

@@ -62,35 +62,24 @@ def build_registry(
     for name in sorted(profile.admission_plugins.intersection(UNSIMULATED_PLUGINS)):
         log.warning("--enable-admission-plugins enables %s, which is not simulated and has no effect", name)
     api = profile.api
-    table = deps.table
     store = deps.store
     clock = deps.clock
     ids = deps.ids
-    reader = StoreObjectReader(store)
-    webhook_client = WebhookClient(reader, parse_webhook_routes(options.webhook_routes))
-    webhooks = StoreWebhookDispatcher(
-        table,
-        store,
-        reader,
-        authorizer,
-        clock,
-        ids,
-        webhook_client,
-        skip_simulated=api.skip_simulated_webhooks,
-        instead_of_call=instead_of_webhooks,
+    webhook_client = WebhookClient(StoreObjectReader(store), parse_webhook_routes(options.webhook_routes))
+    dynamic_admission = _build_dynamic_admission(
+        profile, deps, authorizer=authorizer, webhook_client=webhook_client, instead_of_webhooks=instead_of_webhooks
     )
-    policies = StorePolicyDispatcher(store, table, authorizer)
     is_bare_api_server = not (api.lenient or profile.has_controllers or options.boards)
     hooks = _build_board_hooks(profile, deps, has_scheduler=has_scheduler)
     registry = Registry(
-        table=table,
+        table=deps.table,
         store=store,
         clock=clock,
         ids=ids,
         config=build_admission_config(options),
         authorizer=authorizer,
         signing_key=deps.credentials.key,
-        dynamic_admission=DynamicAdmission(table, reader, policies, webhooks, profile.admission_plugins),
+        dynamic_admission=dynamic_admission,
         webhook_client=None if instead_of_webhooks else webhook_client,
         pod_binding=pod_binding,
         computed=ComputedEndpoints(store, broadcasters, clock, ids) if api.computed_endpoints else None,
@@ -103,13 +92,42 @@ def build_registry(
         moves_evicted_pods=api.kube32_group and has_scheduler,
         without_finalizers=surface.SERVED_RESOURCES if api.strict else (),
     )
+    _attach_features(registry, profile)
+    return registry
+
+
+def _build_dynamic_admission(
+    profile: Profile,
+    deps: ClusterDependencies,
+    *,
+    authorizer: Authorizer,
+    webhook_client: WebhookClient,
+    instead_of_webhooks: Callable[[str, AdmissionRequest], None] | None,
+) -> DynamicAdmission:
+    reader = StoreObjectReader(deps.store)
+    webhooks = StoreWebhookDispatcher(
+        deps.table,
+        deps.store,
+        reader,
+        authorizer,
+        deps.clock,
+        deps.ids,
+        webhook_client,
+        skip_simulated=profile.api.skip_simulated_webhooks,
+        instead_of_call=instead_of_webhooks,
+    )
+    policies = StorePolicyDispatcher(deps.store, deps.table, authorizer)
+    return DynamicAdmission(deps.table, reader, policies, webhooks, profile.admission_plugins)
+
+
+def _attach_features(registry: Registry, profile: Profile) -> None:
+    """Add the features that cannot be passed to the registry's constructor, because they use the registry."""
     if registry.metrics is not None:
-        register_metrics_api(registry, registry.metrics, uploads=api.lenient)
-    if api.strict:
+        register_metrics_api(registry, registry.metrics, uploads=profile.api.lenient)
+    if profile.api.strict:
         limit_events_and_logs(registry)
     if "validatingadmissionpolicy-status" in profile.controllers:
         registry.add_post_write_hook(POLICIES, create_status_updater(registry))
-    return registry
 
 
 def _build_board_hooks(profile: Profile, deps: ClusterDependencies, *, has_scheduler: bool) -> list[KindHook]:
