@@ -45,22 +45,28 @@ class FanOutResult:
     rate: float
 
 
+async def close_watchers(bench: Bench, group: WatcherGroup) -> None:
+    """Close the watchers, and wait so that the next run does not pay for the server's cleanup."""
+    group.close()
+    await bench.settle(0.3)
+
+
 async def measure_fan_out(
+    bench: Bench,
     process: Process,
     build_writes: Callable[[], list[bytes]],
     watch: bytes,
     writers: int,
-    runs: int,
 ) -> FanOutResult:
     """Measure the delivery cost by comparing the best runs with and without watchers."""
     alone, watched, seconds = [], [], []
-    for _ in range(runs):
+    for _ in range(bench.runs):
         requests = build_writes()
         alone.append((await measure_cost(process, drive(process.port, requests, writers))).cpu)
         group = WatcherGroup()
         await group.open(process.port, [watch] * WATCHERS)
         used, elapsed = await measure_delivery(process, group, build_writes(), WATCHERS, writers)
-        group.close()
+        await close_watchers(bench, group)
         watched.append(used)
         seconds.append(elapsed)
     deliveries = len(requests) * WATCHERS
@@ -84,8 +90,8 @@ async def measure_unfiltered_watches(bench: Bench) -> list[Measurement]:
         emit, stream = encode_request("POST", "/emit", probe), encode_request("GET", "/stream")
         results = []
         for writers in (32, 1):
-            baseline = await measure_fan_out(baseline_process, lambda: [emit] * events, stream, writers, bench.runs)
-            results.append((await measure_fan_out(server, build_requests, watch, writers, bench.runs), baseline))
+            baseline = await measure_fan_out(bench, baseline_process, lambda: [emit] * events, stream, writers)
+            results.append((await measure_fan_out(bench, server, build_requests, watch, writers), baseline))
     (many, many_baseline), (one, one_baseline) = results
     size = f"{len(probe) / 1000:.1f} KB per event"
     note = f"{size}; {many.rate:,.0f} deliveries/s, none dropped"
@@ -144,7 +150,7 @@ async def measure_per_node_watches(bench: Bench) -> list[Measurement]:
             group = WatcherGroup()
             await group.open(server.port, [encode_request("GET", f"{path}{number:04}") for number in range(WATCHERS)])
             watched.append((await measure_delivery(server, group, build_requests(), 1))[0])
-            group.close()
+            await close_watchers(bench, group)
     value, baseline = 1000 * min(watched) / writes, 1000 * min(alone) / writes
     title = "one write with 500 per-node pod watchers"
     note = "baseline: the same write without watchers"
