@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks import kube_apiserver, scale
+from benchmarks import compare, kube_apiserver, scale
 from benchmarks.kube_apiserver import Sample
 from benchmarks.measurement import Measurement
 from benchmarks.table import format_table
@@ -73,6 +73,30 @@ async def test_scale_benchmark_starts_pods_and_draws_a_chart(tmp_path: Path) -> 
     assert result.events > result.pods
     scale.draw_chart(tmp_path / "chart.svg", [result])
     assert ">kubernetes<" in (tmp_path / "chart.svg").read_text()
+
+
+@pytest.mark.parametrize(
+    ("baseline", "values", "higher_is_better", "change", "slower"),
+    [
+        (100, [104, 104, 300], False, "+4%", False),
+        (100, [106, 106, 50], False, "+6%", True),
+        (100, [80], True, "+25%", True),
+        (100, [200], True, "-50%", False),
+        (0, [0], False, "+0%", False),
+    ],
+)
+def test_checkouts_are_compared_by_their_median_change_in_cost(
+    baseline: float, values: list[float], higher_is_better: bool, change: str, slower: bool
+) -> None:
+    fields = {"unit": "x", "higher_is_better": higher_is_better}
+    pairs = [compare.Pair({"value": baseline, **fields}, {"value": value, **fields}) for value in values]
+    assert compare.is_slower(pairs) is slower
+    assert compare.format_row("name", pairs).split()[4] == change
+
+
+def test_measurements_with_the_same_name_are_matched_by_title() -> None:
+    results = [{"name": "a", "title": "load"}, {"name": "a", "title": "save"}, {"name": "b", "title": "list"}]
+    assert list(compare.index_results(results)) == ["load", "save", "b"]
 
 
 def test_table_marks_met_and_missed_goals() -> None:
