@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis.core.service_account_tokens import SigningKey
 from kube32_sim.client.runtime.controller import Controller
-from kube32_sim.options import PROFILES, OptionError
+from kube32_sim.options import PROFILES, OptionError, ServeOptions
 from kube32_sim.storage.interface import Store
 
 if TYPE_CHECKING:
@@ -29,21 +29,21 @@ class ControllerContext:
     """The collaborators and settings from which controllers are created.
 
     Attributes:
+        options: The cluster's options. A factory passes its controller only the values that it needs.
         enabled: Names of the enabled controllers.
         scheduler: The scheduling loop, or None if it is disabled. It is created first, because the registry uses it.
-        reconcile_interval: Seconds between the passes of kube32's loops.
         computed_resources: Resources that are computed when read, and therefore cannot be deleted.
         ca: The API server's CA certificate in PEM format, or "" without TLS.
         authority: The CA whose client certificates the API server accepts, if any.
         real_now: Returns real Unix time, whatever the cluster's clock says.
     """
 
+    options: ServeOptions
     store: Store
     table: ResourceTable
     clock: Clock
     enabled: Collection[str]
     scheduler: Scheduler | None
-    reconcile_interval: float
     node_timeouts: NodeTimeouts
     computed_resources: Collection[GroupResource]
     ca: str
@@ -51,7 +51,6 @@ class ControllerContext:
     authority: CertificateAuthority | None
     authorizer: Authorizer
     real_now: Callable[[], float]
-    storage_provisioners: Collection[str]
 
     @property
     def has_board_scheduler(self) -> bool:

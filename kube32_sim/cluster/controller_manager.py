@@ -159,12 +159,12 @@ class ControllerManager:
         """Create the runners. `ca` (PEM, or empty) and `key` are used to populate ServiceAccount token Secrets."""
         profile = resolve_profile(options)
         self._context = ControllerContext(
+            options=options,
             store=store,
             table=table,
             clock=clock,
             enabled=profile.controllers,
             scheduler=scheduler,
-            reconcile_interval=options.reconcile_interval,
             node_timeouts=build_node_timeouts(options, find_local_lease),
             computed_resources=ComputedEndpoints.group_resources if profile.api.computed_endpoints else (),
             ca=ca,
@@ -172,7 +172,6 @@ class ControllerManager:
             authority=authority,
             authorizer=authorizer,
             real_now=RealClock().now,
-            storage_provisioners=options.storage_provisioners,
         )
         self._lister = StoreLister(store)
         self._client = client

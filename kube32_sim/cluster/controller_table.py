@@ -47,7 +47,7 @@ def _get_scheduler(context: ControllerContext) -> Controller:
 
 
 def _get_scheduler_interval(context: ControllerContext) -> float | None:
-    return context.reconcile_interval if context.has_board_scheduler else None
+    return context.options.reconcile_interval if context.has_board_scheduler else None
 
 
 def _create_kube32_deployment(context: ControllerContext) -> Controller:
@@ -196,7 +196,7 @@ def _create_persistent_volume_binder(context: ControllerContext) -> Controller:
 
     # The board schedulers select no volumes, so claims that wait for a consumer are bound after their pod is.
     binder = ScheduledPodVolumeBinder if context.has_board_scheduler else PersistentVolumeBinder
-    return binder(context.storage_provisioners)
+    return binder(context.options.storage_provisioners)
 
 
 def _create_attach_detach(context: ControllerContext) -> Controller:
@@ -220,7 +220,7 @@ def _create_volume_expander(context: ControllerContext) -> Controller:
 def _create_csi_resizer(context: ControllerContext) -> Controller:
     from kube32_controllers.upstream.volume.expansion import CSIResizer
 
-    return CSIResizer(context.storage_provisioners)
+    return CSIResizer(context.options.storage_provisioners)
 
 
 def _create_ephemeral_volume(context: ControllerContext) -> Controller:
@@ -347,7 +347,7 @@ CONTROLLERS = (
         profiles=KUBE32,
         aliases=("deployment-controller",),
         service_account="deployment-controller",
-        interval=lambda context: context.reconcile_interval,
+        interval=lambda context: context.options.reconcile_interval,
     ),
     ControllerDescriptor(
         name="daemonset",
@@ -355,7 +355,7 @@ CONTROLLERS = (
         profiles=KUBE32,
         aliases=("daemonset-controller",),
         service_account="daemon-set-controller",
-        interval=lambda context: context.reconcile_interval,
+        interval=lambda context: context.options.reconcile_interval,
     ),
     ControllerDescriptor(
         name="job",
@@ -363,7 +363,7 @@ CONTROLLERS = (
         profiles=KUBE32,
         aliases=("job-controller",),
         service_account="job-controller",
-        interval=lambda context: context.reconcile_interval,
+        interval=lambda context: context.options.reconcile_interval,
     ),
     ControllerDescriptor(
         name="node-lifecycle",
