@@ -48,6 +48,7 @@ class Planner:
         return WritePlan(
             operation=operation,
             plugins=build_chain(resource_type, operation.lower(), subresource, self._config),
+            subresource=subresource,
             hooks=tuple(hook for hook in self._hooks if stores_object and hook.applies_to(resource_type)),
             converter=resource_type.converter,
             has_dynamic_admission=has_dynamic_admission,

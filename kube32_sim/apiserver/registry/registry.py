@@ -255,6 +255,7 @@ class Registry:
         if request.dry_run != options.dry_run:
             request = request._replace(dry_run=options.dry_run)
         write = self._begin(request, DELETE, "")
+        write.admit = admit
         if not admit and write.plan.may_suspend:
             write.plan = WritePlan(DELETE, write.plan.plugins)
         write.may_suspend = write.plan.may_suspend  # The object's size does not matter, because it is not processed.
@@ -298,6 +299,7 @@ class Registry:
                 await self.store.wait_until_writable()  # Admission must not see a partly loaded snapshot.
                 try:
                     if not is_prepared:
+                        self._renew_plan(write)
                         write.warnings.clear()
                         write.context.now = self.clock.now_rfc3339()
                         await self._preparer.prepare(write)
@@ -323,6 +325,13 @@ class Registry:
         if write.stored is not None and write.request.resource_type.group_resource in self._post_write_hooks:
             await self.run_post_write_hook(write.stored)
         return result if write.converted is None else result.with_content(write.converted)
+
+    def _renew_plan(self, write: Write) -> None:
+        """Select the steps again, because a webhook or policy may have been added while the write waited."""
+        if write.admit:
+            plan = write.plan
+            write.plan = self.planner.get_plan(write.request.resource_type, plan.operation, plan.subresource)
+            write.may_suspend = write.may_suspend or write.plan.may_suspend
 
     async def _was_rejected_by_stale_cache(self, write: Write, error: errors.ApiError) -> bool:
         """Return whether another replica has changed the object since the revision that caused `error`."""

@@ -81,6 +81,7 @@ class WritePlan:
     Attributes:
         operation: CREATE, UPDATE or DELETE.
         plugins: The built-in admission plugins.
+        subresource: The subresource that admission sees.
         has_dynamic_admission: A webhook or policy could match.
         calls_webhooks: An admission webhook could match, or the type has a conversion webhook.
         may_suspend: Even a write of a small object may let other writes run before it is stored.
@@ -88,6 +89,7 @@ class WritePlan:
 
     operation: str
     plugins: PluginChain
+    subresource: str = ""
     hooks: Sequence[KindHook] = ()
     converter: WebhookConverter | None = None
     has_dynamic_admission: bool = False
@@ -106,6 +108,7 @@ class Write:
         warnings: Every step adds to this list, which is passed to `request.warn` when the write succeeds or fails.
         body: The object of a create or PUT.
         transform: Computes the object of a patch.
+        admit: See `Registry.delete`.
         managed: The input's managedFields are already up to date.
         view: The subresource that webhooks and policies see instead of the object.
         is_stale: See `Registry.patch`.
@@ -130,6 +133,7 @@ class Write:
     body: JsonObject | None = None
     transform: TransformFunc | None = None
     delete_options: DeleteOptions | None = None
+    admit: bool = True
     managed: bool = False
     view: SubresourceView | None = None
     is_stale: Callable[[JsonObject], bool] | None = None

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import pytest
 
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.policy import validating
 from kube32_sim.apiserver.registry import policies
+from kube32_sim.apiserver.registry.prepare import Preparer
+from kube32_sim.apiserver.registry.write import Write
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import MAPS, config_map
@@ -88,3 +91,27 @@ async def test_recreated_policy_is_recompiled(cluster: Cluster) -> None:
             with pytest.raises(Exception, match="denied request: failed expression: false"):
                 await cluster.client.create(MAPS, "default", manifest)
         await cluster.client.delete(POLICIES, "", "p")
+
+
+@pytest.mark.parametrize("operation", ["UPDATE", "DELETE"])
+async def test_retry_after_a_conflict_runs_a_policy_that_was_added_meanwhile(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch, operation: str
+) -> None:
+    client = cluster.client
+    await client.create(MAPS, "default", config_map("a"))
+    prepare = Preparer.prepare
+
+    async def prepare_and_lose_race(preparer: Preparer, write: Write) -> None:
+        monkeypatch.setattr(Preparer, "prepare", prepare)
+        await prepare(preparer, write)
+        await client.patch(MAPS, "default", "a", {"data": {"winner": "1"}})
+        await client.create(POLICIES, "", policy("false", rules=[{**MAP_RULES[0], "operations": [operation]}]))
+        await client.create(BINDINGS, "", binding(actions=["Deny"]))
+
+    monkeypatch.setattr(Preparer, "prepare", prepare_and_lose_race)
+    if operation == "UPDATE":
+        request = client.patch(MAPS, "default", "a", {"data": {"loser": "1"}})
+    else:
+        request = client.delete(MAPS, "default", "a")
+    with pytest.raises(ApiError, match="denied request: failed expression: false"):
+        await request
