@@ -6,8 +6,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 
 from kube32_sim.apimachinery.serializer.protobuf.wire import read
-from kube32_sim.apis.apiextensions.structural.patterns import compile_matcher
-from kube32_sim.apis.cel.functions.declarations import can_parse
+from kube32_sim.apis.apiextensions.structural.patterns import PatternLimitError, compile_matcher
 from kube32_sim.apis.cel.functions.times import parse_duration, parse_timestamp
 from kube32_sim.apis.cel.messages import CompileError
 from kube32_sim.apis.cel.tree import Call, CheckedType, Constant, Expr, ListExpr, StructExpr, SyntaxTree, walk
@@ -41,7 +40,11 @@ def _find_invalid_literals(tree: SyntaxTree) -> Iterator[tuple[int, str]]:
             text = expr.args[-1] if expr.args else None
             if not isinstance(text, Constant) or not isinstance(text.value, str):
                 continue
-            if not can_parse(_PARSERS[expr.function], text.value):
+            try:
+                _PARSERS[expr.function](text.value)
+            except PatternLimitError as error:  # cel-go gives no reason, but it would accept this pattern.
+                yield text.id, f"invalid {expr.function} argument: {error}"
+            except ValueError:
                 yield text.id, f"invalid {expr.function} argument"
 
 

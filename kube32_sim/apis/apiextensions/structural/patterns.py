@@ -39,6 +39,7 @@ _LOOKBEHIND = ("(?<=", "(?<!")
 # These limits are the simulator's own. A pattern that reaches both and `_LARGE_MEMORY_LIMIT` compiles in half a second.
 MAX_LENGTH = 25_000
 MAX_BRANCHES = 6_000
+_EXCERPT_LENGTH = 60
 
 _MAX_REPEATS = 1000
 _MAX_DEPTH = 1000
@@ -73,6 +74,15 @@ class PatternError(ValueError):
     def __init__(self, code: str, expression: str) -> None:
         super().__init__(f"error parsing regexp: {code}: `{expression}`")
         self.code = code
+
+
+class PatternLimitError(PatternError):
+    """A regular expression that Go may accept, but that exceeds one of the simulator's limits."""
+
+    def __init__(self, limit: str, pattern: str) -> None:
+        # A long response loses its middle, which is where the limit would be if the whole pattern followed it.
+        excerpt = pattern if len(pattern) <= _EXCERPT_LENGTH else f"{pattern[:_EXCERPT_LENGTH]}..."
+        super().__init__(f"{TOO_LARGE} to compile quickly (kube32-sim allows {limit}; simplify it)", excerpt)
 
 
 def translate_re2_error(message: str, pattern: str) -> PatternError:
@@ -120,9 +130,9 @@ def _check_limits(pattern: str) -> None:
     if _estimate_length(pattern) + _CLASS_WEIGHT * sum(1 for _ in _CLASSES.finditer(pattern)) > _MAX_WEIGHT:
         raise PatternError(TOO_LARGE, pattern)
     if len(pattern) > MAX_LENGTH:
-        raise _build_limit_error(f"{MAX_LENGTH:,} characters", pattern)
+        raise PatternLimitError(f"{MAX_LENGTH:,} characters", pattern)
     if _count_branches(pattern) > MAX_BRANCHES:
-        raise _build_limit_error(f"{MAX_BRANCHES:,} alternatives and optional repetitions", pattern)
+        raise PatternLimitError(f"{MAX_BRANCHES:,} alternatives and optional repetitions", pattern)
 
 
 def _count_branches(pattern: str) -> int:
@@ -154,10 +164,6 @@ def _count_branches(pattern: str) -> int:
             closed = operand
         operand = closed
     return sum(groups)
-
-
-def _build_limit_error(limit: str, pattern: str) -> PatternError:
-    return PatternError(f"{TOO_LARGE} to compile quickly (kube32-sim allows {limit}; simplify it)", pattern)
 
 
 def _is_invalid_repeat(minimum: int, maximum: int) -> bool:
@@ -246,7 +252,7 @@ def _compile_large_pattern(pattern: str) -> _Program:
     if error is None:
         return partial(_iter_spans, compiled, compiled.programsize)
     if error.code == TOO_LARGE:
-        raise _build_limit_error(f"{_LARGE_MEMORY_LIMIT >> 20} MiB for the compiled program", pattern)
+        raise PatternLimitError(f"{_LARGE_MEMORY_LIMIT >> 20} MiB for the compiled program", pattern)
     raise error
 
 

@@ -84,6 +84,11 @@ def test_compile_error_includes_position(expression: str, column: int, message: 
     assert str(caught.value) == expected
 
 
+def test_compile_error_names_the_limit_that_a_valid_pattern_exceeds() -> None:
+    with pytest.raises(CompileError, match=r"invalid matches argument: .* \(kube32-sim allows 6,000 alternatives"):
+        _TYPED.compile(f"'a'.matches('{'x{0,1000}' * 7}')")
+
+
 def test_compile_error_points_to_line_of_multiline_expression() -> None:
     with pytest.raises(CompileError) as caught:
         _DYN.compile("x == 1 ||\n  [1, 'a'] == x")

@@ -4,6 +4,7 @@ import threading
 
 import pytest
 
+from kube32_sim.apimachinery.errors import invalid, invalid_value
 from kube32_sim.apimachinery.util.offload import run_step
 from kube32_sim.apis.apiextensions.structural import patterns
 from kube32_sim.apis.apiextensions.structural.patterns import PatternError, compile_matcher, find_all
@@ -78,3 +79,12 @@ def test_large_patterns_of_real_schemas_are_accepted(pattern, text):
 def test_pattern_that_is_slow_to_compile_is_rejected_with_its_limit(pattern, limit):
     with pytest.raises(PatternError, match=rf"expression too large to compile quickly \(kube32-sim allows {limit};"):
         compile_matcher(pattern)
+
+
+def test_limit_survives_the_shortening_of_a_long_response():
+    pattern = "x" * 30_000
+    with pytest.raises(PatternError) as caught:
+        compile_matcher(pattern)
+    status = invalid("", "Gadget", "g", [invalid_value("pattern", pattern, str(caught.value))]).to_status()
+    assert "allows 25,000 characters" in status["message"]
+    assert "allows 25,000 characters" in status["details"]["causes"][0]["message"]
