@@ -375,7 +375,7 @@ CONTROLLERS = (
     ),
     ControllerDescriptor(
         name="endpoints",
-        create=None,  # the registry computes them when they are read
+        create=None,  # the registry computes them when they are read, even if this row is disabled
         profiles=KUBE32,
         aliases=("endpoints-controller", "endpoint"),
     ),
