@@ -186,3 +186,26 @@ def test_replicas_run_while_devices_are_free(cluster: BlockingCluster) -> None:
     cluster.advance(60)
     assert pending["metadata"]["name"] in list_running(cluster)
     assert len(cluster.list("resourceclaims")) == 3
+
+
+def test_container_status_shows_a_resize_and_a_new_image(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 24)
+    resources = {"requests": {"cpu": "200m"}}
+    (container,) = cluster.get("pod/app")["spec"]["containers"]
+    container["resources"] = resources
+    cluster.patch("pod/app", {"spec": {"containers": [container]}}, subresource="resize")
+    container["image"] = "registry.example/app:2"
+    cluster.patch("pod/app", {"spec": {"containers": [container]}})
+    cluster.advance(3)
+    (status,) = cluster.get("pod/app")["status"]["containerStatuses"]
+    assert status["resources"] == resources
+    assert status["restartCount"] == 1
+
+
+def test_policy_against_crd_updates_does_not_block_deletion(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 25)
+    with pytest.raises(ApiError, match="These CRDs must not be changed"):
+        cluster.patch("crd/gadgets.example.com", {"metadata": {"labels": {"changed": "true"}}})
+    cluster.delete("crd/gadgets.example.com")
+    cluster.advance(1)
+    assert not cluster.list("crds")
