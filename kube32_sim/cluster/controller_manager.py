@@ -179,6 +179,8 @@ class ControllerManager:
         self._metrics = cluster_metrics or ClusterMetrics()
         for name in profile.unavailable_controllers:
             log.warning("--controllers enables %s, which the %s profile does not simulate", name, profile.name)
+        if profile.api.computed_endpoints and "*" in options.controllers and "endpoints" not in profile.controllers:
+            log.warning("--controllers disables endpoints, but the %s profile always computes Endpoints", profile.name)
 
         self._runners: list[ControllerRunner | OnDemandController] = []
         for row in self._select_rows(profile):

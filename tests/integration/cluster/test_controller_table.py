@@ -79,6 +79,17 @@ async def test_enabling_an_unsimulated_controller_logs_a_warning(caplog: pytest.
         ]
 
 
+@pytest.mark.parametrize(
+    ("profile", "controllers", "warns"),
+    [("kube32", "*,-endpoints-controller", True), ("kube32", "none", False), ("kubernetes", "*,-endpoints", False)],
+)
+async def test_disabling_computed_endpoints_logs_a_warning(
+    caplog: pytest.LogCaptureFixture, profile: str, controllers: str, warns: bool
+) -> None:
+    async with Cluster(nodes=0, clock="virtual", profile=profile, controllers=controllers):
+        assert ("the kube32 profile always computes Endpoints" in caplog.text) is warns
+
+
 @pytest.mark.parametrize(("controllers", "slices"), [("*", 1), ("*,-endpointslice-controller", 0)])
 async def test_endpoint_slices_can_be_disabled_without_endpoints(controllers: str, slices: int) -> None:
     async with Cluster(profile="kubernetes", clock="virtual", controllers=controllers) as cluster:
