@@ -343,6 +343,14 @@ async def test_pod_waits_for_an_address_until_a_finished_pod_releases_one(
     assert (await pods.get_status())["podIP"] == (await pods.get_status("task"))["podIP"]
 
 
+async def test_token_volume_keeps_the_specs_of_equal_pods_equal(pods: PodCluster) -> None:
+    volumes = []
+    for name in ("first", "second"):
+        await pods.create(container(), name=name)
+        volumes.append((await pods.client.get(PODS, "default", name))["spec"]["volumes"])
+    assert volumes[0] == volumes[1]
+
+
 async def test_token_volume_is_mounted_where_the_path_is_free(pods: PodCluster) -> None:
     path = "/var/run/secrets/kubernetes.io/serviceaccount"
     own_mount = {"name": "own", "mountPath": path}

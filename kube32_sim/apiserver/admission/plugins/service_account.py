@@ -87,7 +87,7 @@ def _mount_token(pod: JsonObject, namespace: str) -> None:
     existing = next(
         (volume["name"] for volume in volumes if volume.get("name", "").startswith(TOKEN_VOLUME_PREFIX)), ""
     )
-    name = existing or _derive_volume_name(pod["metadata"], namespace)
+    name = existing or _derive_volume_name(namespace)
     is_used = False
     for container in (*(spec.get("initContainers") or ()), *(spec.get("containers") or ())):
         mounts = container.get("volumeMounts") or []
@@ -98,8 +98,11 @@ def _mount_token(pod: JsonObject, namespace: str) -> None:
         spec["volumes"] = [*volumes, build_token_volume(name)]
 
 
-def _derive_volume_name(metadata: JsonObject, namespace: str) -> str:
-    """Return a name for the token volume. Upstream's suffix is random; this one is reproducible."""
-    number = zlib.crc32(f"{namespace}/{metadata.get('generateName') or metadata.get('name')}".encode())
+def _derive_volume_name(namespace: str) -> str:
+    """Return a name for the token volume. Upstream's suffix is random; this one is reproducible.
+
+    It does not depend on the pod, because validation and the scheduler cache their results for equal specs.
+    """
+    number = zlib.crc32(namespace.encode())
     suffix = "".join(ALPHABET[number // len(ALPHABET) ** place % len(ALPHABET)] for place in range(5))
     return TOKEN_VOLUME_PREFIX + suffix
