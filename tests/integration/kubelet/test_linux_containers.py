@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import CONTAINER_BEHAVIORS, NODES, PODS, SERVICE_ACCOUNTS, Resource
 from kube32_sim.kubelet import addresses
@@ -349,6 +350,13 @@ async def test_token_volume_keeps_the_specs_of_equal_pods_equal(pods: PodCluster
         await pods.create(container(), name=name)
         volumes.append((await pods.client.get(PODS, "default", name))["spec"]["volumes"])
     assert volumes[0] == volumes[1]
+
+
+async def test_token_mount_that_was_copied_from_another_pod_is_rejected(pods: PodCluster) -> None:
+    await pods.create(container(), name="original")
+    (copied,) = (await pods.client.get(PODS, "default", "original"))["spec"]["containers"]
+    with pytest.raises(ApiError, match=r'volumeMounts\[0\]\.name: Not found: "kube-api-access-'):
+        await pods.create(copied, container("sidecar"), name="copy")
 
 
 async def test_token_volume_is_mounted_where_the_path_is_free(pods: PodCluster) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import zlib
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.strategy import WriteContext
@@ -87,9 +87,10 @@ def _mount_token(pod: JsonObject, namespace: str) -> None:
     existing = next(
         (volume["name"] for volume in volumes if volume.get("name", "").startswith(TOKEN_VOLUME_PREFIX)), ""
     )
-    name = existing or _derive_volume_name(namespace)
+    containers = (*(spec.get("initContainers") or ()), *(spec.get("containers") or ()))
+    name = existing or _derive_volume_name(namespace, containers)
     is_used = False
-    for container in (*(spec.get("initContainers") or ()), *(spec.get("containers") or ())):
+    for container in containers:
         mounts = container.get("volumeMounts") or []
         if all(mount.get("mountPath") != TOKEN_MOUNT_PATH for mount in mounts):
             container["volumeMounts"] = [*mounts, {"name": name, "readOnly": True, "mountPath": TOKEN_MOUNT_PATH}]
@@ -98,11 +99,13 @@ def _mount_token(pod: JsonObject, namespace: str) -> None:
         spec["volumes"] = [*volumes, build_token_volume(name)]
 
 
-def _derive_volume_name(namespace: str) -> str:
+def _derive_volume_name(namespace: str, containers: Iterable[JsonObject]) -> str:
     """Return a name for the token volume. Upstream's suffix is random; this one is reproducible.
 
-    It does not depend on the pod, because validation and the scheduler cache their results for equal specs.
+    It does not depend on the pod's name, because validation and the scheduler cache their results for equal specs.
     """
-    number = zlib.crc32(namespace.encode())
+    # A token mount that was copied from another pod must not match the new volume, as it would not in upstream.
+    mount_names = [mount.get("name", "") for container in containers for mount in container.get("volumeMounts") or ()]
+    number = zlib.crc32("/".join((namespace, *mount_names)).encode())
     suffix = "".join(ALPHABET[number // len(ALPHABET) ** place % len(ALPHABET)] for place in range(5))
     return TOKEN_VOLUME_PREFIX + suffix
