@@ -27,7 +27,9 @@ PROBE_PATH, PROBE_INTERVAL = "/api/v1/namespaces/default", 0.01
 SIM, KUBE32 = "/apis/sim.kube32.io/v1alpha1", "/apis/kube32.io/v1"
 CRDS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 POLICIES = "/apis/admissionregistration.k8s.io/v1/validatingadmission"
-JSON, YAML, PROTOBUF = "application/json", "application/yaml", "application/vnd.kubernetes.protobuf"
+JSON = "application/json"
+YAML = "application/yaml"
+PROTOBUF = "application/vnd.kubernetes.protobuf"
 
 
 class Request(NamedTuple):
@@ -134,7 +136,9 @@ def _iter_body_cases(bench: Bench) -> Iterator[Case]:
 
 def _iter_controller_cases(bench: Bench) -> Iterator[Case]:
     """Yield cases in which a controller combines two long lists."""
-    path, metadata, count = "/api/v1/namespaces/default", {"name": "large"}, bench.scale_count(1000)
+    path = "/api/v1/namespaces/default"
+    metadata = {"name": "large"}
+    count = bench.scale_count(1000)
     ports = [{"name": f"p{number}", "port": number + 1} for number in range(count)]
     subsets = [
         {"addresses": [{"ip": f"10.{subnet}.{n // 250}.{n % 250 + 1}"} for n in range(count)], "ports": ports}

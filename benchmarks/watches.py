@@ -59,7 +59,9 @@ async def measure_fan_out(
     writers: int,
 ) -> FanOutResult:
     """Measure the delivery cost by comparing the best runs with and without watchers."""
-    alone, watched, seconds = [], [], []
+    alone = []
+    watched = []
+    seconds = []
     for _ in range(bench.runs):
         requests = build_writes()
         alone.append((await measure_cost(process, drive(process.port, requests, writers))).cpu)

@@ -179,7 +179,9 @@ class ControllerManager:
         self._metrics = cluster_metrics or ClusterMetrics()
         for name in profile.unavailable_controllers:
             log.warning("--controllers enables %s, which the %s profile does not simulate", name, profile.name)
-        if profile.api.computed_endpoints and "*" in options.controllers and "endpoints" not in profile.controllers:
+        # A list without `*`, such as `none`, omits the controller without asking for Endpoints to stop.
+        disables_endpoints = "*" in options.controllers and "endpoints" not in profile.controllers
+        if profile.api.computed_endpoints and disables_endpoints:
             log.warning("--controllers disables endpoints, but the %s profile always computes Endpoints", profile.name)
 
         self._runners: list[ControllerRunner | OnDemandController] = []

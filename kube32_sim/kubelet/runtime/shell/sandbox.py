@@ -417,8 +417,8 @@ class PodSandbox:
             attempt.process = None
         if isinstance(outcome, Exited) and outcome.code and (path := process.execution.assumed_missing_path):
             self._owner.warn(
-                f'container "{container.name}" failed after the sandbox assumed that {path} did not exist; it has no '
-                "files from the image or from earlier pods, so set the result with a ContainerBehavior"
+                f'container "{container.name}" failed after the sandbox assumed that {path} did not exist; files '
+                "from the image or from earlier pods are not simulated, so set the result with a ContainerBehavior"
             )
         return outcome or Abandoned("the script did not end"), process.execution.time
 

@@ -151,7 +151,7 @@ class ScriptFiles:
 
     def copy(self, source: str, target: str) -> None:
         is_new = target not in _DEVICES and self.find(target) is None
-        self.write(target, self.read(source), own_lookups=3)
+        self.write(target, self.read(source), own_lookups=3)  # bashkit's `cp` looks up its target three times.
         if is_new:
             self.chmod(target, self.stat(source).mode & 0o755)
 
