@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import FieldError
+from kube32_sim.apimachinery.group_resources import DAEMONSETS, JOBS, PODS
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apps.strategy import DaemonSetStrategy
@@ -52,7 +53,7 @@ class Kube32JobStrategy(JobStrategy):
 
 
 KUBE32_STRATEGIES: dict[tuple[str, str], Strategy] = {
-    ("", "pods"): Kube32PodStrategy(),
-    ("apps", "daemonsets"): Kube32DaemonSetStrategy(),
-    ("batch", "jobs"): Kube32JobStrategy(),
+    PODS: Kube32PodStrategy(),
+    DAEMONSETS: Kube32DaemonSetStrategy(),
+    JOBS: Kube32JobStrategy(),
 }

@@ -8,6 +8,19 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 
+from kube32_sim.apimachinery.group_resources import (
+    API_SERVICES,
+    AUTOSCALERS,
+    CLAIMS,
+    CRON_JOBS,
+    NODES,
+    REPLICA_SETS,
+    REPLICATION_CONTROLLERS,
+    RESOURCE_CLAIMS,
+    SIGNING_REQUESTS,
+    STATEFUL_SETS,
+    VOLUMES,
+)
 from kube32_sim.apimachinery.types import JsonObject
 
 WARNING_PREFIX = "kube32-sim stores "
@@ -19,31 +32,31 @@ _NO_CLOUD_WARNING = f"kube32-sim runs no cloud controller manager, so nothing re
 _NETWORK = "networking.k8s.io"
 
 UNRECONCILED_KINDS: Mapping[tuple[str, str], tuple[str, str]] = {
-    ("apps", "statefulsets"): ("StatefulSets", _NO_CONTROLLER_MSG),
-    ("apps", "replicasets"): ("ReplicaSets", _NO_CONTROLLER_MSG),
-    ("", "replicationcontrollers"): ("ReplicationControllers", _NO_CONTROLLER_MSG),
-    ("batch", "cronjobs"): ("CronJobs", _NO_CONTROLLER_MSG),
-    ("autoscaling", "horizontalpodautoscalers"): ("HorizontalPodAutoscalers", _NO_CONTROLLER_MSG),
-    ("", "persistentvolumeclaims"): ("PersistentVolumeClaims", _NO_BINDING_MSG),
-    ("", "persistentvolumes"): ("PersistentVolumes", _NO_BINDING_MSG),
+    STATEFUL_SETS: ("StatefulSets", _NO_CONTROLLER_MSG),
+    REPLICA_SETS: ("ReplicaSets", _NO_CONTROLLER_MSG),
+    REPLICATION_CONTROLLERS: ("ReplicationControllers", _NO_CONTROLLER_MSG),
+    CRON_JOBS: ("CronJobs", _NO_CONTROLLER_MSG),
+    AUTOSCALERS: ("HorizontalPodAutoscalers", _NO_CONTROLLER_MSG),
+    CLAIMS: ("PersistentVolumeClaims", _NO_BINDING_MSG),
+    VOLUMES: ("PersistentVolumes", _NO_BINDING_MSG),
     (_NETWORK, "ingresses"): ("Ingresses", _NOT_ENFORCED_MSG),
     (_NETWORK, "networkpolicies"): ("NetworkPolicies", _NOT_ENFORCED_MSG),
-    ("certificates.k8s.io", "certificatesigningrequests"): ("CertificateSigningRequests", "does not sign them"),
-    ("apiregistration.k8s.io", "apiservices"): ("APIServices", "does not forward requests to aggregated API servers"),
-    ("resource.k8s.io", "resourceclaims"): ("ResourceClaims", "allocates no devices"),
+    SIGNING_REQUESTS: ("CertificateSigningRequests", "does not sign them"),
+    API_SERVICES: ("APIServices", "does not forward requests to aggregated API servers"),
+    RESOURCE_CLAIMS: ("ResourceClaims", "allocates no devices"),
 }
 """Maps a group-resource to its display name and the limitation to warn about."""
 
 _CONTROLLERS = {
-    ("certificates.k8s.io", "certificatesigningrequests"): "csrsigning",
-    ("apps", "replicasets"): "replicaset",
-    ("", "replicationcontrollers"): "replicationcontroller",
-    ("apps", "statefulsets"): "statefulset",
-    ("batch", "cronjobs"): "cronjob",
-    ("autoscaling", "horizontalpodautoscalers"): "horizontalpodautoscaling",
-    ("", "persistentvolumeclaims"): "persistentvolume-binder",
-    ("", "persistentvolumes"): "persistentvolume-binder",
-    ("resource.k8s.io", "resourceclaims"): "resourceclaim",
+    SIGNING_REQUESTS: "csrsigning",
+    REPLICA_SETS: "replicaset",
+    REPLICATION_CONTROLLERS: "replicationcontroller",
+    STATEFUL_SETS: "statefulset",
+    CRON_JOBS: "cronjob",
+    AUTOSCALERS: "horizontalpodautoscaling",
+    CLAIMS: "persistentvolume-binder",
+    VOLUMES: "persistentvolume-binder",
+    RESOURCE_CLAIMS: "resourceclaim",
 }
 """Maps a group-resource to the controller that reconciles it. Only some profiles run these controllers."""
 
@@ -58,7 +71,7 @@ def get_creation_warnings(
     The result is empty if the kind's controller is among the running `controllers`, or if the object is a ReplicaSet
     with a controller owner. A node that waits for a cloud provider also gets a warning.
     """
-    if group_resource == ("", "nodes"):
+    if group_resource == NODES:
         waits_for_cloud = any(taint.get("key") == _CLOUD_TAINT for taint in obj["spec"].get("taints") or ())
         return (_NO_CLOUD_WARNING,) if waits_for_cloud else ()
     if group_resource not in UNRECONCILED_KINDS or _CONTROLLERS.get(group_resource, "") in controllers:

@@ -13,6 +13,7 @@ from contextlib import suppress
 from functools import partial
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES, ENDPOINTS
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.default_classes import DEFAULT_STORAGE_CLASS_KEYS, LOCAL_PROVISIONER, STANDARD_CLASS
@@ -21,11 +22,21 @@ from kube32_sim.apis.networking import SERVICE_CIDR_FINALIZER
 from kube32_sim.apis.rbac.authorizer import GROUP as RBAC_GROUP
 from kube32_sim.apis.rbac.bootstrap import load_bootstrap_objects
 from kube32_sim.apiserver.loopback import LocalClient
-from kube32_sim.apiserver.registry.computed_endpoints import ENDPOINTS, KUBERNETES_SERVICE_KEY, SLICES
+from kube32_sim.apiserver.registry.computed_endpoints import KUBERNETES_SERVICE_KEY
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.rbac import RulesWriter
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.client import NAMESPACES, SERVICES, Resource
+from kube32_sim.client import (
+    API_SERVICES,
+    CONFIG_MAPS,
+    FLOW_SCHEMAS,
+    NAMESPACES,
+    PRIORITY_CLASSES,
+    PRIORITY_LEVELS,
+    SERVICE_CIDRS,
+    SERVICES,
+    Resource,
+)
 from kube32_sim.storage.interface import KeyExistsError, KeyNotFoundError, Store, StoreUnavailableError
 from kube32_sim.storage.objects import StoredObject
 
@@ -164,11 +175,6 @@ API_SERVER_MANAGER = "kube-apiserver"  # field manager of bootstrap objects
 SYSTEM_NAMESPACES = ("default", "kube-system", "kube-public", "kube-node-lease")
 SYSTEM_CONFIG_MAPS = ("extension-apiserver-authentication", "kube-apiserver-legacy-service-account-token-tracking")
 KUBE32_NAMESPACE = "kube32-cluster"
-SERVICE_CIDRS = Resource("networking.k8s.io", "v1", "servicecidrs")
-PRIORITY_CLASSES = Resource("scheduling.k8s.io", "v1", "priorityclasses")
-FLOW_SCHEMAS = Resource("flowcontrol.apiserver.k8s.io", "v1", "flowschemas")
-API_SERVICES = Resource("apiregistration.k8s.io", "v1", "apiservices")
-PRIORITY_LEVELS = Resource("flowcontrol.apiserver.k8s.io", "v1", "prioritylevelconfigurations")
 
 
 def build_kubernetes_service(network: ipaddress.IPv4Network, port: int) -> JsonObject:
@@ -200,7 +206,7 @@ class Bootstrapper:
 
     def find(self, resource: Resource, namespace: str, name: str) -> JsonObject | None:
         key = f"{namespace}/{name}" if namespace else name
-        stored = self._store.get((resource.group, resource.plural), key)
+        stored = self._store.get(resource.group_resource, key)
         return None if stored is None else stored.get_object()
 
     async def ensure(self, resource: Resource, namespace: str, obj: JsonObject) -> JsonObject | None:
@@ -314,7 +320,7 @@ async def bootstrap(
         await bootstrapper.ensure(PRIORITY_CLASSES, "", build_priority_class(name, value, description))
     now = registry.clock.now_rfc3339()
     for obj in build_api_services():
-        await _store_if_missing(registry, (API_SERVICES.group, API_SERVICES.plural), "", obj, now)
+        await _store_if_missing(registry, API_SERVICES.group_resource, "", obj, now)
     await _ensure_flow_control(client, registry.store)
 
 
@@ -333,13 +339,13 @@ async def ensure_config_maps(client: LocalClient, store: Store, ca: str, now: st
     }
     for name, data in zip(SYSTEM_CONFIG_MAPS, (authentication, {"since": now.partition("T")[0]}), strict=True):
         obj = {"metadata": {"name": name}, "data": data}
-        await Bootstrapper(client, store).ensure(Resource("", "v1", "configmaps"), "kube-system", obj)
+        await Bootstrapper(client, store).ensure(CONFIG_MAPS, "kube-system", obj)
 
 
 async def ensure_storage_class(client: LocalClient, store: Store) -> None:
     """Create the default StorageClass if the cluster has no StorageClasses."""
     resource = Resource("storage.k8s.io", "v1", "storageclasses")
-    if not store.list((resource.group, resource.plural)):
+    if not store.list(resource.group_resource):
         metadata = {"name": STANDARD_CLASS, "annotations": {DEFAULT_STORAGE_CLASS_KEYS[0]: "true"}}
         obj = {"metadata": metadata, "provisioner": LOCAL_PROVISIONER, "volumeBindingMode": "WaitForFirstConsumer"}
         await Bootstrapper(client, store).ensure(resource, "", obj)
@@ -347,7 +353,7 @@ async def ensure_storage_class(client: LocalClient, store: Store) -> None:
 
 async def update_server_address(client: LocalClient, store: Store, network: ipaddress.IPv4Network, port: int) -> None:
     """Point the `kubernetes` Service at `port`, unless the Service has been deleted."""
-    if store.get(("", "services"), "default/kubernetes") is not None:
+    if store.get(SERVICES.group_resource, "default/kubernetes") is not None:
         await _ensure_kubernetes_service(Bootstrapper(client, store), network, port)
 
 
@@ -418,7 +424,7 @@ async def ensure_endpoints(store: Store, ids: IdGenerator, now: str, host: str, 
     address = get_advertise_address(host)
     for group_resource, obj in (
         (ENDPOINTS, build_endpoints(address, port)),
-        (SLICES, build_endpoint_slice(address, port)),
+        (ENDPOINT_SLICES, build_endpoint_slice(address, port)),
     ):
         if store.get(group_resource, KUBERNETES_SERVICE_KEY) is None:
             obj["metadata"] |= {"uid": ids.generate_uid(), "creationTimestamp": now}

@@ -14,33 +14,66 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple, Protocol
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.sim import GROUP, VERSION
 from kube32_sim.client.kubeconfig import Access, KubeconfigError, find_access, read_access, write_kubeconfig
 from kube32_sim.storage.interface import HeartbeatWriter
 from kube32_sim.storage.objects import Heartbeat
 
 __all__ = [
+    "API_SERVICES",
+    "AUTOSCALERS",
     "BLOBS",
+    "BUDGETS",
     "CHECKPOINTS",
+    "CLAIMS",
     "CLOCKS",
+    "CLUSTER_ROLES",
+    "CLUSTER_ROLE_BINDINGS",
+    "CONFIG_MAPS",
     "CONTAINER_BEHAVIORS",
+    "CONTROLLER_REVISIONS",
+    "CRON_JOBS",
+    "CSI_DRIVERS",
+    "CSI_NODES",
     "DAEMONSETS",
     "DEPLOYMENTS",
     "DEVICES",
+    "ENDPOINTS",
+    "ENDPOINT_SLICES",
     "EVENTS",
     "EXPLANATIONS",
+    "FAULT_SCENARIOS",
     "FIRMWARE_ROLLOUTS",
+    "FLOW_SCHEMAS",
     "FORKS",
+    "INGRESSES",
+    "IP_ADDRESSES",
     "JOBS",
     "LEASES",
     "NAMESPACES",
     "NODES",
     "PATCHES",
     "PODS",
+    "PRIORITY_CLASSES",
+    "PRIORITY_LEVELS",
+    "QUOTAS",
     "REPLICATION_CONTROLLERS",
     "REPLICA_SETS",
+    "RESOURCE_CLAIMS",
+    "RESOURCE_CLAIM_TEMPLATES",
+    "ROLES",
+    "ROLE_BINDINGS",
+    "SECRETS",
     "SERVICES",
+    "SERVICE_ACCOUNTS",
+    "SERVICE_CIDRS",
+    "SIGNING_REQUESTS",
+    "STATEFUL_SETS",
+    "STORAGE_CLASSES",
+    "VOLUMES",
+    "VOLUME_ATTACHMENTS",
+    "VOLUME_ATTRIBUTES_CLASSES",
     "Access",
     "ApiError",
     "Client",
@@ -63,22 +96,55 @@ class Resource(NamedTuple):
     version: str
     plural: str
 
+    @property
+    def group_resource(self) -> GroupResource:
+        """The group and plural, which identify the resource in the store."""
+        return self.group, self.plural
 
-PODS = Resource("", "v1", "pods")
-NODES = Resource("", "v1", "nodes")
+
+CONFIG_MAPS = Resource("", "v1", "configmaps")
+ENDPOINTS = Resource("", "v1", "endpoints")
 EVENTS = Resource("", "v1", "events")
-SERVICES = Resource("", "v1", "services")
-SERVICE_ACCOUNTS = Resource("", "v1", "serviceaccounts")
 NAMESPACES = Resource("", "v1", "namespaces")
-LEASES = Resource("coordination.k8s.io", "v1", "leases")
-DEPLOYMENTS = Resource("apps", "v1", "deployments")
-STATEFUL_SETS = Resource("apps", "v1", "statefulsets")
-REPLICA_SETS = Resource("apps", "v1", "replicasets")
+NODES = Resource("", "v1", "nodes")
+CLAIMS = Resource("", "v1", "persistentvolumeclaims")
+VOLUMES = Resource("", "v1", "persistentvolumes")
+PODS = Resource("", "v1", "pods")
 REPLICATION_CONTROLLERS = Resource("", "v1", "replicationcontrollers")
+QUOTAS = Resource("", "v1", "resourcequotas")
+SECRETS = Resource("", "v1", "secrets")
+SERVICE_ACCOUNTS = Resource("", "v1", "serviceaccounts")
+SERVICES = Resource("", "v1", "services")
+API_SERVICES = Resource("apiregistration.k8s.io", "v1", "apiservices")
+CONTROLLER_REVISIONS = Resource("apps", "v1", "controllerrevisions")
 DAEMONSETS = Resource("apps", "v1", "daemonsets")
-JOBS = Resource("batch", "v1", "jobs")
-CRON_JOBS = Resource("batch", "v1", "cronjobs")
+DEPLOYMENTS = Resource("apps", "v1", "deployments")
+REPLICA_SETS = Resource("apps", "v1", "replicasets")
+STATEFUL_SETS = Resource("apps", "v1", "statefulsets")
 AUTOSCALERS = Resource("autoscaling", "v2", "horizontalpodautoscalers")
+CRON_JOBS = Resource("batch", "v1", "cronjobs")
+JOBS = Resource("batch", "v1", "jobs")
+SIGNING_REQUESTS = Resource("certificates.k8s.io", "v1", "certificatesigningrequests")
+LEASES = Resource("coordination.k8s.io", "v1", "leases")
+ENDPOINT_SLICES = Resource("discovery.k8s.io", "v1", "endpointslices")
+FLOW_SCHEMAS = Resource("flowcontrol.apiserver.k8s.io", "v1", "flowschemas")
+PRIORITY_LEVELS = Resource("flowcontrol.apiserver.k8s.io", "v1", "prioritylevelconfigurations")
+INGRESSES = Resource("networking.k8s.io", "v1", "ingresses")
+IP_ADDRESSES = Resource("networking.k8s.io", "v1", "ipaddresses")
+SERVICE_CIDRS = Resource("networking.k8s.io", "v1", "servicecidrs")
+BUDGETS = Resource("policy", "v1", "poddisruptionbudgets")
+CLUSTER_ROLE_BINDINGS = Resource("rbac.authorization.k8s.io", "v1", "clusterrolebindings")
+CLUSTER_ROLES = Resource("rbac.authorization.k8s.io", "v1", "clusterroles")
+ROLE_BINDINGS = Resource("rbac.authorization.k8s.io", "v1", "rolebindings")
+ROLES = Resource("rbac.authorization.k8s.io", "v1", "roles")
+RESOURCE_CLAIMS = Resource("resource.k8s.io", "v1", "resourceclaims")
+RESOURCE_CLAIM_TEMPLATES = Resource("resource.k8s.io", "v1", "resourceclaimtemplates")
+PRIORITY_CLASSES = Resource("scheduling.k8s.io", "v1", "priorityclasses")
+CSI_DRIVERS = Resource("storage.k8s.io", "v1", "csidrivers")
+CSI_NODES = Resource("storage.k8s.io", "v1", "csinodes")
+STORAGE_CLASSES = Resource("storage.k8s.io", "v1", "storageclasses")
+VOLUME_ATTACHMENTS = Resource("storage.k8s.io", "v1", "volumeattachments")
+VOLUME_ATTRIBUTES_CLASSES = Resource("storage.k8s.io", "v1", "volumeattributesclasses")
 CHECKPOINTS = Resource("kube32.io", "v1", "checkpoints")
 DEVICES = Resource("kube32.io", "v1", "devices")
 FIRMWARE_ROLLOUTS = Resource("kube32.io", "v1", "firmwarerollouts")
@@ -86,6 +152,7 @@ BLOBS = Resource(GROUP, VERSION, "blobs")
 CLOCKS = Resource(GROUP, VERSION, "clocks")
 CONTAINER_BEHAVIORS = Resource(GROUP, VERSION, "containerbehaviors")
 EXPLANATIONS = Resource(GROUP, VERSION, "explanations")
+FAULT_SCENARIOS = Resource(GROUP, VERSION, "faultscenarios")
 FORKS = Resource(GROUP, VERSION, "forks")
 
 

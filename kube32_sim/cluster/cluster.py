@@ -14,12 +14,12 @@ from typing import TYPE_CHECKING, Any, TypeVar, Unpack, cast
 from kube32_controllers.common.scheduler import Scheduler, build_creation_events
 
 from kube32_sim.apimachinery.authorization import Authorizer
+from kube32_sim.apimachinery.group_resources import CLUSTER_ROLES, CRDS
 from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apimachinery.users import build_service_account_user
 from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
 from kube32_sim.apimachinery.util.hosts import format_url_host, get_client_host
 from kube32_sim.apimachinery.util.metrics import ClusterMetrics
-from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
 from kube32_sim.apis.builtin import enable_leniency, remove_kube32_types
 from kube32_sim.apiserver.bootstrap import (
     API_SERVER_MANAGER,
@@ -37,12 +37,7 @@ from kube32_sim.apiserver.registry.kinds.pods import PodBindingHook
 from kube32_sim.apiserver.registry.policies import (
     sync_policy_statuses,
 )
-from kube32_sim.apiserver.registry.rbac import (
-    AGGREGATION_MANAGER,
-    CLUSTER_ROLES,
-    ClusterRoleAggregator,
-    build_authorizer,
-)
+from kube32_sim.apiserver.registry.rbac import AGGREGATION_MANAGER, ClusterRoleAggregator, build_authorizer
 from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.apiserver.server.exposure import check_exposure
 from kube32_sim.apiserver.server.handler import ApiHandler
@@ -321,12 +316,12 @@ class Cluster:
 
     async def _start_crd_controller(self) -> None:
         self._crd_controller = CRDController(self.registry, self._streams.stop_for_resource)
-        self.registry.add_post_write_hook(CRD_RESOURCE, self._crd_controller.after_write)
+        self.registry.add_post_write_hook(CRDS, self._crd_controller.after_write)
         if self.store.is_optimistic:  # Other replicas' writes do not call this replica's hooks.
-            self.store.subscribe(self._crd_controller.handle_event, [CRD_RESOURCE])
+            self.store.subscribe(self._crd_controller.handle_event, [CRDS])
         self._crd_recovery = self._crd_controller.recovery
         if self.store.defers_durability:  # A rollback can undo part of a CRD's deletion.
-            self.store.subscribe(self._crd_recovery.handle_event, [CRD_RESOURCE])
+            self.store.subscribe(self._crd_recovery.handle_event, [CRDS])
         self._stop_stack.append(self._crd_recovery)
         await self._crd_controller.start()
 

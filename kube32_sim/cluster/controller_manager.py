@@ -12,6 +12,7 @@ from kube32_controllers.common.pre_bind import COMPONENT as SCHEDULER_COMPONENT
 from kube32_controllers.common.scheduler import Scheduler
 
 from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, Authorizer
+from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.users import User, build_service_account_user
 from kube32_sim.apimachinery.util.clock import Clock, RealClock, yield_to_loop
@@ -57,8 +58,8 @@ async def create_scheduler(
         return None
     scheduler = Scheduler(create_algorithm(profile.scheduler, options.scheduler_config), options.reconcile_interval)
     if may_yield and scheduler.cache.model.load_order is None:  # Sorted pods cannot be loaded in batches.
-        scheduler.cache.load(store.list(("", "nodes")), ())
-        pods = store.list(("", "pods"))
+        scheduler.cache.load(store.list(NODES), ())
+        pods = store.list(PODS)
         for start in range(0, len(pods), LOAD_BATCH_SIZE):
             scheduler.cache.load((), pods[start : start + LOAD_BATCH_SIZE])
             await yield_to_loop()
@@ -68,7 +69,7 @@ async def create_scheduler(
     for group_resource, kind in related.items():
         for stored in store.list(group_resource):
             scheduler.cache.put_object(kind, stored.get_object())
-    store.subscribe(scheduler.cache.observe, [("", "nodes"), ("", "pods"), *related], [("", "nodes")])
+    store.subscribe(scheduler.cache.observe, [NODES, PODS, *related], [NODES])
     return scheduler
 
 

@@ -19,6 +19,28 @@ from kube32_controllers.common.volume_protection import (
     VolumeProtectionController,
 )
 
+from kube32_sim.apimachinery.group_resources import (
+    API_SERVICES,
+    AUTOSCALERS,
+    CLAIMS,
+    CRON_JOBS,
+    DAEMONSETS,
+    INGRESSES,
+    JOBS,
+    NODES,
+    PODS,
+    RESOURCE_CLAIMS,
+    ROLES,
+    SERVICE_ACCOUNTS,
+    SERVICE_CIDRS,
+    SERVICES,
+    SIGNING_REQUESTS,
+    STATEFUL_SETS,
+    STORAGE_CLASSES,
+    VOLUME_ATTACHMENTS,
+    VOLUME_ATTRIBUTES_CLASSES,
+    VOLUMES,
+)
 from kube32_sim.apis.core.node_ttl import has_sufficient_ttl
 from kube32_sim.apis.csi import MIGRATED_SOURCES
 from kube32_sim.apis.kube32 import GROUP as KUBE32_GROUP
@@ -277,12 +299,12 @@ def _create_csr_cleaner(context: ControllerContext) -> Controller:
 def _create_node_ttl(context: ControllerContext) -> Controller:
     from kube32_controllers.upstream.node_ttl import NodeTTLController
 
-    return NodeTTLController(lambda: context.store.count(("", "nodes")))
+    return NodeTTLController(lambda: context.store.count(NODES))
 
 
 def _needs_node_ttl(raw: bytes, store: Store) -> bool:
     """Return whether a node lacks the TTL, or the cluster has outgrown it. Simulated nodes register with one."""
-    return not has_sufficient_ttl(raw, store.count(("", "nodes")))
+    return not has_sufficient_ttl(raw, store.count(NODES))
 
 
 def _needs_service_cidr(raw: bytes, store: Store) -> bool:
@@ -398,7 +420,7 @@ CONTROLLERS = (
         name="device-discovery",
         create=_create_device_discovery,
         profiles=KUBE32,
-        triggers={("", "nodes"): (I2C_LABEL_PREFIX.encode(), I2C_DEVICES.encode()), (KUBE32_GROUP, "devices"): ()},
+        triggers={NODES: (I2C_LABEL_PREFIX.encode(), I2C_DEVICES.encode()), (KUBE32_GROUP, "devices"): ()},
         enabled=Enabled.WITH_ANY_OTHER,
     ),
     ControllerDescriptor(
@@ -412,7 +434,7 @@ CONTROLLERS = (
         name="ingress",
         create=_create_ingress,
         profiles=KUBE32,
-        triggers={("networking.k8s.io", "ingresses"): ()},
+        triggers={INGRESSES: ()},
         enabled=Enabled.WITH_ANY_OTHER,
     ),
     # Upstream's workloads
@@ -443,7 +465,7 @@ CONTROLLERS = (
         profiles=UPSTREAM,
         aliases=("statefulset-controller",),
         service_account="statefulset-controller",
-        triggers={("apps", "statefulsets"): ()},
+        triggers={STATEFUL_SETS: ()},
     ),
     ControllerDescriptor(
         name="daemonset",
@@ -451,7 +473,7 @@ CONTROLLERS = (
         profiles=UPSTREAM,
         aliases=("daemonset-controller",),
         service_account="daemon-set-controller",
-        triggers={("apps", "daemonsets"): ()},
+        triggers={DAEMONSETS: ()},
     ),
     ControllerDescriptor(
         name="job",
@@ -459,7 +481,7 @@ CONTROLLERS = (
         profiles=UPSTREAM,
         aliases=("job-controller",),
         service_account="job-controller",
-        triggers={("batch", "jobs"): (), ("", "pods"): (b"/job-tracking",)},
+        triggers={JOBS: (), PODS: (b"/job-tracking",)},
     ),
     ControllerDescriptor(
         name="ttl-after-finished",
@@ -467,7 +489,7 @@ CONTROLLERS = (
         profiles=UPSTREAM,
         aliases=("ttl-after-finished-controller",),
         service_account="ttl-after-finished-controller",
-        triggers={("batch", "jobs"): (b'"ttlSecondsAfterFinished"',)},
+        triggers={JOBS: (b'"ttlSecondsAfterFinished"',)},
         enabled="job",
     ),
     ControllerDescriptor(
@@ -476,7 +498,7 @@ CONTROLLERS = (
         profiles=UPSTREAM,
         aliases=("cronjob-controller",),
         service_account="cronjob-controller",
-        triggers={("batch", "cronjobs"): ()},
+        triggers={CRON_JOBS: ()},
     ),
     ControllerDescriptor(
         name="horizontalpodautoscaling",
@@ -484,7 +506,7 @@ CONTROLLERS = (
         profiles=UPSTREAM,
         aliases=("horizontal-pod-autoscaler-controller",),
         service_account="horizontal-pod-autoscaler",
-        triggers={("autoscaling", "horizontalpodautoscalers"): ()},
+        triggers={AUTOSCALERS: ()},
     ),
     # Upstream's nodes
     ControllerDescriptor(
@@ -516,7 +538,7 @@ CONTROLLERS = (
         profiles=UPSTREAM,
         aliases=("ttl-controller",),
         service_account="ttl-controller",
-        triggers={("", "nodes"): _needs_node_ttl},
+        triggers={NODES: _needs_node_ttl},
     ),
     # Upstream's Services
     ControllerDescriptor(
@@ -525,7 +547,7 @@ CONTROLLERS = (
         profiles=UPSTREAM,
         aliases=("service-cidr-controller",),
         service_account="service-cidrs-controller",
-        triggers={("networking.k8s.io", "servicecidrs"): _needs_service_cidr},
+        triggers={SERVICE_CIDRS: _needs_service_cidr},
     ),
     ControllerDescriptor(
         name="endpoints",
@@ -533,7 +555,7 @@ CONTROLLERS = (
         profiles=UPSTREAM,
         aliases=("endpoints-controller", "endpoint"),
         service_account="endpoint-controller",
-        triggers={("", "services"): ()},
+        triggers={SERVICES: ()},
     ),
     ControllerDescriptor(
         name="endpointslice",
@@ -555,7 +577,7 @@ CONTROLLERS = (
         profiles=UPSTREAM,
         aliases=("service-lb-controller", "service"),
         service_account="service-controller",
-        triggers={("", "services"): (b'"LoadBalancer"',)},
+        triggers={SERVICES: (b'"LoadBalancer"',)},
     ),
     # Storage
     ControllerDescriptor(
@@ -564,7 +586,7 @@ CONTROLLERS = (
         profiles=UPSTREAM,
         aliases=("persistentvolume-binder-controller",),
         service_account="persistent-volume-binder",
-        triggers={("", "persistentvolumes"): (), ("", "persistentvolumeclaims"): ()},
+        triggers={VOLUMES: (), CLAIMS: ()},
     ),
     ControllerDescriptor(
         name="attachdetach",
@@ -572,13 +594,13 @@ CONTROLLERS = (
         profiles=UPSTREAM,
         aliases=("persistentvolume-attach-detach-controller",),
         service_account="attachdetach-controller",
-        triggers={("", "persistentvolumes"): ATTACHABLE_SOURCES, ("storage.k8s.io", "volumeattachments"): ()},
+        triggers={VOLUMES: ATTACHABLE_SOURCES, VOLUME_ATTACHMENTS: ()},
     ),
     ControllerDescriptor(
         name="csi-attacher",
         create=_create_csi_attacher,
         profiles=UPSTREAM,
-        triggers={("storage.k8s.io", "volumeattachments"): ()},
+        triggers={VOLUME_ATTACHMENTS: ()},
         enabled="attachdetach",
     ),
     ControllerDescriptor(
@@ -587,13 +609,13 @@ CONTROLLERS = (
         profiles=UPSTREAM,
         aliases=("persistentvolume-expander-controller",),
         service_account="expand-controller",
-        triggers={("storage.k8s.io", "storageclasses"): (b'"allowVolumeExpansion":true',)},
+        triggers={STORAGE_CLASSES: (b'"allowVolumeExpansion":true',)},
     ),
     ControllerDescriptor(
         name="csi-resizer",
         create=_create_csi_resizer,
         profiles=UPSTREAM,
-        triggers={("storage.k8s.io", "storageclasses"): (b'"allowVolumeExpansion":true',)},
+        triggers={STORAGE_CLASSES: (b'"allowVolumeExpansion":true',)},
         enabled="persistentvolume-expander",
     ),
     ControllerDescriptor(
@@ -602,14 +624,14 @@ CONTROLLERS = (
         profiles=UPSTREAM,
         aliases=("ephemeral-volume-controller",),
         service_account="ephemeral-volume-controller",
-        triggers={("", "pods"): (b'"ephemeral":',)},
+        triggers={PODS: (b'"ephemeral":',)},
     ),
     ControllerDescriptor(
         name="pvc-protection",
         create=lambda context: ClaimProtectionController(),
         aliases=("persistentvolumeclaim-protection-controller",),
         service_account="pvc-protection-controller",
-        triggers={("", "persistentvolumeclaims"): ()},
+        triggers={CLAIMS: ()},
         enabled=Enabled.WITH_ANY_OTHER,
     ),
     ControllerDescriptor(
@@ -617,7 +639,7 @@ CONTROLLERS = (
         create=lambda context: VolumeProtectionController(),
         aliases=("persistentvolume-protection-controller",),
         service_account="pv-protection-controller",
-        triggers={("", "persistentvolumes"): ()},
+        triggers={VOLUMES: ()},
         enabled=Enabled.WITH_ANY_OTHER,
     ),
     ControllerDescriptor(
@@ -625,7 +647,7 @@ CONTROLLERS = (
         create=lambda context: AttributesClassProtectionController(),
         aliases=("volumeattributesclass-protection-controller",),
         service_account="volumeattributesclass-protection-controller",
-        triggers={("storage.k8s.io", "volumeattributesclasses"): ()},
+        triggers={VOLUME_ATTRIBUTES_CLASSES: ()},
         enabled=Enabled.WITH_ANY_OTHER,
     ),
     # Certificates
@@ -635,7 +657,7 @@ CONTROLLERS = (
         profiles=UPSTREAM,
         aliases=("certificatesigningrequest-approving-controller",),
         service_account="certificate-controller",
-        triggers={("certificates.k8s.io", "certificatesigningrequests"): ()},
+        triggers={SIGNING_REQUESTS: ()},
     ),
     ControllerDescriptor(
         name="csrsigning",
@@ -643,7 +665,7 @@ CONTROLLERS = (
         profiles=UPSTREAM,
         aliases=("certificatesigningrequest-signing-controller",),
         service_account="certificate-controller",
-        triggers={("certificates.k8s.io", "certificatesigningrequests"): ()},
+        triggers={SIGNING_REQUESTS: ()},
     ),
     ControllerDescriptor(
         name="csrcleaner",
@@ -651,7 +673,7 @@ CONTROLLERS = (
         profiles=UPSTREAM,
         aliases=("certificatesigningrequest-cleaner-controller",),
         service_account="certificate-controller",
-        triggers={("certificates.k8s.io", "certificatesigningrequests"): ()},
+        triggers={SIGNING_REQUESTS: ()},
     ),
     # Devices. `resolve_profile` removes this row unless the `kubernetes` scheduler is there to allocate them.
     ControllerDescriptor(
@@ -659,7 +681,7 @@ CONTROLLERS = (
         create=_create_resource_claim,
         aliases=("resourceclaim-controller", "resource-claim-controller"),
         service_account="resource-claim-controller",
-        triggers={("", "pods"): (b'"resourceClaims":',), ("resource.k8s.io", "resourceclaims"): ()},
+        triggers={PODS: (b'"resourceClaims":',), RESOURCE_CLAIMS: ()},
     ),
     # Add-ons that charts expect
     ControllerDescriptor(
@@ -675,8 +697,8 @@ CONTROLLERS = (
         profiles=UPSTREAM,
         service_account="service-account-controller",
         triggers={
-            ("rbac.authorization.k8s.io", "roles"): (b'"secrets"', b'"*"'),
-            ("batch", "jobs"): (b'"serviceAccountName"',),
+            ROLES: (b'"secrets"', b'"*"'),
+            JOBS: (b'"serviceAccountName"',),
         },
         enabled="serviceaccount",
     ),
@@ -685,7 +707,7 @@ CONTROLLERS = (
         create=_create_metrics_api_service,
         profiles=UPSTREAM,
         service_account="horizontal-pod-autoscaler",
-        triggers={("apiregistration.k8s.io", "apiservices"): (b'"metrics.k8s.io"',)},
+        triggers={API_SERVICES: (b'"metrics.k8s.io"',)},
         enabled="horizontalpodautoscaling",
     ),
     # The registry does this work as part of each write
@@ -708,7 +730,7 @@ CONTROLLERS = (
         profiles=UPSTREAM,
         aliases=("legacy-serviceaccount-token-cleaner-controller",),
         service_account="legacy-service-account-token-cleaner",
-        triggers={("", "serviceaccounts"): (b'"secrets":',)},
+        triggers={SERVICE_ACCOUNTS: (b'"secrets":',)},
     ),
     ControllerDescriptor(
         name="pod-garbage-collector",

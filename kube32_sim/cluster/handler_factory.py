@@ -7,8 +7,6 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
 
-from kube32_controllers.common.serviceaccount import SECRETS
-
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.remote_command import RemoteCommands
 from kube32_sim.apimachinery.util.clock import Clock
@@ -27,6 +25,7 @@ from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED_RESOURCES
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
 from kube32_sim.apiserver.server.handler import ApiHandler, Middleware, RequestFilter
+from kube32_sim.client import SECRETS
 from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.cluster.dependencies import ClusterDependencies
 from kube32_sim.cluster.profile import Profile

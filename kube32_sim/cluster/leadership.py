@@ -14,6 +14,7 @@ from contextlib import AsyncExitStack
 from contextvars import Context, copy_context
 from typing import TypeVar
 
+from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.types import Work
 from kube32_sim.apimachinery.users import build_node_user
 from kube32_sim.apimachinery.util.clock import Clock
@@ -40,7 +41,6 @@ log = logging.getLogger(__name__)
 T = TypeVar("T")
 StartHook = Callable[[], Awaitable[None]]
 
-NODE_RESOURCE = ("", "nodes")
 _RUNS_AS = RUNS_AS.encode()
 COMPONENT = "kube32-sim"  # field manager of the Lease, and source of leader election events
 
@@ -89,9 +89,9 @@ class LocalKubelets:
         if resume:
             nodes = iter_running_nodes(self._store, self._clock.now(), include_ready=self.resumes_ready_nodes)
             await self._ensure_kubelet_group().resume(nodes)
-        self._unsubscribe = self._store.subscribe(self._on_event, [NODE_RESOURCE])
+        self._unsubscribe = self._store.subscribe(self._on_event, [NODES])
         self._pending.update(
-            (stored.name, None) for stored in self._store.list(NODE_RESOURCE) if _has_runs_as_annotation(stored)
+            (stored.name, None) for stored in self._store.list(NODES) if _has_runs_as_annotation(stored)
         )
         await self._start_pending()
 
@@ -144,7 +144,7 @@ class LocalKubelets:
             await self._store.wait_until_writable()  # A kubelet must find all of its imported pods.
             names = self._pending
             self._pending = {}
-            nodes = (self._store.get(NODE_RESOURCE, name) for name in names)
+            nodes = (self._store.get(NODES, name) for name in names)
             await self._ensure_kubelet_group().start_imported(
                 stored.get_object() for stored in nodes if stored is not None
             )
@@ -283,7 +283,7 @@ class LeaderCandidate:
         self._unsubscribe: Callable[[], None] = lambda: None
 
     def start(self) -> None:
-        self._unsubscribe = self._store.subscribe(self._on_event, [(LEASES.group, LEASES.plural)])
+        self._unsubscribe = self._store.subscribe(self._on_event, [LEASES.group_resource])
         self.elector.start()
 
     async def stop(self) -> None:

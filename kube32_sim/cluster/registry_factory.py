@@ -6,6 +6,7 @@ import logging
 from collections.abc import Callable, Sequence
 
 from kube32_sim.apimachinery.authorization import Authorizer
+from kube32_sim.apimachinery.group_resources import VALIDATING_POLICIES
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apiserver.admission.request import AdmissionRequest
@@ -16,7 +17,7 @@ from kube32_sim.apiserver.registry.dynamic_admission import DynamicAdmission
 from kube32_sim.apiserver.registry.kinds.inline_images import BlobStore
 from kube32_sim.apiserver.registry.kinds.pods import PodBindingHook
 from kube32_sim.apiserver.registry.kinds.services import ServiceAllocationHook
-from kube32_sim.apiserver.registry.policies import POLICIES, StorePolicyDispatcher, create_status_updater
+from kube32_sim.apiserver.registry.policies import StorePolicyDispatcher, create_status_updater
 from kube32_sim.apiserver.registry.reader import StoreObjectReader
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.resource_metrics import ResourceMetrics
@@ -127,7 +128,7 @@ def _attach_features(registry: Registry, profile: Profile) -> None:
     if profile.api.strict:
         limit_events_and_logs(registry)
     if "validatingadmissionpolicy-status" in profile.controllers:
-        registry.add_post_write_hook(POLICIES, create_status_updater(registry))
+        registry.add_post_write_hook(VALIDATING_POLICIES, create_status_updater(registry))
 
 
 def _build_board_hooks(profile: Profile, deps: ClusterDependencies, *, has_scheduler: bool) -> list[KindHook]:

@@ -8,12 +8,12 @@ from itertools import chain
 from typing import Any
 
 from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW
+from kube32_sim.apimachinery.group_resources import CRDS, LEASES
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import build_node_user
 from kube32_sim.apimachinery.util.clock import Clock, VirtualClock, format_rfc3339_micro
 from kube32_sim.apimachinery.util.ids import IdGenerator
-from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
 from kube32_sim.apis.builtin import build_builtin_table, enable_leniency, remove_kube32_types
 from kube32_sim.apis.core.service_account_tokens import SigningKey
 from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE
@@ -36,7 +36,7 @@ from kube32_sim.features.why.journal import Journal
 from kube32_sim.kubelet.node_object import LEASE_NAMESPACE, build_heartbeat_patch
 from kube32_sim.kubelet.process import PROGRAM as KUBELET
 from kube32_sim.kubelet.process import KubeletGroup
-from kube32_sim.kubelet.resume import LEASES, resolve_node_type
+from kube32_sim.kubelet.resume import resolve_node_type
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.usage import simulate_pod_usage
 from kube32_sim.options import ServeOptions
@@ -109,7 +109,7 @@ class PreviewSandbox:
 
     async def serve_custom_types(self) -> None:
         controller = CRDController(self.registry, lambda group_resource, removed: None)
-        self.registry.add_post_write_hook(CRD_RESOURCE, controller.after_write)
+        self.registry.add_post_write_hook(CRDS, controller.after_write)
         await controller.start()
 
     async def bootstrap(self) -> None:
@@ -154,7 +154,7 @@ class PreviewSandbox:
 
     async def start_kubelet(self, node: str) -> None:
         store = self.registry.store
-        stored = store.get((NODES.group, NODES.plural), node)
+        stored = store.get(NODES.group_resource, node)
         if stored is None or self._kubelets is None or self._kubelets.get(node) is not None:
             return
         node_type = resolve_node_type(store, stored.get_object())
@@ -235,7 +235,7 @@ class _ScopedControllerManager(ControllerManager):
         store = self._context.store
 
         def list_initial(resource: Resource) -> Iterable[Any]:
-            group_resource = (resource.group, resource.plural)
+            group_resource = resource.group_resource
             if resource == NODES and row.name in _NODE_CONTROLLERS:  # They must know how many nodes are healthy.
                 return store.list(group_resource)
             if resource == PODS and group_resource in row.triggers:
@@ -248,7 +248,7 @@ class _ScopedControllerManager(ControllerManager):
             if resource == PODS:
                 return scope.list_indexed_pods()
             is_indexed = resource.plural in _INDEXED_RESOURCES and row.name not in _NODE_CONTROLLERS
-            return store.list((resource.group, resource.plural)) if is_indexed else ()
+            return store.list(resource.group_resource) if is_indexed else ()
 
         key_filters: dict[str, Callable[[str], bool]] = {
             "node-lifecycle": lambda name: name in scope.failed_nodes,

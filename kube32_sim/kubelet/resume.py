@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from kube32_sim.apimachinery.group_resources import LEASES, NODES, PODS
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.core.node_state import get_node_type_name, get_simulated_node_type
@@ -14,10 +15,6 @@ from kube32_sim.kubelet.node_status import get_node_fault, is_ready
 from kube32_sim.kubelet.node_types import NodeType, detect_node_type
 from kube32_sim.options import BOARDS, NODE_PREFIX, ServeOptions
 from kube32_sim.storage.interface import Store
-
-NODES = ("", "nodes")
-PODS = ("", "pods")
-LEASES = ("coordination.k8s.io", "leases")
 
 
 def list_local_nodes(options: ServeOptions, store: Store) -> list[tuple[str, str]]:

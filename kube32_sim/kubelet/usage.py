@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_name
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE, is_non_negative_quantity
 from kube32_sim.storage.interface import Store
 
-_NODES = ("", "nodes")
-_PODS = ("", "pods")
 _ANNOTATIONS = {"cpu": CPU_USAGE, "memory": MEMORY_USAGE}
 
 
@@ -20,12 +19,12 @@ def simulate_usage(store: Store, resource: GroupResource, obj: JsonObject) -> di
     The result maps the node's name, or the name of each running container of the pod, to amounts by resource.
     CPU is in nanocores, and memory and PSRAM are in bytes. The result is empty unless the node is simulated and Ready.
     """
-    if resource == _PODS:
-        node = store.get(_NODES, obj["spec"].get("nodeName", ""))
+    if resource == PODS:
+        node = store.get(NODES, obj["spec"].get("nodeName", ""))
         return simulate_pod_usage(obj) if node is not None and is_reporting_usage(node.get_object()) else {}
     if not is_reporting_usage(obj):
         return {}
-    pods = store.list_by_field(_PODS, "spec.nodeName", get_name(obj))
+    pods = store.list_by_field(PODS, "spec.nodeName", get_name(obj))
     containers = [usage for pod in pods for usage in simulate_pod_usage(pod.get_object()).values()]
     return {
         get_name(obj): {name: sum(usage[name] for usage in containers) for name in _ANNOTATIONS} | _parse_overrides(obj)

@@ -6,14 +6,10 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.csi import find_csi_volume, requires_attachment
-from kube32_sim.client import Client, Resource
+from kube32_sim.client import CLAIMS, CSI_DRIVERS, VOLUMES, Client, Resource
 from kube32_sim.kubelet.admission import FAILED_MOUNT, Rejection
 from kube32_sim.kubelet.environment import get_claim_name, list_used_volumes
 from kube32_sim.scheduler.kubernetes.volume_matching import is_accessible
-
-CLAIMS = Resource("", "v1", "persistentvolumeclaims")
-VOLUMES = Resource("", "v1", "persistentvolumes")
-DRIVERS = Resource("storage.k8s.io", "v1", "csidrivers")
 
 
 async def list_attachable_volumes(client: Client, pod: JsonObject) -> tuple[str, ...]:
@@ -22,7 +18,7 @@ async def list_attachable_volumes(client: Client, pod: JsonObject) -> tuple[str,
     for volume in list_used_volumes(pod["spec"]):
         bound = await _find_bound_volume(client, pod, volume)
         source = find_csi_volume(bound["spec"]) if bound else None
-        if source and requires_attachment(await _find(client, DRIVERS, "", source.driver)):
+        if source and requires_attachment(await _find(client, CSI_DRIVERS, "", source.driver)):
             names.append(source.unique_name)
     return tuple(names)
 

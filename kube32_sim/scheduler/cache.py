@@ -15,6 +15,7 @@ from functools import partial
 from itertools import count
 from typing import Any, Protocol
 
+from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES, is_finished, is_pending_or_waiting
@@ -24,8 +25,6 @@ from kube32_sim.kestrel.policies import SchedulingPolicy
 from kube32_sim.kestrel.selection import NodePicker
 from kube32_sim.storage.objects import Event, StoredObject
 
-NODES = ("", "nodes")
-PODS = ("", "pods")
 UNCOUNTABLE_REASON = "node(s) had a pod whose requests Kestrel cannot count ({})"
 HOSTNAME_LABEL = "kubernetes.io/hostname"
 ZONE_LABEL = "topology.kubernetes.io/zone"

@@ -9,9 +9,10 @@ from __future__ import annotations
 import zlib
 from typing import Any
 
+from kube32_sim.apimachinery.group_resources import EVENTS
 from kube32_sim.storage.objects import StoredObject
 
-COMPRESSION_THRESHOLDS = {("", "events"): 50_000}
+COMPRESSION_THRESHOLDS = {EVENTS: 50_000}
 """For each compressed resource, the object count at which the store starts compressing new revisions."""
 OBJECTS_PER_DICTIONARY = 256  # renew the dictionary often, so that its names and timestamps stay similar
 # Raw deflate with small buffers, because setting up large ones takes longer than compressing 1 KB.

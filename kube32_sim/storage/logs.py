@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
+from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event
@@ -23,7 +24,6 @@ CHUNK_OVERHEAD_BYTES = 150
 MERGE_BELOW_BYTES = 4096  # consecutive writes at one instant share a chunk up to about this size
 TERMINATION_MESSAGE_LINES = 80  # the kubelet's limits for FallbackToLogsOnError
 TERMINATION_MESSAGE_BYTES = 2048
-_PODS = ("", "pods")
 
 
 class LogChunk(NamedTuple):
@@ -215,14 +215,14 @@ class LogStore:
         if self._store is None:
             return True
         metadata = pod["metadata"]
-        stored = self._store.get(_PODS, f"{metadata['namespace']}/{metadata['name']}")
+        stored = self._store.get(PODS, f"{metadata['namespace']}/{metadata['name']}")
         return stored is not None and stored.uid == metadata["uid"]
 
     def _subscribe(self) -> None:
         """Start to observe deletions. Until the first log is written, pod writes do not pay for a listener."""
         if self._store is not None and not self._subscribed:
             self._subscribed = True
-            self._store.subscribe(self._on_pod_event, [_PODS], durable_only=True)
+            self._store.subscribe(self._on_pod_event, [PODS], durable_only=True)
 
     def _on_pod_event(self, event: Event) -> None:
         if event.type == "DELETED":

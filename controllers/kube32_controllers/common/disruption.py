@@ -21,7 +21,7 @@ from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.apis.autoscaling.scale import to_scale
 from kube32_sim.apis.core.pod.state import is_ready, is_terminating
 from kube32_sim.apis.kube32 import RESTORE_FROM
-from kube32_sim.client import DEPLOYMENTS, PODS, REPLICA_SETS, REPLICATION_CONTROLLERS, STATEFUL_SETS, Resource
+from kube32_sim.client import BUDGETS, DEPLOYMENTS, PODS, REPLICA_SETS, REPLICATION_CONTROLLERS, STATEFUL_SETS, Resource
 from kube32_sim.client.runtime.controller import (
     Controller,
     Emit,
@@ -33,7 +33,6 @@ from kube32_sim.client.runtime.controller import (
 from kube32_sim.client.runtime.lister import prefetch_summaries
 
 COMPONENT = "controllermanager"
-BUDGETS = Resource("policy", "v1", "poddisruptionbudgets")
 DELETION_TIMEOUT = 120.0  # seconds until an evicted pod that was not deleted counts as healthy again
 _SCALABLE_RESOURCES = (DEPLOYMENTS, REPLICA_SETS, STATEFUL_SETS, REPLICATION_CONTROLLERS)
 _UNMANAGED_MESSAGE = (

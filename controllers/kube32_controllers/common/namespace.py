@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from kube32_controllers.common.util.source import AllResourcesSource, to_resource
+from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
@@ -28,8 +29,6 @@ from kube32_sim.client.runtime.lister import Event, LazyObject, Store, prefetch_
 
 COMPONENT = "namespace-controller"
 FINALIZER = "kubernetes"
-NAMESPACE_RESOURCE = ("", "namespaces")
-POD_RESOURCE = ("", "pods")
 _METADATA_FIELDS = ("name", "uid", "deletionTimestamp", "finalizers")
 DELETE_BATCH_SIZE = 1000  # objects per type and pass, so that requests are served in between
 
@@ -177,19 +176,19 @@ class NamespaceController(SweepingController):
         self.source: AllResourcesSource = AllResourcesSource(store, self.map_event_to_keys, self.iter_initial_keys())
 
     def iter_initial_keys(self) -> Iterator[str]:
-        for stored in self._store.list(NAMESPACE_RESOURCE):
+        for stored in self._store.list(NAMESPACES.group_resource):
             if stored.deleting:
                 yield stored.name
 
     def map_event_to_keys(self, event: Event) -> Iterable[str]:
         """Return a tuple with the name of the terminating namespace to reconcile after a store event, or ()."""
         stored = event.stored
-        if stored.group_resource == NAMESPACE_RESOURCE:
+        if stored.group_resource == NAMESPACES.group_resource:
             return (stored.name,) if stored.deleting and event.type != "DELETED" else ()
         # Nothing can be created in a terminating namespace, so only deletions change what remains.
         if not stored.namespace or not (stored.deleting or event.type == "DELETED"):
             return ()
-        namespace = self._store.get(NAMESPACE_RESOURCE, stored.namespace)
+        namespace = self._store.get(NAMESPACES.group_resource, stored.namespace)
         return (stored.namespace,) if namespace is not None and namespace.deleting else ()
 
     def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
@@ -216,8 +215,8 @@ class NamespaceController(SweepingController):
 
     def _list_batches(self, namespace: str) -> Sequence[tuple[ResourceType, Sequence[LazyObject], int]]:
         """Return the next batch of each type that has objects in a namespace, with the number of omitted objects."""
-        if self._pods_first and (pods := self._store.list(POD_RESOURCE, namespace)):
-            objects = {POD_RESOURCE: pods}
+        if self._pods_first and (pods := self._store.list(PODS, namespace)):
+            objects = {PODS: pods}
         else:
             keys = (key for key in self._table.list_group_resources() if key not in self._computed)
             objects = {

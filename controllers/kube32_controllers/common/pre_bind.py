@@ -10,11 +10,10 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from kube32_controllers.common.util.resource_claims import plan_reservation
-from kube32_controllers.common.volume_protection import CLAIMS, VOLUMES
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, Placement, build_object_ref
-from kube32_sim.client import NODES
+from kube32_sim.client import CLAIMS, NODES, VOLUMES
 from kube32_sim.client.runtime.controller import Action, Lister, Patch, build_object_reference
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.interface import BOUND_BY_CONTROLLER, SELECTED_NODE, Decision

@@ -10,10 +10,10 @@ from math import inf
 from typing import Any
 
 from kube32_controllers.common.util.source import AllResourcesSource, to_resource
+from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.quota_usage import (
-    PODS,
     ObjectUsage,
     compute_scoped_usage,
     compute_total_usage,
@@ -22,12 +22,9 @@ from kube32_sim.apis.core.quota_usage import (
     get_usage_summarizer,
     parse_hard_limits,
 )
-from kube32_sim.client import Resource
+from kube32_sim.client import QUOTAS, Resource
 from kube32_sim.client.runtime.controller import Lister, ReconcileResult, SweepingController, Update
 from kube32_sim.client.runtime.lister import LazyObject, Store, prefetch_summaries
-
-QUOTAS = Resource("", "v1", "resourcequotas")
-QUOTA_RESOURCE = ("", "resourcequotas")
 
 
 def group_limits_by_resource(quota: JsonObject) -> dict[GroupResource, list[str]]:
@@ -90,7 +87,7 @@ class ResourceQuotaController(SweepingController):
         self._table = table
         self._quotas: dict[str, dict[str, JsonObject]] = {}  # by namespace and name
         self._recount_times: dict[str, float] = {}  # by key: when the next terminating pod stops counting
-        initial = [self._cache_quota(stored) for stored in store.list(QUOTA_RESOURCE)]
+        initial = [self._cache_quota(stored) for stored in store.list(QUOTAS.group_resource)]
         self.source: AllResourcesSource = AllResourcesSource(store, self.map_event_to_keys, initial)
 
     def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
@@ -99,7 +96,7 @@ class ResourceQuotaController(SweepingController):
     def map_event_to_keys(self, event: Any) -> Iterator[str]:
         """Yield the keys of the quotas that a store event affects."""
         stored = event.stored
-        if stored.group_resource == QUOTA_RESOURCE:
+        if stored.group_resource == QUOTAS.group_resource:
             if event.type == "DELETED":
                 self._drop_quota(stored)
             else:

@@ -193,7 +193,7 @@ class Scheduler(SweepingController):
 
         The caller must subscribe `cache.observe` to the store before its next `await`, or the cache may miss writes.
         """
-        self.cache.load(store.list(("", "nodes")), store.list(("", "pods")))
+        self.cache.load(store.list(NODES.group_resource), store.list(PODS.group_resource))
 
     def handles(self, pod: JsonObject) -> bool:
         """Return whether the pod is waiting for this scheduler."""

@@ -14,7 +14,7 @@ from kube32_sim.apis.core.service_account_tokens import (
     build_legacy_claims,
     sign_token,
 )
-from kube32_sim.client import NAMESPACES, SERVICE_ACCOUNTS, Resource
+from kube32_sim.client import NAMESPACES, SECRETS, SERVICE_ACCOUNTS, Resource
 from kube32_sim.client.runtime.controller import Controller, Create, Delete, Lister, Patch, ReconcileResult
 
 DEFAULT_ACCOUNT = "default"
@@ -44,9 +44,6 @@ class ServiceAccountController(Controller):
         return reconcile_service_account(
             lister.get(NAMESPACES, "", key), lister.get(SERVICE_ACCOUNTS, key, DEFAULT_ACCOUNT)
         )
-
-
-SECRETS = Resource("", "v1", "secrets")
 
 
 def reconcile_token(secret: JsonObject | None, account: JsonObject | None, ca: str, key: SigningKey) -> ReconcileResult:

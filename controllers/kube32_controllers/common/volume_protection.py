@@ -14,16 +14,13 @@ from collections.abc import Iterable
 from kube32_controllers.common.util.ownership import is_controlled_by
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
-from kube32_sim.client import PODS, Resource
+from kube32_sim.client import CLAIMS, PODS, VOLUME_ATTRIBUTES_CLASSES, VOLUMES, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, Patch, ReconcileResult
 
-CLAIMS = Resource("", "v1", "persistentvolumeclaims")
-VOLUMES = Resource("", "v1", "persistentvolumes")
-ATTRIBUTES_CLASSES = Resource("storage.k8s.io", "v1", "volumeattributesclasses")
 _FINALIZERS = {
     CLAIMS: "kubernetes.io/pvc-protection",
     VOLUMES: "kubernetes.io/pv-protection",
-    ATTRIBUTES_CLASSES: "kubernetes.io/vac-protection",
+    VOLUME_ATTRIBUTES_CLASSES: "kubernetes.io/vac-protection",
 }
 
 
@@ -142,11 +139,11 @@ def reconcile_attributes_class(volume_class: JsonObject | None, users: Iterable[
 
     `users` holds the claims and volumes that may refer to the class.
     """
-    if volume_class is None or not _is_deletion_candidate(ATTRIBUTES_CLASSES, volume_class):
+    if volume_class is None or not _is_deletion_candidate(VOLUME_ATTRIBUTES_CLASSES, volume_class):
         return ReconcileResult()
     name = volume_class["metadata"]["name"]
     used = any(name in list_attributes_class_names(user) for user in users)
-    return ReconcileResult() if used else _plan_finalizer_removal(ATTRIBUTES_CLASSES, volume_class)
+    return ReconcileResult() if used else _plan_finalizer_removal(VOLUME_ATTRIBUTES_CLASSES, volume_class)
 
 
 class ClaimProtectionController(Controller):
@@ -190,13 +187,13 @@ class VolumeProtectionController(Controller):
 class AttributesClassProtectionController(Controller):
     """Lets a terminating VolumeAttributesClass be deleted once no claim or volume refers to it."""
 
-    watches = (CLAIMS, VOLUMES, ATTRIBUTES_CLASSES)
+    watches = (CLAIMS, VOLUMES, VOLUME_ATTRIBUTES_CLASSES)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        return (obj["metadata"]["name"],) if resource == ATTRIBUTES_CLASSES else list_attributes_class_names(obj)
+        return (obj["metadata"]["name"],) if resource == VOLUME_ATTRIBUTES_CLASSES else list_attributes_class_names(obj)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        volume_class = lister.get(ATTRIBUTES_CLASSES, "", key)
-        if not _is_deletion_candidate(ATTRIBUTES_CLASSES, volume_class):
-            return _plan_finalizer_restoration(ATTRIBUTES_CLASSES, volume_class)
+        volume_class = lister.get(VOLUME_ATTRIBUTES_CLASSES, "", key)
+        if not _is_deletion_candidate(VOLUME_ATTRIBUTES_CLASSES, volume_class):
+            return _plan_finalizer_restoration(VOLUME_ATTRIBUTES_CLASSES, volume_class)
         return reconcile_attributes_class(volume_class, (*lister.list(CLAIMS), *lister.list(VOLUMES)))

@@ -7,10 +7,8 @@ from collections.abc import Iterable
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL
-from kube32_sim.client import NODES, Resource
+from kube32_sim.client import INGRESSES, NODES, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, Patch, ReconcileResult
-
-INGRESSES = Resource("networking.k8s.io", "v1", "ingresses")
 
 
 class IngressController(Controller):

@@ -13,14 +13,20 @@ from collections.abc import Iterable, Iterator
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import ASSUME_SECRETS_FOR, get_installation_name
-from kube32_sim.client import JOBS, NAMESPACES, PODS, SERVICE_ACCOUNTS, Resource
+from kube32_sim.client import (
+    CLUSTER_ROLE_BINDINGS,
+    CLUSTER_ROLES,
+    JOBS,
+    NAMESPACES,
+    PODS,
+    ROLE_BINDINGS,
+    ROLES,
+    SERVICE_ACCOUNTS,
+    Resource,
+)
 from kube32_sim.client.runtime.controller import Controller, Lister, Patch, ReconcileResult
 from kube32_sim.client.runtime.lister import prefetch_summaries
 
-ROLES = Resource("rbac.authorization.k8s.io", "v1", "roles")
-ROLE_BINDINGS = Resource("rbac.authorization.k8s.io", "v1", "rolebindings")
-CLUSTER_ROLES = Resource("rbac.authorization.k8s.io", "v1", "clusterroles")
-CLUSTER_ROLE_BINDINGS = Resource("rbac.authorization.k8s.io", "v1", "clusterrolebindings")
 _CREATE_SECRETS = {"apiGroups": "", "resources": "secrets", "verbs": "create"}
 
 

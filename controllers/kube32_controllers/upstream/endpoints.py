@@ -28,7 +28,7 @@ from kube32_sim.apis.discovery.endpoints import (
     resolve_pod_endpoints,
     selects_pods,
 )
-from kube32_sim.client import NAMESPACES, NODES, PODS, SERVICES, Resource
+from kube32_sim.client import ENDPOINT_SLICES, ENDPOINTS, NAMESPACES, NODES, PODS, SERVICES, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
     Controller,
@@ -42,8 +42,6 @@ from kube32_sim.client.runtime.controller import (
 )
 from kube32_sim.client.runtime.lister import prefetch_summaries
 
-ENDPOINTS = Resource("", "v1", "endpoints")
-SLICES = Resource("discovery.k8s.io", "v1", "endpointslices")
 MIRRORING_MANAGER = "endpointslicemirroring-controller.k8s.io"
 MISSING_NODE_RETRY = 5.0  # seconds
 MAX_ADDRESSES = 1000  # in an Endpoints object, and in a mirrored slice
@@ -128,7 +126,7 @@ class EndpointsController(Controller):
     For a Service without a selector, the existing Endpoints object is mirrored to EndpointSlices instead.
     """
 
-    watches = (SERVICES, PODS, ENDPOINTS, SLICES)
+    watches = (SERVICES, PODS, ENDPOINTS, ENDPOINT_SLICES)
 
     def __init__(self, *, writes_slices: bool = True, mirrors: bool = True) -> None:
         """Create the controller. The flags stand for upstream's EndpointSlice and mirroring controllers."""
@@ -144,7 +142,7 @@ class EndpointsController(Controller):
                 if selection.matches(obj):
                     selection.changed.add(name)
                     yield f"{namespace}/{service}"
-        elif resource != SLICES:
+        elif resource != ENDPOINT_SLICES:
             yield f"{namespace}/{name}"
         elif get_labels(obj).get(MANAGED_BY) in (MANAGER, MIRRORING_MANAGER):
             yield f"{namespace}/{get_labels(obj).get(SERVICE_LABEL, '')}"
@@ -168,7 +166,7 @@ class EndpointsController(Controller):
         if selects_pods(service):
 
             def is_taken(slice_name: str) -> bool:
-                return lister.get(SLICES, namespace, slice_name) is not None
+                return lister.get(ENDPOINT_SLICES, namespace, slice_name) is not None
 
             entries, actions = selection.add_hints(service, selection.list_entries(lister), lister)
             if self._writes_slices:
@@ -176,13 +174,13 @@ class EndpointsController(Controller):
                 listed = entries if service["spec"].get("publishNotReadyAddresses") else _drop_nodeless(entries, lister)
                 if len(listed) < len(entries):  # Nodes are not watched. The pod garbage collector ends the retries.
                     requeue_at = now + MISSING_NODE_RETRY
-                actions += _plan_writes(SLICES, slices, build_slices(service, listed, slices, is_taken))
+                actions += _plan_writes(ENDPOINT_SLICES, slices, build_slices(service, listed, slices, is_taken))
             existing = [endpoints] if endpoints else []
             actions += _plan_writes(ENDPOINTS, existing, [_build_endpoints(service, entries, endpoints)])
         if endpoints is not None and self._mirrors:
             # A Service that gains a selector loses its mirrored slices.
             mirrored = () if service["spec"].get("selector") else _build_mirrored_slices(endpoints)
-            actions += _plan_writes(SLICES, _list_owned_slices(endpoints, MIRRORING_MANAGER, lister), mirrored)
+            actions += _plan_writes(ENDPOINT_SLICES, _list_owned_slices(endpoints, MIRRORING_MANAGER, lister), mirrored)
         # Do not recreate what the garbage collector or the namespace controller is deleting.
         owners = (service, endpoints, lister.get(NAMESPACES, "", namespace))
         if any(owner and is_terminating(owner) for owner in owners):
@@ -218,7 +216,9 @@ class EndpointsController(Controller):
 
 def _list_owned_slices(owner: JsonObject, manager: str, lister: Lister) -> list[JsonObject]:
     return [
-        obj for obj in lister.list_owned(SLICES, owner["metadata"]["uid"]) if get_labels(obj).get(MANAGED_BY) == manager
+        obj
+        for obj in lister.list_owned(ENDPOINT_SLICES, owner["metadata"]["uid"])
+        if get_labels(obj).get(MANAGED_BY) == manager
     ]
 
 

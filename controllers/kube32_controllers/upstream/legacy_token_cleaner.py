@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterable
 from contextlib import suppress
 
-from kube32_controllers.common.serviceaccount import SECRETS
 from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
@@ -20,13 +19,12 @@ from kube32_sim.apis.core.service_account_tokens import (
     NAME_ANNOTATION,
     TOKEN_SECRET_TYPE,
 )
-from kube32_sim.client import PODS, SERVICE_ACCOUNTS, Resource
+from kube32_sim.client import CONFIG_MAPS, PODS, SECRETS, SERVICE_ACCOUNTS, Resource
 from kube32_sim.client.runtime.controller import Controller, Delete, Lister, Patch, ReconcileResult
 
 COMPONENT = "legacy-service-account-token-cleaner"
 DAY = 86400.0  # seconds
 PERIOD = 365 * DAY  # upstream's --legacy-service-account-token-clean-up-period
-_CONFIG_MAPS = Resource("", "v1", "configmaps")
 _TRACKING_CONFIG_MAP = "kube-apiserver-legacy-service-account-token-tracking"
 
 
@@ -42,7 +40,7 @@ class LegacyTokenCleaner(Controller):
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")
         secret = lister.get(SECRETS, namespace, name)
-        tracking = lister.get(_CONFIG_MAPS, "kube-system", _TRACKING_CONFIG_MAP)
+        tracking = lister.get(CONFIG_MAPS, "kube-system", _TRACKING_CONFIG_MAP)
         if secret is None or tracking is None or not _is_generated_token(secret, lister):
             return ReconcileResult()
         labels = get_labels(secret)

@@ -7,10 +7,9 @@ from collections.abc import Iterable
 from kube32_sim.apimachinery.meta import get_conditions, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339
-from kube32_sim.client import Resource
+from kube32_sim.client import API_SERVICES, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, Patch, ReconcileResult
 
-API_SERVICES = Resource("apiregistration.k8s.io", "v1", "apiservices")
 METRICS_API = "v1beta1.metrics.k8s.io"
 _AVAILABLE = {"type": "Available", "status": "True", "reason": "Passed", "message": "kube32-sim serves this API itself"}
 

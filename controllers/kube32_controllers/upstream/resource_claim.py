@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from kube32_controllers.common.util.ownership import build_controller_reference, get_controller_of
-from kube32_controllers.common.util.resource_claims import RESOURCE_CLAIMS, build_deallocation
+from kube32_controllers.common.util.resource_claims import build_deallocation
 from kube32_sim.apimachinery.meta import get_annotations, get_name, has_controller
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
@@ -23,7 +23,7 @@ from kube32_sim.apis.resource.pod_claims import (
     is_reserved_for,
     list_claim_references,
 )
-from kube32_sim.client import PODS, Resource
+from kube32_sim.client import PODS, RESOURCE_CLAIM_TEMPLATES, RESOURCE_CLAIMS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
     Controller,
@@ -38,7 +38,6 @@ from kube32_sim.client.runtime.controller import (
 
 COMPONENT = "resource_claim"  # the source of upstream's Events
 CONTROLLER = "resourceclaim-controller"
-TEMPLATES = Resource("resource.k8s.io", "v1", "resourceclaimtemplates")
 POD_CLAIM_NAME = "resource.kubernetes.io/pod-claim-name"
 MAX_PREFIX_LENGTH = 57
 
@@ -46,7 +45,7 @@ MAX_PREFIX_LENGTH = 57
 class ResourceClaimController(Controller):
     """Manages ResourceClaims before and after the scheduler allocates them."""
 
-    watches = (PODS, RESOURCE_CLAIMS, TEMPLATES)
+    watches = (PODS, RESOURCE_CLAIMS, RESOURCE_CLAIM_TEMPLATES)
 
     def __init__(self) -> None:
         # A finalizer without an allocation is not enough to tell, because the scheduler adds the finalizer first.
@@ -58,7 +57,7 @@ class ResourceClaimController(Controller):
             references = list_claim_references(obj)
             keys = [f"claim/{namespace}/{reference.claim}" for reference in references if reference.claim]
             return [f"pod/{namespace}/{get_name(obj)}", *keys] if references else []
-        if resource == TEMPLATES:
+        if resource == RESOURCE_CLAIM_TEMPLATES:
             pods = [pod for pod in _list_pods_with_claims(lister, namespace) if _awaits_template(pod, get_name(obj))]
             return [f"pod/{namespace}/{get_name(pod)}" for pod in pods]
         keys = [f"claim/{namespace}/{get_name(obj)}"]
@@ -170,7 +169,7 @@ def _generate_claims(pod: JsonObject, lister: Lister) -> Iterator[Action]:
 
 def _create_claim(pod: JsonObject, reference: ClaimReference, lister: Lister) -> Action:
     namespace = pod["metadata"]["namespace"]
-    template = lister.get(TEMPLATES, namespace, reference.template)
+    template = lister.get(RESOURCE_CLAIM_TEMPLATES, namespace, reference.template)
     if template is None:
         missing = f'resourceclaimtemplate.resource.k8s.io "{reference.template}" not found'
         return _build_failure_event(pod, reference, f'resource claim template "{reference.template}": {missing}')

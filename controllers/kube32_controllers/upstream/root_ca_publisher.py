@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import NAMESPACES, Resource
+from kube32_sim.client import CONFIG_MAPS, NAMESPACES, Resource
 from kube32_sim.client.runtime.controller import Controller, Create, Lister, ReconcileResult, Update
 
-CONFIG_MAPS = Resource("", "v1", "configmaps")
 NAME = "kube-root-ca.crt"
 _ANNOTATIONS = {"kubernetes.io/description": "The CA bundle for verifying the API server."}
 

@@ -11,11 +11,9 @@ from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.ip_validation import Network, parse_cidr_sloppy, parse_ip
 from kube32_sim.apis.networking import SERVICE_CIDR_FINALIZER
-from kube32_sim.client import Resource
+from kube32_sim.client import IP_ADDRESSES, SERVICE_CIDRS, Resource
 from kube32_sim.client.runtime.controller import Action, Controller, Lister, Patch, ReconcileResult
 
-SERVICE_CIDRS = Resource("networking.k8s.io", "v1", "servicecidrs")
-IP_ADDRESSES = Resource("networking.k8s.io", "v1", "ipaddresses")
 COMPONENT = "service-cidr-controller"
 DELETION_DELAY = 10.0  # seconds that upstream gives all API servers to stop allocating from a deleted range
 READY = {"type": "Ready", "status": "True", "reason": "", "message": "Kubernetes Service CIDR is ready"}

@@ -6,6 +6,19 @@ from dataclasses import dataclass
 from functools import cache
 from typing import NamedTuple, Protocol
 
+from kube32_sim.apimachinery.group_resources import (
+    API_SERVICES,
+    CRDS,
+    DEPLOYMENTS,
+    FLOW_SCHEMAS,
+    NAMESPACES,
+    PODS,
+    PRIORITY_LEVELS,
+    SERVICE_CIDRS,
+    SIGNING_REQUESTS,
+    VALIDATING_POLICIES,
+    VOLUME_ATTACHMENTS,
+)
 from kube32_sim.apimachinery.managedfields.compare import compare_values
 from kube32_sim.apimachinery.managedfields.entries import (
     UPDATE,
@@ -55,37 +68,37 @@ _SPEC: FieldSet = {build_field_element("spec"): {}}
 _SPEC_AND_METADATA: FieldSet = {**_SPEC, build_field_element("metadata"): {}}
 
 _RESET_FIELDS: dict[tuple[tuple[str, str], str], FieldSet] = {
-    (("", "pods"), "status"): {
+    (PODS, "status"): {
         **_SPEC,
         build_field_element("metadata"): {
             build_field_element("deletionTimestamp"): {},
             build_field_element("ownerReferences"): {},
         },
     },
-    (("", "namespaces"), "finalize"): _STATUS,
-    (("apps", "deployments"), "status"): {
+    (NAMESPACES, "finalize"): _STATUS,
+    (DEPLOYMENTS, "status"): {
         **_SPEC,
         build_field_element("metadata"): {build_field_element("labels"): {}},
     },
-    (("certificates.k8s.io", "certificatesigningrequests"), ""): {**_SPEC, **_STATUS},
-    (("certificates.k8s.io", "certificatesigningrequests"), "status"): {
+    (SIGNING_REQUESTS, ""): {**_SPEC, **_STATUS},
+    (SIGNING_REQUESTS, "status"): {
         **_SPEC,
         build_field_element("status"): {build_field_element("conditions"): {}},
     },
-    (("certificates.k8s.io", "certificatesigningrequests"), "approval"): {
+    (SIGNING_REQUESTS, "approval"): {
         **_SPEC,
         build_field_element("status"): {build_field_element("certificate"): {}},
     },
-    (("admissionregistration.k8s.io", "validatingadmissionpolicies"), "status"): _SPEC_AND_METADATA,
-    (("apiextensions.k8s.io", "customresourcedefinitions"), "status"): _SPEC_AND_METADATA,
-    (("apiregistration.k8s.io", "apiservices"), "status"): _SPEC_AND_METADATA,
-    (("flowcontrol.apiserver.k8s.io", "flowschemas"), "status"): _SPEC_AND_METADATA,
-    (("flowcontrol.apiserver.k8s.io", "prioritylevelconfigurations"), "status"): _SPEC_AND_METADATA,
-    (("storage.k8s.io", "volumeattachments"), "status"): _SPEC_AND_METADATA,
-    (("networking.k8s.io", "servicecidrs"), "status"): _SPEC_AND_METADATA,
+    (VALIDATING_POLICIES, "status"): _SPEC_AND_METADATA,
+    (CRDS, "status"): _SPEC_AND_METADATA,
+    (API_SERVICES, "status"): _SPEC_AND_METADATA,
+    (FLOW_SCHEMAS, "status"): _SPEC_AND_METADATA,
+    (PRIORITY_LEVELS, "status"): _SPEC_AND_METADATA,
+    (VOLUME_ATTACHMENTS, "status"): _SPEC_AND_METADATA,
+    (SERVICE_CIDRS, "status"): _SPEC_AND_METADATA,
     # Upstream defines filters for these subresources, but does not install them.
-    (("", "pods"), "ephemeralcontainers"): {},
-    (("", "pods"), "resize"): {},
+    (PODS, "ephemeralcontainers"): {},
+    (PODS, "resize"): {},
 }
 """Reset fields by (group-resource, subresource), for endpoints that differ from the default."""
 

@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.authorization import MASTERS_GROUP, AuthorizationAttributes
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field
+from kube32_sim.apimachinery.group_resources import CRDS
 from kube32_sim.apimachinery.groupkinds import split_api_version
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
-from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
 
 if TYPE_CHECKING:
     from kube32_sim.apimachinery.resources import ResourceTable
@@ -74,7 +74,7 @@ def resolve_kind(group: str, version: str, kind: str, cluster: ObjectReader) -> 
     resource_type = _get_builtin_resources().get_by_kind(group, version, kind)
     if resource_type is not None:
         return resource_type.plural, resource_type.namespaced
-    for definition in cluster.list(CRD_RESOURCE):
+    for definition in cluster.list(CRDS):
         spec = definition["spec"]
         if spec["group"] == group and spec["names"]["kind"] == kind:
             return spec["names"]["plural"], spec["scope"] == "Namespaced"

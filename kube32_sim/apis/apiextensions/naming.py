@@ -12,7 +12,6 @@ from kube32_sim.apimachinery.errors import format_aggregate
 from kube32_sim.apimachinery.meta import get_conditions
 from kube32_sim.apimachinery.types import JsonObject
 
-CRD_RESOURCE = ("apiextensions.k8s.io", "customresourcedefinitions")
 FINALIZER = "customresourcecleanup.apiextensions.k8s.io"
 APPROVAL_ANNOTATION = "api-approved.kubernetes.io"
 _RESOURCE_NAMES = (("plural", "PluralConflict"), ("singular", "SingularConflict"))

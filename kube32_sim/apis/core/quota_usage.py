@@ -9,6 +9,7 @@ from math import inf
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.errors import qualify_resource
+from kube32_sim.apimachinery.group_resources import CLAIMS, PODS, RESOURCE_CLAIMS, SERVICES
 from kube32_sim.apimachinery.quantity import NANO, Quantity, add, from_nanos, parse, parse_resource_list
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
@@ -16,10 +17,6 @@ from kube32_sim.apis.core.pod.resources import ResourceList, compute_pod_request
 from kube32_sim.apis.default_classes import get_storage_class
 from kube32_sim.apis.resource.pod_claims import MAX_DEVICES_PER_CLAIM, list_alternatives
 
-PODS = ("", "pods")
-CLAIMS = ("", "persistentvolumeclaims")
-SERVICES = ("", "services")
-RESOURCE_CLAIMS = ("resource.k8s.io", "resourceclaims")
 ONE = parse("1")
 ZERO = parse("0")
 _OBJECT_COUNT_RESOURCES = frozenset(

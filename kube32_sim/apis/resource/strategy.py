@@ -8,6 +8,7 @@ from kube32_sim.apimachinery.errors import (
     FieldError,
     forbidden_field,
 )
+from kube32_sim.apimachinery.group_resources import NAMESPACES
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.base_strategies import ALL_METADATA, SpecStrategy
@@ -48,7 +49,7 @@ def _validate_admin_access(items: Sequence[JsonObject], path: str, context: Writ
     index = next((index for index, item in enumerate(items) if item.get("adminAccess")), None)
     if index is None:
         return []
-    namespace = context.cluster.get(("", "namespaces"), "", context.namespace)
+    namespace = context.cluster.get(NAMESPACES, "", context.namespace)
     if namespace and namespace["metadata"].get("labels", {}).get(_ADMIN_LABEL) == "true":
         return []
     reason = f"admin access to devices requires the `{_ADMIN_LABEL}: true` label on the containing namespace"

@@ -11,12 +11,12 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple, Protocol
 
 from kube32_sim.apimachinery.errors import not_found
+from kube32_sim.apimachinery.group_resources import NAMESPACES
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.selectors import LabelSelector, compile_label_selector
 from kube32_sim.apimachinery.strategy import ObjectReader
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import run_on_event_loop
-from kube32_sim.apiserver.admission.request import NAMESPACES
 
 EXEMPT_RESOURCES = frozenset(
     ("admissionregistration.k8s.io", plural)

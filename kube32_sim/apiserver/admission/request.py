@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.group_resources import NAMESPACES
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
 from kube32_sim.apimachinery.strategy import ObjectReader
@@ -19,7 +20,6 @@ CREATE = "CREATE"
 UPDATE = "UPDATE"
 DELETE = "DELETE"
 CONNECT = "CONNECT"
-NAMESPACES = ("", "namespaces")
 
 
 @dataclass(slots=True)

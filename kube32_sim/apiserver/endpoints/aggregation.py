@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.group_resources import API_SERVICES
 from kube32_sim.apimachinery.paths import RequestInfo
-from kube32_sim.apiserver.registry.custom_types import API_SERVICES
 from kube32_sim.storage.interface import Store
 
 

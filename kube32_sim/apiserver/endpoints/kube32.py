@@ -11,6 +11,7 @@ from aiohttp import web
 
 from kube32_sim.apimachinery import errors, options
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.group_resources import BLOBS, NODES
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.paths import Query
 from kube32_sim.apimachinery.types import JsonObject
@@ -20,7 +21,6 @@ from kube32_sim.apis.kube32.strategy import is_rollout_active
 from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_body
 from kube32_sim.apiserver.endpoints.responses import build_response
 from kube32_sim.apiserver.registry import subresources
-from kube32_sim.apiserver.registry.kinds.inline_images import BLOBS
 from kube32_sim.apiserver.registry.registry import Registry
 
 SLOT_BYTES = 0x340000  # a board's app partition
@@ -80,9 +80,7 @@ class Kube32Handler:
         }
 
     def _find_passive_slot(self) -> str:
-        nodes = (
-            node.get_object() for node in self._registry.store.list(("", "nodes")) if CONTROL_PLANE_LABEL in node.labels
-        )
+        nodes = (node.get_object() for node in self._registry.store.list(NODES) if CONTROL_PLANE_LABEL in node.labels)
         return "ota_0" if any(get_annotations(node).get(FIRMWARE_SLOT) == "ota_1" for node in nodes) else "ota_1"
 
     def _read_firmware(self, start: int, end: int) -> bytes:

@@ -11,13 +11,13 @@ from aiohttp import web
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.group_resources import BLOBS, NODES
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import has_simulated_kubelet, reports_free_resources
 from kube32_sim.apis.kube32 import node_files
 from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_body
 from kube32_sim.apiserver.endpoints.responses import build_response
 from kube32_sim.apiserver.registry.connections import check_node_reachable
-from kube32_sim.apiserver.registry.kinds.inline_images import BLOBS
 from kube32_sim.apiserver.registry.registry import Registry
 
 MAX_PATH_BYTES = 96
@@ -46,7 +46,7 @@ class NodeStorageHandler:
         info = context.info
         if info.plural != "nodes" or info.rest.partition("/")[0] != "storage" or not self._registry.table.serves(BLOBS):
             return False
-        node = self._registry.lookup.get(("", "nodes"), "", info.name)
+        node = self._registry.lookup.get(NODES, "", info.name)
         return node is not None and has_simulated_kubelet(node) and reports_free_resources(node)
 
     async def __call__(self, context: RequestContext) -> web.Response:

@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING
 
 import orjson
 
+from kube32_sim.apimachinery.group_resources import CRDS
 from kube32_sim.apimachinery.paths import Query, RequestInfo
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock
-from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
 from kube32_sim.apis.core.service_account_tokens import CONFIGURATION_PATH, JWKS_PATH
 from kube32_sim.apiserver.endpoints import discovery
 from kube32_sim.storage.interface import Store
@@ -60,7 +60,7 @@ class StoreCRDSource:
         self._store = store
 
     def get_loaders(self) -> dict[Hashable, Callable[[], JsonObject]]:
-        return {(stored.uid, stored.revision): stored.copy for stored in self._store.list(CRD_RESOURCE)}
+        return {(stored.uid, stored.revision): stored.copy for stored in self._store.list(CRDS)}
 
 
 class NonResourceHandler:

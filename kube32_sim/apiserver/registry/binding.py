@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import set_condition
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.admission.plugins.pod_topology import NODES, select_topology_labels
+from kube32_sim.apiserver.admission.plugins.pod_topology import select_topology_labels
 from kube32_sim.apiserver.admission.request import CREATE, UPDATE
 from kube32_sim.apiserver.registry.identity import build_precondition_error, ensure_namespace_matches
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
@@ -21,7 +22,7 @@ async def create_binding(registry: Registry, request: WriteRequest, binding: Jso
     ensure_namespace_matches(request, metadata)
     request = request._replace(name=metadata.get("name", ""))
     binding = await registry.admit(request, CREATE, binding, request.resource_type)
-    resource_type = registry.table.get_by_group_resource(("", "pods"))
+    resource_type = registry.table.get_by_group_resource(PODS)
     return await bind(registry, request._replace(resource_type=resource_type, subresource="binding"), binding)
 
 

@@ -12,6 +12,7 @@ from contextlib import suppress
 import orjson
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.group_resources import QUOTAS
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
@@ -72,7 +73,7 @@ class Committer:
         async with store.guard(*guard_keys):
             if write.may_suspend:
                 self._recheck(write)
-            has_quotas = plan.plugins.enforces_quota and store.count_in_namespace(quota.QUOTAS, request.namespace)
+            has_quotas = plan.plugins.enforces_quota and store.count_in_namespace(QUOTAS, request.namespace)
             if has_quotas:
                 self._check_quota(write)
             if write.current is None:
@@ -123,7 +124,7 @@ class Committer:
         if not self._store.is_optimistic:
             return []
         keys = [hook.guard_key for hook in hooks if hook.guard_key]
-        if resource_type.namespaced and self._store.count_in_namespace(quota.QUOTAS, namespace):
+        if resource_type.namespaced and self._store.count_in_namespace(QUOTAS, namespace):
             keys.append(f"resourcequotas/{namespace}")
         return keys
 
@@ -246,6 +247,6 @@ class Committer:
             status = quota.add_usage(current.get_object(), stored.group_resource, obj, old)
             return None if status is None else {**current.copy(), "status": status}
 
-        for resource_quota in self._store.list(quota.QUOTAS, stored.namespace):
+        for resource_quota in self._store.list(QUOTAS, stored.namespace):
             with suppress(KeyNotFoundError):
-                await self._store.update(quota.QUOTAS, resource_quota.key, add_usage)
+                await self._store.update(QUOTAS, resource_quota.key, add_usage)

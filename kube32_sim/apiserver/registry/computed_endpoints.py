@@ -12,6 +12,7 @@ import logging
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 
+from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES, ENDPOINTS, PODS, SERVICES
 from kube32_sim.apimachinery.selectors import compile_map_selector
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, yield_to_loop
@@ -29,11 +30,7 @@ from kube32_sim.storage.watch import WatchBroadcaster
 
 log = logging.getLogger(__name__)
 
-SERVICES = ("", "services")
-PODS = ("", "pods")
-ENDPOINTS = ("", "endpoints")
-SLICES = ("discovery.k8s.io", "endpointslices")
-COMPUTED_RESOURCES = (ENDPOINTS, SLICES)
+COMPUTED_RESOURCES = (ENDPOINTS, ENDPOINT_SLICES)
 KUBERNETES_SERVICE_KEY = "default/kubernetes"  # its endpoints come from bootstrap instead
 
 YIELD_EVERY = 256  # pods decoded between yields to the event loop
@@ -109,7 +106,7 @@ class ComputedEndpoints:
         self._label_index: dict[LabelIndexKey, dict[str, ServiceState]] = {}
         self._slices: dict[str, set[str]] = {}
         self._service_uids: dict[str, str] = {}  # the Service that each Endpoints object was built for
-        self._dirty: dict[GroupResource, dict[str, None]] = {ENDPOINTS: {}, SLICES: {}}
+        self._dirty: dict[GroupResource, dict[str, None]] = {ENDPOINTS: {}, ENDPOINT_SLICES: {}}
         self._scheduled = self._writing = False
         self._mark_stored_dirty()
         for stored in store.list(SERVICES):
@@ -124,11 +121,11 @@ class ComputedEndpoints:
 
         Their Services may have been deleted since a previous server run computed them.
         """
-        for stored in self._store.list(SLICES):
+        for stored in self._store.list(ENDPOINT_SLICES):
             key = f"{stored.namespace}/{stored.labels.get(SERVICE_LABEL, '')}"
             if stored.labels.get(MANAGED_BY) == MANAGER:
                 self._slices.setdefault(key, set()).add(stored.key)
-                self._dirty[SLICES][key] = None
+                self._dirty[ENDPOINT_SLICES][key] = None
         for stored in self._store.list(ENDPOINTS):
             if stored.key != KUBERNETES_SERVICE_KEY and self._store.get(SERVICES, stored.key) is None:
                 self._dirty[ENDPOINTS][stored.key] = None
@@ -143,7 +140,7 @@ class ComputedEndpoints:
         key = event.stored.key
         prefix = key.rpartition("-")[0]
         if key in self._slices.get(prefix, ()):  # the Service `web-1` takes over the name of a slice of `web`
-            self._mark_dirty(prefix, [SLICES])
+            self._mark_dirty(prefix, [ENDPOINT_SLICES])
         previous = self._services.pop(key, None)
         if previous is not None:
             bucket = self._label_index[previous.index_key]
@@ -177,7 +174,7 @@ class ComputedEndpoints:
         elif stored.labels.get(MANAGED_BY) == MANAGER:
             key = f"{stored.namespace}/{stored.labels.get(SERVICE_LABEL, '')}"
             self._slices.setdefault(key, set()).add(stored.key)
-            self._mark_dirty(key, [SLICES])
+            self._mark_dirty(key, [ENDPOINT_SLICES])
 
     def _mark_dirty(self, key: str, group_resources: Iterable[GroupResource] = COMPUTED_RESOURCES) -> None:
         for group_resource in group_resources:
@@ -252,22 +249,22 @@ class ComputedEndpoints:
         existing = {
             old_key: stored.get_object()
             for old_key in sorted(self._slices.get(key, ()))
-            if (stored := self._store.get(SLICES, old_key)) is not None
+            if (stored := self._store.get(ENDPOINT_SLICES, old_key)) is not None
             and stored.labels.get(SERVICE_LABEL) == key.partition("/")[2]
         }
         slices = self._build_slices(service_state) if service_state else []
         desired = {f"{obj['metadata']['namespace']}/{obj['metadata']['name']}": obj for obj in slices}
         for stale in (old_key for old_key in existing if old_key not in desired):
-            await self._delete_object(SLICES, stale)
+            await self._delete_object(ENDPOINT_SLICES, stale)
         self._slices[key] = set(desired)
         if not desired:
             del self._slices[key]
         if service_state is not None:
             for slice_key, obj in desired.items():
-                stored = self._store.get(SLICES, slice_key)
+                stored = self._store.get(ENDPOINT_SLICES, slice_key)
                 if stored is not None and service_state.service["metadata"]["uid"] not in stored.owners:
-                    await self._delete_object(SLICES, slice_key)
-                await self._store_object(service_state, SLICES, slice_key, obj)
+                    await self._delete_object(ENDPOINT_SLICES, slice_key)
+                await self._store_object(service_state, ENDPOINT_SLICES, slice_key, obj)
 
     def _build_slices(self, state: ServiceState) -> list[JsonObject]:
         entries = state.list_entries()

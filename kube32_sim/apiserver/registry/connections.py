@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.group_resources import ENDPOINTS, NODES
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.paths import Query, parse_bool_param
 from kube32_sim.apimachinery.types import JsonObject
@@ -88,7 +89,7 @@ def check_node_assigned(registry: Registry, pod: JsonObject) -> None:
 
 def check_node_reachable(registry: Registry, name: str) -> None:
     """Raise a 503 ApiError if an injected fault has cut off a node."""
-    node = registry.store.get(("", "nodes"), name)
+    node = registry.store.get(NODES, name)
     fault = None if node is None else parse_fault(get_annotations(node.get_object()).get(FAULT, ""))
     if fault is not None and fault.silences_node:
         raise errors.service_unavailable(f"error dialing backend: the node {name} is {fault.kind}")
@@ -111,7 +112,7 @@ async def _check_service(registry: Registry, request: WriteRequest, port: str) -
     """
     if port.isdecimal():
         registry.get(request)
-    resource_type = registry.table.get_by_group_resource(("", "endpoints"))
+    resource_type = registry.table.get_by_group_resource(ENDPOINTS)
     await registry.ensure_fresh(resource_type)
     registry.get(request._replace(resource_type=resource_type, subresource=""))
 

@@ -20,13 +20,13 @@ from typing import TYPE_CHECKING
 import orjson
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.group_resources import API_SERVICES, CRDS
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.offload import run_on_event_loop
 from kube32_sim.apis.apiextensions.naming import (
-    CRD_RESOURCE,
     FINALIZER,
     UsedNames,
     build_terminating_status,
@@ -43,7 +43,6 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-API_SERVICES: GroupResource = ("apiregistration.k8s.io", "apiservices")
 AUTOMANAGED_LABEL = "kube-aggregator.kubernetes.io/automanaged"
 MANAGER = "kube-apiserver"
 MAX_ATTEMPTS = 5  # status writes per CRD, in case a webhook modifies the status every time
@@ -92,7 +91,7 @@ class CRDController:
 
     async def start(self) -> None:
         """Serve the stored CRDs and delete stale APIServices."""
-        crds = self._store.list(CRD_RESOURCE)
+        crds = self._store.list(CRDS)
         for stored in crds:
             crd = stored.get_object()
             self._record_names(crd, self._collect_names_used_by_others(crd["spec"]["group"], stored.name))
@@ -109,7 +108,7 @@ class CRDController:
 
         API errors are logged rather than raised, so that an admission webhook cannot prevent startup.
         """
-        current = self._store.get(CRD_RESOURCE, stored.key)
+        current = self._store.get(CRDS, stored.key)
         try:
             if current is not None and current.deleting and is_condition_true(current.get_object(), "Established"):
                 await self._serve(current)  # needed to delete its custom resources
@@ -145,7 +144,7 @@ class CRDController:
         does if that process has exited.
         """
         stored = event.stored
-        current = self._store.get(CRD_RESOURCE, stored.key)
+        current = self._store.get(CRDS, stored.key)
         group = stored.get_object()["spec"]["group"]
         name = stored.name
         used_names = self._collect_names_used_by_others(group, name)
@@ -163,7 +162,7 @@ class CRDController:
 
     async def sync(self, stored: StoredObject) -> None:
         """Reconcile a CRD that was just written or deleted, given its last stored state."""
-        current = self._store.get(CRD_RESOURCE, stored.key)
+        current = self._store.get(CRDS, stored.key)
         if current is None or current.uid != stored.uid:
             group = stored.get_object()["spec"]["group"]
             if not self._collect_names_used_by_others(group, stored.name):
@@ -229,14 +228,14 @@ class CRDController:
 
     async def _retry_name_conflicts(self, group: str) -> None:
         """Retry the group's CRDs that had a name conflict, after some names were released."""
-        for other in self._store.list(CRD_RESOURCE):
+        for other in self._store.list(CRDS):
             crd = other.get_object()
             if crd["spec"]["group"] == group and not other.deleting and not is_condition_true(crd, "NamesAccepted"):
                 await self._establish(other)
 
     async def _write_status(self, stored: StoredObject, build_status: Callable[[JsonObject], JsonObject]) -> None:
         """Patch a CRD's status with the result of calling `build_status` on its current state."""
-        request = self._build_request(CRD_RESOURCE, "", stored.name)._replace(subresource="status")
+        request = self._build_request(CRDS, "", stored.name)._replace(subresource="status")
         accepted_names: JsonObject | None = None
 
         @run_on_event_loop
@@ -401,7 +400,7 @@ class CRDController:
 
     async def _remove_finalizer(self, name: str) -> None:
         """Remove the cleanup finalizer from a CRD that has no custom resources left."""
-        stored = self._store.get(CRD_RESOURCE, name)
+        stored = self._store.get(CRDS, name)
         if stored is None or not stored.deleting:
             return
 
@@ -412,13 +411,13 @@ class CRDController:
             return {**current, "metadata": {**metadata, "finalizers": remaining} if remaining else metadata}
 
         # Like upstream, use the status subresource, so that webhooks and policies for CRD updates do not apply.
-        request = self._build_request(CRD_RESOURCE, "", name)._replace(subresource="status")
+        request = self._build_request(CRDS, "", name)._replace(subresource="status")
         try:
             await self._registry.patch(request, drop_finalizer)
         except errors.ApiError as error:
             if error.code != 404:
                 raise
-        latest = self._store.get(CRD_RESOURCE, name)
+        latest = self._store.get(CRDS, name)
         if latest is not None and latest.deleting:
             await self._resume_serving(latest)
 
@@ -495,7 +494,7 @@ class CRDRecovery:
             await self._poll()
 
     def _list_unfinished(self) -> list[StoredObject]:
-        unfinished = {stored.name: stored for stored in self._store.list(CRD_RESOURCE) if is_unfinished(stored)}
+        unfinished = {stored.name: stored for stored in self._store.list(CRDS) if is_unfinished(stored)}
         return list((self._failed | unfinished).values())
 
     async def _poll(self) -> None:

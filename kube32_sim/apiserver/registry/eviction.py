@@ -9,6 +9,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.group_resources import BLOBS, BUDGETS
 from kube32_sim.apimachinery.meta import get_annotations, set_condition
 from kube32_sim.apimachinery.options import DeleteOptions, parse_delete_options
 from kube32_sim.apimachinery.selectors import compile_label_selector
@@ -17,10 +18,8 @@ from kube32_sim.apis import kube32
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.apiserver.registry.deletion import check_preconditions
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.apiserver.registry.kinds.inline_images import BLOBS
 from kube32_sim.apiserver.registry.registry import Registry
 
-BUDGETS = ("policy", "poddisruptionbudgets")
 MAX_DISRUPTED_PODS = 2000  # limit on status.disruptedPods, which the disruption controller prunes
 RETRY_AFTER = 10  # seconds, while the budget's status is out of date
 

@@ -3,6 +3,15 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.group_resources import (
+    API_SERVICES,
+    CRDS,
+    ENDPOINTS,
+    INGRESSES,
+    NODES,
+    REPLICATION_CONTROLLERS,
+    SERVICES,
+)
 from kube32_sim.apimachinery.meta import parse_revision
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import ALPHABET, IdGenerator
@@ -61,13 +70,13 @@ def ensure_namespace_matches(request: WriteRequest, metadata: JsonObject) -> Non
 
 
 _STORAGE_PREFIXES = {
-    ("", "endpoints"): "services/endpoints",
-    ("", "nodes"): "minions",
-    ("", "replicationcontrollers"): "controllers",
-    ("", "services"): "services/specs",
-    ("apiextensions.k8s.io", "customresourcedefinitions"): "apiextensions.k8s.io/customresourcedefinitions",
-    ("apiregistration.k8s.io", "apiservices"): "apiregistration.k8s.io/apiservices",
-    ("networking.k8s.io", "ingresses"): "ingress",
+    ENDPOINTS: "services/endpoints",
+    NODES: "minions",
+    REPLICATION_CONTROLLERS: "controllers",
+    SERVICES: "services/specs",
+    CRDS: "apiextensions.k8s.io/customresourcedefinitions",
+    API_SERVICES: "apiregistration.k8s.io/apiservices",
+    INGRESSES: "ingress",
 }
 """Upstream's etcd key prefixes that differ from the resource's plural. They appear in error messages."""
 

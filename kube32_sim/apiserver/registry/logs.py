@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.types import JsonObject
@@ -125,8 +126,8 @@ class LogFormatter:
 
 def check_node_exists(registry: Registry, pod: JsonObject) -> None:
     """Raise a 404 if the pod's node does not exist, as a real API server does when it looks up the kubelet."""
-    if registry.store.get(("", "nodes"), node := pod["spec"]["nodeName"]) is None:
-        lenient = registry.table.get_by_group_resource(("", "pods")).lenient
+    if registry.store.get(NODES, node := pod["spec"]["nodeName"]) is None:
+        lenient = registry.table.get_by_group_resource(PODS).lenient
         raise errors.not_found("", "nodes" if lenient else "pods", node)  # Upstream names the requested resource.
 
 

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.group_resources import VALIDATING_POLICIES
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.offload import run_on_event_loop, run_step
@@ -199,14 +200,13 @@ class StorePolicyDispatcher:
 
 log = logging.getLogger(__name__)
 
-POLICIES: GroupResource = ("admissionregistration.k8s.io", "validatingadmissionpolicies")
 MANAGER = "validatingadmissionpolicy-status-controller"
 
 
 async def sync_policy_statuses(registry: Registry) -> None:
     """Update the status of every ValidatingAdmissionPolicy whose observedGeneration is out of date."""
     update_status = create_status_updater(registry)
-    for stored in registry.store.list(POLICIES):
+    for stored in registry.store.list(VALIDATING_POLICIES):
         try:
             await update_status(stored)
         except ApiError as error:
@@ -217,7 +217,7 @@ def create_status_updater(registry: Registry) -> Callable[[StoredObject], Awaita
     """Return a post-write hook that type-checks a policy and records the result in its status."""
 
     async def update_status(stored: StoredObject) -> None:
-        current = registry.store.get(POLICIES, stored.key)
+        current = registry.store.get(VALIDATING_POLICIES, stored.key)
         if current is None or current.deleting:
             return
         generation = current.get_object()["metadata"].get("generation")
@@ -226,7 +226,11 @@ def create_status_updater(registry: Registry) -> Callable[[StoredObject], Awaita
         from kube32_sim.apiserver.admission.policy.typechecking import collect_type_warnings  # slow to import
 
         request = WriteRequest(
-            registry.table.get_by_group_resource(POLICIES), "", stored.name, subresource="status", manager=MANAGER
+            registry.table.get_by_group_resource(VALIDATING_POLICIES),
+            "",
+            stored.name,
+            subresource="status",
+            manager=MANAGER,
         )
 
         warnings = await run_step(collect_type_warnings, current.get_object(), registry.table)
@@ -236,7 +240,9 @@ def create_status_updater(registry: Registry) -> Callable[[StoredObject], Awaita
             status = {"observedGeneration": generation, "typeChecking": type_checking}
             return {**obj, "metadata": dict(obj["metadata"]), "status": {**(obj.get("status") or {}), **status}}
 
-        latest = registry.store.get(POLICIES, stored.key)  # The policy can change while type checking is offloaded.
+        latest = registry.store.get(
+            VALIDATING_POLICIES, stored.key
+        )  # The policy can change while type checking is offloaded.
         if latest and latest.uid == current.uid and latest.get_object()["metadata"].get("generation") == generation:
             await registry.patch(request, set_status)
 

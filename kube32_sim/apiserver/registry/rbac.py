@@ -12,13 +12,13 @@ from kube32_sim.apimachinery.authorization import (
     Authorizer,
     UnionAuthorizer,
 )
+from kube32_sim.apimachinery.group_resources import CLUSTER_ROLES
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.rbac.aggregation import aggregate_rules
 from kube32_sim.apis.rbac.authorizer import GROUP, RbacAuthorizer
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
 
-CLUSTER_ROLES = (GROUP, "clusterroles")
 ROLES = (CLUSTER_ROLES, (GROUP, "roles"))
 BINDINGS = ((GROUP, "clusterrolebindings"), (GROUP, "rolebindings"))
 AGGREGATION_MANAGER = "clusterrole-aggregation-controller"  # upstream's field manager for aggregated rules

@@ -13,6 +13,7 @@ import orjson
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, Authorizer
+from kube32_sim.apimachinery.group_resources import BLOBS
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.strategy import WriteContext
@@ -33,7 +34,7 @@ from kube32_sim.apiserver.registry.dynamic_admission import DynamicAdmission
 from kube32_sim.apiserver.registry.field_manager import FieldManager, ManagerInfo
 from kube32_sim.apiserver.registry.interfaces import ComputedResources, WriteObserver, WriteRequest, WriteResult
 from kube32_sim.apiserver.registry.kinds.custom import CustomResourceHook
-from kube32_sim.apiserver.registry.kinds.inline_images import BLOBS, BlobStore, InlineImageHook
+from kube32_sim.apiserver.registry.kinds.inline_images import BlobStore, InlineImageHook
 from kube32_sim.apiserver.registry.kinds.pods import PodBindingHook
 from kube32_sim.apiserver.registry.kinds.services import ServiceAllocationHook
 from kube32_sim.apiserver.registry.planner import Planner

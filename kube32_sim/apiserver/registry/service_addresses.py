@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from contextlib import suppress
 
+from kube32_sim.apimachinery.group_resources import IP_ADDRESSES, SERVICES
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
@@ -21,8 +22,6 @@ from kube32_sim.storage.interface import (
 )
 from kube32_sim.storage.objects import StoredObject
 
-IP_ADDRESSES = ("networking.k8s.io", "ipaddresses")
-SERVICES = ("", "services")
 _MANAGER_LABEL = "ipaddress.kubernetes.io/managed-by"
 MANAGER = "ipallocator.k8s.io"
 _FAMILY_LABEL = "ipaddress.kubernetes.io/ip-family"

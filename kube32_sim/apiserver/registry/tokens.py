@@ -8,6 +8,7 @@ import secrets
 from collections.abc import Callable, Mapping, Sequence
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.group_resources import NODES, SECRETS, SERVICE_ACCOUNTS
 from kube32_sim.apimachinery.meta import get_labels
 from kube32_sim.apimachinery.strategy import ObjectReader
 from kube32_sim.apimachinery.types import JsonObject
@@ -79,7 +80,7 @@ class BearerTokenAuthenticator:
         """Record today as the last use of a Secret's token. Return an error if the token cleaner has invalidated it."""
         namespace = details["namespace"]
         name = details["secret"]["name"]
-        labels = get_labels(self._cluster.get(("", "secrets"), namespace, name) or {"metadata": {}})
+        labels = get_labels(self._cluster.get(SECRETS, namespace, name) or {"metadata": {}})
         today = format_rfc3339(self._now()).partition("T")[0]
         if self._label_secret is not None and labels.get(LAST_USED_LABEL) != today:
             self._label_secret(namespace, name, {LAST_USED_LABEL: today})
@@ -112,7 +113,7 @@ class BearerTokenAuthenticator:
         details = service_account_tokens.get_private_claims(claims)
         namespace = details["namespace"]
         account = details["serviceaccount"]
-        obj = self._cluster.get(("", "serviceaccounts"), namespace, account["name"])
+        obj = self._cluster.get(SERVICE_ACCOUNTS, namespace, account["name"])
         if obj is None:
             return errors.not_found("", "serviceaccounts", account["name"]).message
         if self._is_deleted(obj):
@@ -138,7 +139,7 @@ class BearerTokenAuthenticator:
 
     def _secret_has_token(self, namespace: str, secret: JsonObject, claims: JsonObject, token: str) -> bool:
         """Return whether a legacy token's Secret still contains that token, or a fork's replacement for it."""
-        obj = self._cluster.get(("", "secrets"), namespace, secret["name"]) or {}
+        obj = self._cluster.get(SECRETS, namespace, secret["name"]) or {}
         stored_token: str = (obj.get("data") or {}).get("token", "")
         if _is_same_token(stored_token, token):
             return True
@@ -203,7 +204,7 @@ def _build_bound_object_claims(registry: Registry, request: WriteRequest, refere
     claims = {kind.lower(): {"name": name, "uid": uid}}
     node = obj["spec"].get("nodeName", "") if kind == "Pod" else ""
     if node:
-        node_object = registry.lookup.get(("", "nodes"), "", node)
+        node_object = registry.lookup.get(NODES, "", node)
         claims["node"] = (
             {"name": node} if node_object is None else {"name": node, "uid": node_object["metadata"]["uid"]}
         )

@@ -11,15 +11,14 @@ from kube32_sim.apimachinery.errors import ApiError, invalid
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.special_files import read_with_timeout
 from kube32_sim.apimachinery.util.terminal import format_table, pluralize
-from kube32_sim.apis.sim import API_VERSION, GROUP, VERSION
+from kube32_sim.apis.sim import API_VERSION, GROUP
 from kube32_sim.apis.sim.annotations import FAULT, FAULT_SYNTAX, parse_fault
 from kube32_sim.cli.commands.output import format_document, write_stdout
 from kube32_sim.cli.commands.requests import call_server
-from kube32_sim.client import NODES, Client, Resource
+from kube32_sim.client import FAULT_SCENARIOS, NODES, Client
 from kube32_sim.client.kubeconfig import find_access
 from kube32_sim.options import CommandError, OptionError
 
-SCENARIOS = Resource(GROUP, VERSION, "faultscenarios")
 NAME = "cluster"
 NONE = "none"
 NO_FAULTS_MESSAGE = "no API faults are set\n"
@@ -49,7 +48,7 @@ def _build_node_fault_call(parsed: argparse.Namespace) -> ClientCall:
     annotations = {FAULT: None if fault == NONE else fault}
 
     async def call(client: Client) -> str:
-        await client.list(SCENARIOS)  # fails on a real cluster, whose nodes would ignore the annotation
+        await client.list(FAULT_SCENARIOS)  # fails on a real cluster, whose nodes would ignore the annotation
         existing = {node["metadata"]["name"] for node in (await client.list(NODES)).items}
         missing = [name for name in names if name not in existing]
         if missing:
@@ -65,7 +64,7 @@ def _build_set_scenario_call(parsed: argparse.Namespace) -> ClientCall:
     body = _load_scenario(parsed.file)
 
     async def call(client: Client) -> str:
-        return _render(await client.update(SCENARIOS, "", body), parsed.output)
+        return _render(await client.update(FAULT_SCENARIOS, "", body), parsed.output)
 
     return call
 
@@ -96,7 +95,7 @@ def _read_stdin() -> bytes:
 
 def _build_show_scenario_call(parsed: argparse.Namespace) -> ClientCall:
     async def call(client: Client) -> str:
-        scenarios = (await client.list(SCENARIOS)).items
+        scenarios = (await client.list(FAULT_SCENARIOS)).items
         if scenarios:
             return _render({"apiVersion": API_VERSION, "kind": "FaultScenario", **scenarios[0]}, parsed.output)
         return NO_FAULTS_MESSAGE if not parsed.output else _render(_EMPTY_LIST, parsed.output)
@@ -110,7 +109,7 @@ _EMPTY_LIST: JsonObject = {"apiVersion": API_VERSION, "kind": "FaultScenarioList
 def _build_clear_scenario_call(parsed: argparse.Namespace) -> ClientCall:
     async def call(client: Client) -> str:
         try:
-            await client.delete(SCENARIOS, "", NAME)
+            await client.delete(FAULT_SCENARIOS, "", NAME)
         except ApiError as error:
             if error.reason != "NotFound" or not error.details:
                 raise

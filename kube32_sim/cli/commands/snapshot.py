@@ -10,20 +10,13 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.terminal import escape_unprintable, pluralize, print_stderr
 from kube32_sim.cli.progress import show_percent_bar, show_progress_bar
-from kube32_sim.client import Resource, UnreachableError
+from kube32_sim.client import SECRETS, Resource, UnreachableError
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access, find_access
 from kube32_sim.features.snapshot import files
 from kube32_sim.features.snapshot.load import LoadOptions, LoadResult, load
 from kube32_sim.features.snapshot.reader import SnapshotContents, read_snapshot
-from kube32_sim.features.snapshot.save import (
-    MAX_ATTEMPTS,
-    SECRETS,
-    RevisionExpiredError,
-    SaveResult,
-    SnapshotSaver,
-    save,
-)
+from kube32_sim.features.snapshot.save import MAX_ATTEMPTS, RevisionExpiredError, SaveResult, SnapshotSaver, save
 from kube32_sim.options import CommandError
 
 

@@ -20,7 +20,7 @@ from typing import Any
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.clock import Clock, yield_to_loop
 from kube32_sim.apimachinery.util.metrics import ControllerMetrics, stopwatch
-from kube32_sim.client import Client, Resource
+from kube32_sim.client import QUOTAS, Client, Resource
 from kube32_sim.client.runtime.apply import EventSink, apply
 from kube32_sim.client.runtime.controller import (
     MAX_OBJECTS,
@@ -45,7 +45,6 @@ SLOW_RECONCILE_SECONDS = 0.005
 SLOW_RECONCILE_PAUSE_FACTOR = 3
 MAX_PAUSE_SECONDS = 3.0  # A reconciliation also seems slow if the process was suspended during it.
 INITIAL_BACKOFF, MAX_BACKOFF = 0.01, 60.0  # seconds; doubles after each failure of a key
-QUOTAS = Resource("", "v1", "resourcequotas")
 LONG_FAILURE_COUNT = 72  # consecutive failures of a key in about an hour
 QUOTA_RETRY_PERIOD = 30 * MAX_BACKOFF  # short enough to keep the Event that reports the failure alive
 QUOTED_NAME = re.compile('"[^"]*"')  # ignored when comparing errors, as generated names differ on every attempt

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kube32_sim.apimachinery.group_resources import DEPLOYMENTS
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apiserver.registry.write import KindHook, Write
 
@@ -12,7 +13,7 @@ class DeploymentCountHook(KindHook):
     """Hook that restores the zero counts, which decoding drops as it does for every `omitempty` field."""
 
     def applies_to(self, resource_type: ResourceType) -> bool:
-        return resource_type.group_resource == ("apps", "deployments")
+        return resource_type.group_resource == DEPLOYMENTS
 
     async def commit(self, write: Write) -> None:
         status = write.obj.get("status") or {}

@@ -8,6 +8,7 @@ import orjson
 from aiohttp import web
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.group_resources import EVENTS, LEASES, NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.resources import ResourceType
@@ -20,9 +21,6 @@ from kube32_sim.kubelet.node_object import LEASE_NAMESPACE
 from kube32_sim.kubelet.node_status import get_node_fault
 from kube32_sim.storage.interface import Store
 
-NODES = ("", "nodes")
-PODS = ("", "pods")
-LEASES = ("coordination.k8s.io", "leases")
 _FAULT_KEY = FAULT.encode()
 
 SenderFinder = Callable[[Store, RequestContext], Awaitable[str]]
@@ -127,7 +125,7 @@ async def _find_metrics_sender(store: Store, context: RequestContext) -> str:
 _SENDER_FINDERS: dict[tuple[str, str], SenderFinder] = {
     NODES: _find_node_sender,
     PODS: _find_pod_sender,
-    ("", "events"): _find_event_sender,
+    EVENTS: _find_event_sender,
     LEASES: _find_lease_sender,
     ("metrics.k8s.io", "nodes"): _find_metrics_sender,
 }

@@ -5,19 +5,19 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import islice
 
+from kube32_sim.apimachinery.group_resources import BLOBS, NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_name, get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import has_simulated_kubelet, reports_free_resources
 from kube32_sim.apis.kube32 import WASM_SHA256, modules, node_files
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
-from kube32_sim.apiserver.registry.kinds.inline_images import BLOBS, BlobStore
+from kube32_sim.apiserver.registry.kinds.inline_images import BlobStore
 from kube32_sim.apiserver.registry.write import KindHook, Write
-from kube32_sim.features.boards.hints import NODES, explain_oversized_pod
+from kube32_sim.features.boards.hints import explain_oversized_pod
 from kube32_sim.kubelet.node_types import PSRAM
 from kube32_sim.storage.interface import Store
 
-PODS = ("", "pods")
 WORKLOAD_APIS = ("apps/v1", "batch/v1")
 MAX_CHECKED_BOARDS = 16  # bounds the work of one write in a large cluster
 

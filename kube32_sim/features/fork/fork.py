@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from typing import Generic, Protocol, TypeVar
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.group_resources import SECRETS
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, VirtualClock
@@ -30,8 +31,6 @@ from kube32_sim.storage.interface import Store
 from kube32_sim.storage.logs import LogsByPod, LogStore
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.objects import StoredObject
-
-SECRETS = ("", "secrets")
 
 
 @dataclass(frozen=True, slots=True)

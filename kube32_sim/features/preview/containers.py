@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
+from kube32_sim.apimachinery.group_resources import CONTAINER_BEHAVIORS, PODS
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
@@ -16,10 +17,8 @@ from kube32_sim.apis.sim.annotations import is_job_or_hook_pod
 from kube32_sim.features.preview.direct import may_fail_at_runtime
 from kube32_sim.features.preview.recording import Workload, find_workload
 from kube32_sim.features.preview.report import describe_startup_problem
-from kube32_sim.features.preview.simulator import MAX_RESTARTS, PODS, STARTUP_PERIOD, Simulator
+from kube32_sim.features.preview.simulator import MAX_RESTARTS, STARTUP_PERIOD, Simulator
 from kube32_sim.scheduler.cache import get_pod_key
-
-BEHAVIORS = ("sim.kube32.io", "containerbehaviors")
 
 
 class ContainerProblem(NamedTuple):
@@ -36,7 +35,7 @@ class ContainerProblem(NamedTuple):
 async def find_container_problems(simulator: Simulator, pods: Iterable[JsonObject]) -> list[ContainerProblem]:
     """Start one bound pod of each workload again, with its scripts, and watch it for `STARTUP_PERIOD`."""
     store = simulator.store
-    has_behaviors = bool(store.count(BEHAVIORS))
+    has_behaviors = bool(store.count(CONTAINER_BEHAVIORS))
     samples: dict[Workload, str] = {}
     for pod in pods:
         is_hook = find_workload(store, pod) in simulator.hooks  # It must not even sleep for long.

@@ -8,19 +8,18 @@ from dataclasses import dataclass
 from kube32_controllers.common.util.pod_control import get_controller_ref
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.group_resources import BUDGETS
 from kube32_sim.apimachinery.meta import get_labels, get_name
 from kube32_sim.apimachinery.selectors import compile_label_selector, parse_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.client import NODES, PODS
-from kube32_sim.features.preview import simulator as resources
 from kube32_sim.features.preview.node_failure import find_stranded_pods, list_movable_pods
 from kube32_sim.features.preview.placements import PreviewError
 from kube32_sim.features.preview.report import PlacementReporter, list_reasons
 from kube32_sim.features.preview.simulator import UNSETTLED_MESSAGE, Simulator
 from kube32_sim.scheduler.cache import get_pod_key
 
-BUDGETS = ("policy", "poddisruptionbudgets")
 _NO_CONTROLLER = "the pod has no controller, so kubectl drain requires --force, which deletes it for good"
 
 
@@ -52,13 +51,13 @@ class DrainResult:
 def select_nodes(simulator: Simulator, text: str) -> list[str]:
     """Return the node named `text`, or the nodes that match it as a label selector. Raise PreviewError if none do."""
     name = text.removeprefix("node/")
-    if simulator.store.get(resources.NODES, name) is not None:
+    if simulator.store.get(NODES.group_resource, name) is not None:
         return [name]
     try:
         selector = parse_label_selector(text)
     except (ApiError, ValueError) as error:
         raise PreviewError(f'--drain: "{text}" is neither a node nor a valid label selector: {error}') from None
-    nodes = simulator.store.list(resources.NODES)
+    nodes = simulator.store.list(NODES.group_resource)
     selected = [node.name for node in nodes if selector.matches(node.labels)]
     if not selected:
         known = format_names([node.name for node in nodes])

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 
 from kube32_controllers.common.util.pod_control import get_controller_ref
 
+from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import get_conditions, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import offload
@@ -23,7 +24,7 @@ from kube32_sim.features.preview.placements import Placement, Prediction, Previe
 from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, collect_kube32_warnings, create_simulation
 from kube32_sim.features.preview.recording import Workload, list_workload_pods
 from kube32_sim.features.preview.report import PlacementReporter, describe_startup_problem
-from kube32_sim.features.preview.simulator import PODS, UNSETTLED_MESSAGE, Simulator
+from kube32_sim.features.preview.simulator import UNSETTLED_MESSAGE, Simulator
 from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.storage.objects import StoredObject
@@ -163,7 +164,7 @@ def _collect_board_warnings(simulator: Simulator, placements: Sequence[Placement
         return (stored.get_object() for stored in store.list_by_field(PODS, "spec.nodeName", node))
 
     def get_node(name: str) -> JsonObject | None:
-        return simulator.registry.lookup.get(("", "nodes"), "", name)
+        return simulator.registry.lookup.get(NODES, "", name)
 
     return collect_board_warnings(simulator.state, placements, get_node, pods_on)
 

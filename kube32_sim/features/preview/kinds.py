@@ -2,6 +2,15 @@
 
 from __future__ import annotations
 
+from kube32_sim.apimachinery.group_resources import (
+    DAEMONSETS,
+    DEPLOYMENTS,
+    JOBS,
+    LIMIT_RANGES,
+    PRIORITY_CLASSES,
+    QUOTAS,
+    RUNTIME_CLASSES,
+)
 from kube32_sim.apis import sim
 from kube32_sim.client import Resource
 from kube32_sim.scheduler.kubernetes.model import RELATED_KINDS
@@ -10,13 +19,13 @@ _ADMISSION = "admissionregistration.k8s.io"
 
 SCHEDULING_KINDS = {
     **{kind: group_resource for group_resource, kind in RELATED_KINDS.items()},
-    "DaemonSet": ("apps", "daemonsets"),
-    "Deployment": ("apps", "deployments"),
-    "Job": ("batch", "jobs"),
-    "LimitRange": ("", "limitranges"),
-    "PriorityClass": ("scheduling.k8s.io", "priorityclasses"),
-    "ResourceQuota": ("", "resourcequotas"),
-    "RuntimeClass": ("node.k8s.io", "runtimeclasses"),
+    "DaemonSet": DAEMONSETS,
+    "Deployment": DEPLOYMENTS,
+    "Job": JOBS,
+    "LimitRange": LIMIT_RANGES,
+    "PriorityClass": PRIORITY_CLASSES,
+    "ResourceQuota": QUOTAS,
+    "RuntimeClass": RUNTIME_CLASSES,
 }
 """The workloads, and the kinds that the scheduler or built-in admission reads. All have the version v1."""
 

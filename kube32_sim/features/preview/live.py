@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from itertools import islice
 from typing import overload
 
+from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.pod.state import is_finished
@@ -30,9 +31,6 @@ from kube32_sim.scheduler.kestrel.translation.objects import PodTranslation, Tra
 from kube32_sim.scheduler.kestrel.translation.unsupported import FieldProblem
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
-
-NODES = ("", "nodes")
-PODS = ("", "pods")
 
 MayList = Callable[[ResourceType, str], bool]
 """Returns whether the caller may see a kind that only some previews read, such as Secrets, in a namespace."""
@@ -79,7 +77,7 @@ class CapturedState:
                 if request.kind.endswith("AdmissionPolicy"):
                     policies += StoredObjects(store, resource_type.group_resource)
         if blobs:
-            self._capture(registry, registry.table.get_by_group_resource((BLOBS.group, BLOBS.plural)), "")
+            self._capture(registry, registry.table.get_by_group_resource(BLOBS.group_resource), "")
         for request in plan_extra_lists(manifests, policies):
             group, _, version = request.api_version.rpartition("/")
             resource_type = registry.table.get_by_kind(group, version, request.kind)
@@ -120,9 +118,9 @@ def read_related_state(
         related = [stored for stored in store.list(PODS, manifest.namespace) if stored.key.startswith(key)]
     related += (store.get(PODS, pending) for pending in islice(cache.waiting, 1))
     objects: dict[str, Sequence[JsonObject]] = {
-        kind: StoredObjects(store, (resource.group, resource.plural))
+        kind: StoredObjects(store, resource.group_resource)
         for kind, resource in CLUSTER_WIDE_KINDS.items()
-        if registry.table.serves((resource.group, resource.plural))
+        if registry.table.serves(resource.group_resource)
     }
     for reference in iter_references(find_pod_spec(manifest.obj)):
         if reference.kind in ("ConfigMap", "Secret"):

@@ -11,6 +11,7 @@ from typing import NamedTuple
 import orjson
 from kube32_controllers.common.util.unbinding import is_daemon_pod
 
+from kube32_sim.apimachinery.group_resources import CSI_NODES, DAEMONSETS, NODES, PODS, RESOURCE_SLICES
 from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
@@ -19,12 +20,9 @@ from kube32_sim.features.preview.boards import copy_nodes_without_pods
 from kube32_sim.features.preview.engine import predict
 from kube32_sim.features.preview.placements import Placement, Prediction
 from kube32_sim.features.preview.report import PlacementReporter, list_reasons
-from kube32_sim.features.preview.simulator import NODES, PODS, UNSETTLED_MESSAGE, Simulator
+from kube32_sim.features.preview.simulator import UNSETTLED_MESSAGE, Simulator
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 
-CSI_NODES = ("storage.k8s.io", "csinodes")
-DAEMON_SETS = ("apps", "daemonsets")
-RESOURCE_SLICES = ("resource.k8s.io", "resourceslices")
 MAX_NODES = 2048  # of one type
 
 
@@ -151,7 +149,7 @@ def _iter_node_types(simulator: Simulator) -> Iterator[JsonObject]:
     store = simulator.store
     pending = (store.get(PODS, key) for key in simulator.scheduler.cache.waiting)
     text = b"".join(
-        orjson.dumps(stored.get_object()["spec"]) for stored in (*pending, *store.list(DAEMON_SETS)) if stored
+        orjson.dumps(stored.get_object()["spec"]) for stored in (*pending, *store.list(DAEMONSETS)) if stored
     )
     if b"persistentVolumeClaim" in text:
         text += ZONE_LABEL.encode()  # A volume may be tied to a zone.

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 
 from kube32_controllers.common.util.pod_control import get_controller_ref
 
+from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.meta import get_labels, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
@@ -20,7 +21,7 @@ from kube32_sim.features.preview.placements import ClusterState, PreviewError
 from kube32_sim.features.preview.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.recording import find_workload
 from kube32_sim.features.preview.report import PlacementReporter, describe_startup_problem, list_reasons
-from kube32_sim.features.preview.simulator import PODS, RETRY_PERIOD, UNSETTLED_MESSAGE, Simulator
+from kube32_sim.features.preview.simulator import RETRY_PERIOD, UNSETTLED_MESSAGE, Simulator
 from kube32_sim.scheduler.cache import ZONE_LABEL, get_pod_key
 from kube32_sim.storage.objects import StoredObject
 

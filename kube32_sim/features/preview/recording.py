@@ -11,6 +11,7 @@ from kube32_controllers.common.util.pod_control import get_controller_ref
 from kube32_controllers.common.util.unbinding import is_daemon_pod
 from kube32_controllers.upstream.deployment.replica_sets import strip_hash_label
 
+from kube32_sim.apimachinery.group_resources import DEPLOYMENTS
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import PODS
@@ -70,7 +71,7 @@ def has_old_template(store: Store, pod: JsonObject) -> bool:
     reference = get_controller_ref(pod)
     replica_set = store.get_by_uid(reference["uid"]) if reference and reference["kind"] == "ReplicaSet" else None
     deployment = store.get_by_uid(replica_set.owners[0]) if replica_set and replica_set.owners else None
-    if replica_set is None or deployment is None or deployment.group_resource != ("apps", "deployments"):
+    if replica_set is None or deployment is None or deployment.group_resource != DEPLOYMENTS:
         return False
     spec = deployment.get_object()["spec"]
     template = strip_hash_label(replica_set.get_object()["spec"]["template"])
@@ -79,7 +80,7 @@ def has_old_template(store: Store, pod: JsonObject) -> bool:
 
 def list_workload_pods(store: Store, owner: StoredObject) -> list[StoredObject]:
     """Return the pods that a workload owns directly or through ReplicaSets, by name. A pod is its own workload."""
-    if owner.group_resource == ("", "pods"):
+    if owner.group_resource == PODS.group_resource:
         return [owner]
     owned = [item for item in store.list_by_owner(owner.uid) if item.group_resource[1] in ("pods", "replicasets")]
     return sorted((pod for item in owned for pod in list_workload_pods(store, item)), key=lambda pod: pod.key)
@@ -189,7 +190,7 @@ class ChangeLog:
                 self.refusals[info.uid] = self.evaluate(pod, info, "", None, decision.message)
             return
         record = self.evaluate(pod, info, decision.node or decision.nominated, decision.score, decision.message)
-        victims = (self.store.get(("", "pods"), key) for key in decision.victims)
+        victims = (self.store.get(PODS.group_resource, key) for key in decision.victims)
         record.victims = [victim.get_object() for victim in victims if victim is not None]
         self.decisions[info.uid] = record
         for victim in record.victims:

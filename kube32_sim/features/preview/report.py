@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 from itertools import count, islice
 
+from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.meta import get_labels, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names, pluralize
@@ -16,7 +17,7 @@ from kube32_sim.features.preview.objects import RESOURCE_TYPES
 from kube32_sim.features.preview.placements import CandidatePod, Placement, Victim
 from kube32_sim.features.preview.placer import get_skip_reason
 from kube32_sim.features.preview.recording import SchedulingRecord, Workload, find_workload, list_workload_pods
-from kube32_sim.features.preview.simulator import MAX_FAILED_PODS, NODES, Simulator
+from kube32_sim.features.preview.simulator import MAX_FAILED_PODS, Simulator
 from kube32_sim.scheduler.cache import get_pod_key, get_scheduled_condition
 from kube32_sim.storage.objects import StoredObject
 

@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import replace
 
+from kube32_sim.apimachinery.group_resources import QUOTAS
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.manifests import Manifest
@@ -24,7 +25,6 @@ from kube32_sim.features.preview.simulator import Simulator, get_scale_target
 
 ALWAYS_CONFIRMED = 250  # pods; a larger count is simulated only if something besides the scheduler may limit it
 MAX_CONFIRMED = 4000  # pods
-QUOTAS = ("", "resourcequotas")
 _QUOTA_ERROR = "exceeded quota"
 
 

@@ -15,6 +15,7 @@ from dataclasses import dataclass, field, replace
 from kube32_controllers.common.util.pod_control import get_controller_ref
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.group_resources import AUTOSCALERS, EVENTS, LEASES, NODES, PODS
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
@@ -43,12 +44,6 @@ from kube32_sim.scheduler.cache import PodInfo, get_pod_key
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.storage.gc_pause import pause_gc
 from kube32_sim.storage.objects import Event, StoredObject
-
-PODS = ("", "pods")
-NODES = ("", "nodes")
-AUTOSCALERS = ("autoscaling", "horizontalpodautoscalers")
-EVENTS = ("", "events")
-LEASES = ("coordination.k8s.io", "leases")
 
 MAX_PODS = 50_000  # new pods per preview; makes a huge replica count fail instead of hang
 MAX_FAILED_PODS = 5  # per controller, which would otherwise replace pods that a kubelet rejects forever

@@ -9,22 +9,20 @@ from kube32_controllers.common.util.pod_control import get_controller_ref
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.group_resources import NODES, PODS, QUOTAS
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.prepare import unmerge_label_keys
 from kube32_sim.apis.core.quota_usage import compute_scoped_usage
 from kube32_sim.client import PODS as POD_RESOURCE
-from kube32_sim.client import REPLICA_SETS, Resource
+from kube32_sim.client import PRIORITY_CLASSES, REPLICA_SETS, Resource
 from kube32_sim.features.preview.objects import RESOURCE_TYPES
 from kube32_sim.features.preview.placements import ClusterState
 from kube32_sim.features.preview.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.recording import find_workload
 from kube32_sim.features.preview.report import describe_startup_problem
-from kube32_sim.features.preview.simulator import NODES, PODS, Simulator
+from kube32_sim.features.preview.simulator import Simulator
 from kube32_sim.scheduler.cache import get_pod_key
-
-PRIORITY_CLASSES = Resource("scheduling.k8s.io", "v1", "priorityclasses")
-QUOTAS = ("", "resourcequotas")
 
 
 class SuggestionTrials:

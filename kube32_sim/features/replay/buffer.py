@@ -14,6 +14,7 @@ import orjson
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes, Authorizer
+from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, RealClock, format_rfc3339_micro, yield_to_loop
 from kube32_sim.apis.sim import API_VERSION, GROUP
@@ -32,7 +33,6 @@ MAX_BYTES = 64 << 20  # above this size, the oldest lines are dropped and report
 PAGE_SIZE = 1000
 PAGE_BYTES = 4 << 20
 MAX_RECORDINGS = 8
-PODS = ("", "pods")
 
 
 class _BufferedLine(NamedTuple):

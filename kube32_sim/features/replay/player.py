@@ -9,6 +9,7 @@ from typing import Any, NamedTuple, Protocol, TypeVar
 from urllib.parse import parse_qsl, quote, unquote
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.paths import RequestInfo
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import EPOCH, Clock, RealClock, format_rfc3339
@@ -66,7 +67,6 @@ def _find_reason(index: JournalIndex, observed: ObservedStep) -> str:
     return causal_chain.describe_write(entry, predecessor=None)[2]
 
 
-PODS = ("", "pods")
 PROGRAM = "kube32-sim-replay"
 _EXPECTED_NOTES = ("computed from Services and Pods", "now run by simulated kubelets")
 """Suffixes of the import notes that every recording produces, which are not worth printing."""

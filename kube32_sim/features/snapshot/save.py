@@ -14,16 +14,15 @@ from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock, format_rfc3339
 from kube32_sim.apis import sim
-from kube32_sim.client import CLOCKS, Resource, UnreachableError
+from kube32_sim.client import CLOCKS, ENDPOINT_SLICES, ENDPOINTS, Resource, UnreachableError
 from kube32_sim.options import DEFAULT_PROFILE
 
 PAGE_SIZE = 500
 MAX_ATTEMPTS = 3  # a save restarts if the server compacts its revision
-SECRETS = Resource("", "v1", "secrets")
 _SIM_VERSION_SUFFIX = "+kube32-sim"
 _REQUIRED_VERBS = frozenset(("list", "watch"))  # resources without watch are computed, not stored
 _ALIASED_RESOURCES = frozenset((("events.k8s.io", "events"),))  # also served by another group
-_COMPUTED_RESOURCES = (Resource("", "v1", "endpoints"), Resource("discovery.k8s.io", "v1", "endpointslices"))
+_COMPUTED_RESOURCES = (ENDPOINTS, ENDPOINT_SLICES)
 """Resources that the simulator may recompute when they are read, which creates new revisions."""
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from kube32_sim.apimachinery.group_resources import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS
 from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.features.strict.surface import get_nested_field
 
@@ -21,19 +22,19 @@ _JOB_FIELDS = dict.fromkeys(
     )
 )
 IGNORED_FIELDS: Mapping[GroupResource, Mapping[str, Any]] = {
-    ("", "nodes"): {},
-    ("", "pods"): _POD_FIELDS,
-    ("apps", "deployments"): {
+    NODES: {},
+    PODS: _POD_FIELDS,
+    DEPLOYMENTS: {
         **dict.fromkeys(("minReadySeconds", "paused", "progressDeadlineSeconds", "revisionHistoryLimit")),
         "strategy": {"type": None, "rollingUpdate": {"maxSurge": None, "maxUnavailable": None}},
         "template": {"spec": _POD_FIELDS},
     },
-    ("apps", "daemonsets"): {
+    DAEMONSETS: {
         **dict.fromkeys(("minReadySeconds", "revisionHistoryLimit")),
         "updateStrategy": {"rollingUpdate": {"maxSurge": None}},
         "template": {"spec": {**_POD_FIELDS, "nodeName": None}},
     },
-    ("batch", "jobs"): {**_JOB_FIELDS, "template": {"spec": {**_POD_FIELDS, "nodeName": None}}},
+    JOBS: {**_JOB_FIELDS, "template": {"spec": {**_POD_FIELDS, "nodeName": None}}},
 }
 """The fields under `spec` that kube32 ignores, by resource, as nested dicts whose leaves are None."""
 
@@ -72,7 +73,7 @@ def describe_ignored_fields(group_resource: GroupResource, body: Any) -> list[st
         defaults = _DEFAULTS if get_nested_field(obj, "metadata", "uid") else {}
         spec = get_nested_field(obj, "spec")
         fields += _find_ignored_fields(spec, IGNORED_FIELDS[group_resource], "spec", defaults)
-        if group_resource == ("", "nodes"):
+        if group_resource == NODES:
             fields += (
                 ["spec.taints"]
                 if any(map(_is_scheduling_taint, _list_or_empty(get_nested_field(spec, "taints"))))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.group_resources import EVENTS
 from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
@@ -15,7 +16,6 @@ from kube32_sim.features.strict import surface
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
 
-_EVENTS = ("", "events")
 _CONTROLLER_USER_PREFIX = "system:serviceaccount:kube-system:"
 
 
@@ -24,10 +24,10 @@ def limit_events_and_logs(registry: Registry) -> None:
     store = registry.store
 
     async def drop_old_events(_: StoredObject) -> None:
-        for stored in sorted(store.list_unordered(_EVENTS), key=lambda event: event.revision)[: -surface.MAX_EVENTS]:
+        for stored in sorted(store.list_unordered(EVENTS), key=lambda event: event.revision)[: -surface.MAX_EVENTS]:
             await ensure_deleted(store, stored)
 
-    registry.add_post_write_hook(_EVENTS, drop_old_events)
+    registry.add_post_write_hook(EVENTS, drop_old_events)
     registry.logs.upload_limits = registry.logs.upload_limits._replace(max_bytes=surface.MAX_LOG_BYTES)
 
 

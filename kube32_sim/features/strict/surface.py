@@ -11,6 +11,25 @@ from aiohttp import hdrs, web
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.group_resources import (
+    CHECKPOINTS,
+    CONFIG_MAPS,
+    DAEMONSETS,
+    DEPLOYMENTS,
+    DEVICES,
+    ENDPOINT_SLICES,
+    ENDPOINTS,
+    EVENTS,
+    FIRMWARE_ROLLOUTS,
+    INGRESSES,
+    JOBS,
+    LEASES,
+    NAMESPACES,
+    NODES,
+    PODS,
+    SECRETS,
+    SERVICES,
+)
 from kube32_sim.apimachinery.paths import RequestInfo
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis import sim
@@ -48,30 +67,30 @@ class ServedResource(NamedTuple):
 
 
 SERVED_RESOURCES: Mapping[GroupResource, ServedResource] = {
-    ("", "configmaps"): ServedResource(protobuf=True),
-    ("", "endpoints"): ServedResource(verbs=_READ_ONLY, persisted=False),
-    ("", "events"): ServedResource(persisted=False),
-    ("", "namespaces"): ServedResource(protobuf=True),
-    ("", "nodes"): ServedResource(("proxy", "status")),
-    ("", "pods"): ServedResource(("eviction", "log", "status")),
-    ("", "secrets"): ServedResource(protobuf=True),
-    ("", "services"): ServedResource(protobuf=True),
-    ("apps", "daemonsets"): ServedResource(),
-    ("apps", "deployments"): ServedResource(("scale", "status"), protobuf=True),
+    CONFIG_MAPS: ServedResource(protobuf=True),
+    ENDPOINTS: ServedResource(verbs=_READ_ONLY, persisted=False),
+    EVENTS: ServedResource(persisted=False),
+    NAMESPACES: ServedResource(protobuf=True),
+    NODES: ServedResource(("proxy", "status")),
+    PODS: ServedResource(("eviction", "log", "status")),
+    SECRETS: ServedResource(protobuf=True),
+    SERVICES: ServedResource(protobuf=True),
+    DAEMONSETS: ServedResource(),
+    DEPLOYMENTS: ServedResource(("scale", "status"), protobuf=True),
     ("authorization.k8s.io", "selfsubjectaccessreviews"): ServedResource((), ("create",), True, persisted=False),
     ("authorization.k8s.io", "selfsubjectrulesreviews"): ServedResource((), ("create",), True, persisted=False),
-    ("batch", "jobs"): ServedResource(protobuf=True),
-    ("coordination.k8s.io", "leases"): ServedResource(persisted=False),
-    ("discovery.k8s.io", "endpointslices"): ServedResource(verbs=_READ_ONLY, persisted=False),
+    JOBS: ServedResource(protobuf=True),
+    LEASES: ServedResource(persisted=False),
+    ENDPOINT_SLICES: ServedResource(verbs=_READ_ONLY, persisted=False),
     ("events.k8s.io", "events"): ServedResource(persisted=False),
-    ("kube32.io", "checkpoints"): ServedResource(("data", "status")),
-    ("kube32.io", "devices"): ServedResource(("activate", "status")),
+    CHECKPOINTS: ServedResource(("data", "status")),
+    DEVICES: ServedResource(("activate", "status")),
     ("kube32.io", "firmware"): ServedResource(verbs=("deletecollection", "get", "list", "update"), persisted=False),
-    ("kube32.io", "firmwarerollouts"): ServedResource(),
+    FIRMWARE_ROLLOUTS: ServedResource(),
     ("kube32.io", "images"): ServedResource(verbs=("get",), persisted=False),
     ("metrics.k8s.io", "nodes"): ServedResource(verbs=("create", *_READ_ONLY), persisted=False),
     ("metrics.k8s.io", "pods"): ServedResource(verbs=_READ_ONLY, persisted=False),
-    ("networking.k8s.io", "ingresses"): ServedResource(),
+    INGRESSES: ServedResource(),
     ("networking.k8s.io", "networkpolicies"): ServedResource(),
 }
 PERSISTED_RESOURCES = frozenset(

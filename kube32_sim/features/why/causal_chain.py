@@ -10,9 +10,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.util.causes import ObjectRef, Placement
 from kube32_sim.apis.sim.annotations import FAULT
-from kube32_sim.features.why.journal import CHANGED, CREATED, DELETED, PODS, REMOVED, JournalEntry
+from kube32_sim.features.why.journal import CHANGED, CREATED, DELETED, REMOVED, JournalEntry
 from kube32_sim.features.why.journal_index import (
     KIND_BY_RESOURCE,
     KUBELET,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
+from kube32_sim.apimachinery.group_resources import CLAIMS, EVENTS, RESOURCE_CLAIMS, RESOURCE_SLICES
 from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import pluralize
@@ -14,8 +15,6 @@ from kube32_sim.kubelet.environment import get_claim_name
 from kube32_sim.scheduler.cache import get_scheduled_condition
 from kube32_sim.storage.interface import Store
 
-RESOURCE_CLAIMS = ("resource.k8s.io", "resourceclaims")
-RESOURCE_SLICES = ("resource.k8s.io", "resourceslices")
 DEVICE_RESOURCES = (RESOURCE_CLAIMS, RESOURCE_SLICES)
 _BINDING_FAILURES = ("ExternalProvisioning", "FailedBinding", "ProvisioningFailed", "VolumeMismatch")
 
@@ -23,13 +22,11 @@ _BINDING_FAILURES = ("ExternalProvisioning", "FailedBinding", "ProvisioningFaile
 def describe_unbound_claims(store: Store, namespace: str, pods: Iterable[JsonObject]) -> list[str]:
     """Return the latest binding failure of each PersistentVolumeClaim that one of the pods waits for."""
     names = {get_claim_name(pod, volume) for pod in pods for volume in pod["spec"].get("volumes") or ()}
-    claims = filter(None, (store.get(("", "persistentvolumeclaims"), f"{namespace}/{name}") for name in names))
+    claims = filter(None, (store.get(CLAIMS, f"{namespace}/{name}") for name in names))
     unbound = {claim.uid for claim in claims if get_nested(claim.get_object(), "status.phase") != "Bound"}
     if not unbound:
         return []
-    events = [
-        item for item in store.list(("", "events"), namespace) if item.get_field_value("involvedObject.uid") in unbound
-    ]
+    events = [item for item in store.list(EVENTS, namespace) if item.get_field_value("involvedObject.uid") in unbound]
     messages = {}
     for stored in sorted(events, key=lambda item: item.revision):
         event = stored.get_object()

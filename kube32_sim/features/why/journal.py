@@ -10,6 +10,21 @@ from collections.abc import Callable, Iterator, Mapping
 from itertools import islice
 from typing import Any, NamedTuple
 
+from kube32_sim.apimachinery.group_resources import (
+    AUTOSCALERS,
+    CHECKPOINTS,
+    CRON_JOBS,
+    DAEMONSETS,
+    DEPLOYMENTS,
+    DEVICES,
+    JOBS,
+    NAMESPACES,
+    NODES,
+    PODS,
+    REPLICA_SETS,
+    REPLICATION_CONTROLLERS,
+    STATEFUL_SETS,
+)
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.causes import CURRENT_CAUSE, Cause, Placement, pop_placement
 from kube32_sim.apimachinery.util.clock import Clock
@@ -19,7 +34,6 @@ from kube32_sim.storage.interface import StoreWriteResult
 from kube32_sim.storage.objects import StoredObject
 
 MAX_ENTRIES = 20_000  # 5 to 15 MB when full
-PODS = ("", "pods")
 NODE_NAME = "spec.nodeName"
 
 # Journal actions. DELETED means that graceful deletion started, and REMOVED that the object left the store.
@@ -195,18 +209,18 @@ def _skip_diff(old: JsonObject, new: JsonObject) -> tuple[FieldChange, ...]:
 
 TRACKED_RESOURCES = {
     PODS: _diff_spec,
-    ("", "nodes"): _diff_node,
-    ("", "namespaces"): _skip_diff,
-    ("apps", "deployments"): _diff_spec,
-    ("apps", "daemonsets"): _diff_spec,
-    ("apps", "replicasets"): _diff_spec,
-    ("", "replicationcontrollers"): _diff_spec,
-    ("apps", "statefulsets"): _diff_spec,
-    ("batch", "jobs"): _diff_spec,
-    ("batch", "cronjobs"): _diff_spec,
-    ("autoscaling", "horizontalpodautoscalers"): _diff_spec,
-    ("kube32.io", "checkpoints"): _diff_spec,
-    ("kube32.io", "devices"): _diff_spec,
+    NODES: _diff_node,
+    NAMESPACES: _skip_diff,
+    DEPLOYMENTS: _diff_spec,
+    DAEMONSETS: _diff_spec,
+    REPLICA_SETS: _diff_spec,
+    REPLICATION_CONTROLLERS: _diff_spec,
+    STATEFUL_SETS: _diff_spec,
+    JOBS: _diff_spec,
+    CRON_JOBS: _diff_spec,
+    AUTOSCALERS: _diff_spec,
+    CHECKPOINTS: _diff_spec,
+    DEVICES: _diff_spec,
 }
 """Maps each tracked resource to a function that returns the relevant changes between two object versions."""
 

@@ -8,27 +8,41 @@ from collections.abc import Callable, Iterable, Sequence
 from itertools import product
 from typing import NamedTuple
 
+from kube32_sim.apimachinery.group_resources import (
+    AUTOSCALERS,
+    CHECKPOINTS,
+    CRON_JOBS,
+    DAEMONSETS,
+    DEPLOYMENTS,
+    DEVICES,
+    JOBS,
+    NAMESPACES,
+    NODES,
+    PODS,
+    REPLICA_SETS,
+    REPLICATION_CONTROLLERS,
+    STATEFUL_SETS,
+)
 from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
 from kube32_sim.apis.sim.annotations import FAULT
-from kube32_sim.features.why.journal import CHANGED, CREATED, DELETED, PODS, REMOVED, JournalEntry
+from kube32_sim.features.why.journal import CHANGED, CREATED, DELETED, REMOVED, JournalEntry
 
-NODES = ("", "nodes")
 KUBELET = "kubelet"  # field manager of simulated kubelets
 RESOURCE_BY_KIND: dict[str, GroupResource] = {
     "Pod": PODS,
     "Node": NODES,
-    "Namespace": ("", "namespaces"),
-    "Deployment": ("apps", "deployments"),
-    "DaemonSet": ("apps", "daemonsets"),
-    "ReplicaSet": ("apps", "replicasets"),
-    "ReplicationController": ("", "replicationcontrollers"),
-    "StatefulSet": ("apps", "statefulsets"),
-    "Checkpoint": ("kube32.io", "checkpoints"),
-    "Device": ("kube32.io", "devices"),
-    "Job": ("batch", "jobs"),
-    "CronJob": ("batch", "cronjobs"),
-    "HorizontalPodAutoscaler": ("autoscaling", "horizontalpodautoscalers"),
+    "Namespace": NAMESPACES,
+    "Deployment": DEPLOYMENTS,
+    "DaemonSet": DAEMONSETS,
+    "ReplicaSet": REPLICA_SETS,
+    "ReplicationController": REPLICATION_CONTROLLERS,
+    "StatefulSet": STATEFUL_SETS,
+    "Checkpoint": CHECKPOINTS,
+    "Device": DEVICES,
+    "Job": JOBS,
+    "CronJob": CRON_JOBS,
+    "HorizontalPodAutoscaler": AUTOSCALERS,
 }
 KIND_BY_RESOURCE = {resource: kind for kind, resource in RESOURCE_BY_KIND.items()}
 _NO_REPLACEMENT_REASONS = frozenset(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
+from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names, pluralize
@@ -12,12 +13,10 @@ from kube32_sim.apis.core.pod.state import is_finished, is_ready
 from kube32_sim.apis.kube32 import modules
 from kube32_sim.apis.printers.helpers import get_condition_status
 from kube32_sim.apis.sim.annotations import FAULT, parse_fault
-from kube32_sim.features.why.journal import PODS
 from kube32_sim.kubelet.admission import is_wasm_container
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
-NODES = ("", "nodes")
 KINDS = ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "Node")
 MAX_PROBLEMS = 10  # of each sort
 _HEALTHY_WHEN_TRUE = ("Ready", "Available", "Progressing")

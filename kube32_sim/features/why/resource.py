@@ -10,6 +10,7 @@ from typing import Any, Protocol
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
+from kube32_sim.apimachinery.group_resources import EVENTS, NODES, PODS
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
@@ -24,7 +25,7 @@ from kube32_sim.apiserver.registry.virtual_resources import authorize_read
 from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.why import claims, objects
 from kube32_sim.features.why.causal_chain import EVENT, OBJECT, CausalLink, build_causal_chain
-from kube32_sim.features.why.journal import CREATED, PODS, Journal
+from kube32_sim.features.why.journal import CREATED, Journal
 from kube32_sim.features.why.journal_index import RESOURCE_BY_KIND, JournalIndex
 from kube32_sim.kubelet.runtime.explain import explain_containers
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
@@ -111,8 +112,6 @@ def merge_chains(inferred: Sequence[CausalLink], recorded: Sequence[CausalLink])
     return [*before, *after]
 
 
-EVENTS = ("", "events")
-NODES = ("", "nodes")
 KIND = "Explanation"
 MAX_NODES = 200  # nodes listed for a pending pod
 _AWAITED = {"FailedAttachVolume": "volumes", "FailedMount": "volumes", "FailedPrepareDynamicResources": "devices"}

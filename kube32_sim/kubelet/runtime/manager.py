@@ -6,6 +6,7 @@ import logging
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from kube32_sim.apimachinery.group_resources import EVENTS
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, VirtualClock
 from kube32_sim.apimachinery.util.timers import Callback, do_nothing
@@ -69,7 +70,7 @@ class ContainerRuntime:
         return True
 
     def _on_write(self, event: Event) -> None:
-        if event.stored.group_resource == ("", "events"):
+        if event.stored.group_resource == EVENTS:
             return
         self._unsubscribe()
         callbacks = self._write_callbacks

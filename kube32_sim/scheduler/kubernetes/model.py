@@ -9,6 +9,22 @@ from typing import NamedTuple
 
 import orjson
 
+from kube32_sim.apimachinery.group_resources import (
+    BUDGETS,
+    CLAIMS,
+    CSI_DRIVERS,
+    CSI_NODES,
+    NAMESPACES,
+    REPLICA_SETS,
+    REPLICATION_CONTROLLERS,
+    RESOURCE_CLAIMS,
+    RESOURCE_SLICES,
+    SERVICES,
+    STATEFUL_SETS,
+    STORAGE_CLASSES,
+    VOLUME_ATTACHMENTS,
+    VOLUMES,
+)
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.resource.pod_claims import ClaimReference, list_claim_references
@@ -38,22 +54,22 @@ from kube32_sim.scheduler.kubernetes.requests import (
 RESOURCES = ("cpu", "memory")
 ANY_ADDRESS = "0.0.0.0"
 RELATED_KINDS = {
-    ("", "namespaces"): "Namespace",
-    ("", "services"): "Service",
-    ("", "replicationcontrollers"): "ReplicationController",
-    ("", "persistentvolumes"): "PersistentVolume",
-    ("", "persistentvolumeclaims"): "PersistentVolumeClaim",
-    ("apps", "replicasets"): "ReplicaSet",
-    ("apps", "statefulsets"): "StatefulSet",
-    ("policy", "poddisruptionbudgets"): "PodDisruptionBudget",
-    ("storage.k8s.io", "storageclasses"): "StorageClass",
-    ("storage.k8s.io", "csidrivers"): "CSIDriver",
-    ("storage.k8s.io", "csinodes"): "CSINode",
+    NAMESPACES: "Namespace",
+    SERVICES: "Service",
+    REPLICATION_CONTROLLERS: "ReplicationController",
+    VOLUMES: "PersistentVolume",
+    CLAIMS: "PersistentVolumeClaim",
+    REPLICA_SETS: "ReplicaSet",
+    STATEFUL_SETS: "StatefulSet",
+    BUDGETS: "PodDisruptionBudget",
+    STORAGE_CLASSES: "StorageClass",
+    CSI_DRIVERS: "CSIDriver",
+    CSI_NODES: "CSINode",
     ("storage.k8s.io", "csistoragecapacities"): "CSIStorageCapacity",
-    ("storage.k8s.io", "volumeattachments"): "VolumeAttachment",
+    VOLUME_ATTACHMENTS: "VolumeAttachment",
     ("resource.k8s.io", "deviceclasses"): "DeviceClass",
-    ("resource.k8s.io", "resourceclaims"): "ResourceClaim",
-    ("resource.k8s.io", "resourceslices"): "ResourceSlice",
+    RESOURCE_CLAIMS: "ResourceClaim",
+    RESOURCE_SLICES: "ResourceSlice",
 }
 _DISK_SOURCES = frozenset({"awsElasticBlockStore", "azureDisk", "cinder", "gcePersistentDisk", "iscsi", "rbd"})
 _SPEC_FIELDS = (

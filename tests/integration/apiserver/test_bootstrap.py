@@ -11,15 +11,17 @@ import pytest_asyncio
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.rbac.bootstrap import load_bootstrap_objects
 from kube32_sim.apiserver import bootstrap as bootstrapping
-from kube32_sim.apiserver.bootstrap import (
-    API_SERVER_MANAGER,
+from kube32_sim.apiserver.bootstrap import API_SERVER_MANAGER, build_endpoint_slice, get_advertise_address
+from kube32_sim.client import (
     API_SERVICES,
+    DEPLOYMENTS,
+    EVENTS,
     FLOW_SCHEMAS,
+    NAMESPACES,
     PRIORITY_LEVELS,
-    build_endpoint_slice,
-    get_advertise_address,
+    SERVICES,
+    Resource,
 )
-from kube32_sim.client import DEPLOYMENTS, EVENTS, NAMESPACES, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.support.objects import DEPLOYMENT, ENDPOINTS

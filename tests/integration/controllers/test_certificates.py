@@ -10,14 +10,13 @@ from datetime import timedelta
 import pytest
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature
-from kube32_controllers.upstream.certificates.requests import SIGNING_REQUESTS
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.meta import get_conditions, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apis.certificates import KUBELET_CLIENT_SIGNER, KUBELET_SERVING_SIGNER
-from kube32_sim.client import PODS, Client, Resource
+from kube32_sim.client import PODS, SIGNING_REQUESTS, Client, Resource
 from kube32_sim.client.http import HttpClient
 from tests.support import rbac
 from tests.support.certificates import REQUEST_KEY_PEM, signing_request

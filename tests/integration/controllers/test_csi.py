@@ -2,15 +2,23 @@
 
 import kubernetes
 import pytest
-from kube32_controllers.common.volume_protection import CLAIMS, VOLUMES
-from kube32_controllers.upstream.volume.attach_detach import ATTACHMENTS, DRIVERS
-from kube32_controllers.upstream.volume.binder import STORAGE_CLASSES
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apis.csi import SIMULATED_DRIVER
 from kube32_sim.apis.sim.annotations import FAULT
-from kube32_sim.client import EVENTS, EXPLANATIONS, NODES, PODS, Resource
+from kube32_sim.client import (
+    CLAIMS,
+    CSI_DRIVERS,
+    EVENTS,
+    EXPLANATIONS,
+    NODES,
+    PODS,
+    STORAGE_CLASSES,
+    VOLUME_ATTACHMENTS,
+    VOLUMES,
+    Resource,
+)
 from kube32_sim.options import OptionError, ServeOptions
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 from kube32_sim.scheduler.interface import SELECTED_NODE
@@ -67,11 +75,11 @@ async def test_volume_is_provisioned_attached_detached_and_deleted(sim):
     unique_name = f"kubernetes.io/csi/{SIMULATED_DRIVER}^{name}"
     assert status["volumesAttached"] == [{"name": unique_name, "devicePath": ""}]
     assert status["volumesInUse"] == [unique_name]
-    assert list((await sim.read(ATTACHMENTS, "status")).values()) == [{"attached": True}]
+    assert list((await sim.read(VOLUME_ATTACHMENTS, "status")).values()) == [{"attached": True}]
     assert not {"FailedMount", "FailedScheduling"} & await sim.reasons()
     await sim.delete(CLAIMS, "data")
     await sim.delete(PODS, "a")
-    assert await sim.read(ATTACHMENTS) == await sim.read(VOLUMES) == {}
+    assert await sim.read(VOLUME_ATTACHMENTS) == await sim.read(VOLUMES) == {}
     assert await list_nodes_with(sim, "volumesAttached") == await list_nodes_with(sim, "volumesInUse") == []
 
 
@@ -82,8 +90,8 @@ async def test_pod_waits_for_an_external_attacher():
         assert await sim.phases(PODS) == {"a": "Pending"}
         (message,) = await list_messages(sim, "FailedAttachVolume")
         assert "timed out waiting for external-attacher" in message
-        (name,) = await sim.read(ATTACHMENTS)
-        await sim.client.patch(ATTACHMENTS, "", name, {"status": {"attached": True}}, subresource="status")
+        (name,) = await sim.read(VOLUME_ATTACHMENTS)
+        await sim.client.patch(VOLUME_ATTACHMENTS, "", name, {"status": {"attached": True}}, subresource="status")
         await sim.advance(0)
         assert await sim.phases(PODS) == {"a": "Running"}
 
@@ -121,11 +129,11 @@ async def test_block_volume_cannot_be_mounted_as_a_file_system(sim):
 
 
 async def test_driver_can_opt_out_of_attachment(sim):
-    await sim.create(DRIVERS, {"metadata": {"name": SIMULATED_DRIVER}, "spec": {"attachRequired": False}})
+    await sim.create(CSI_DRIVERS, {"metadata": {"name": SIMULATED_DRIVER}, "spec": {"attachRequired": False}})
     await create_claim(sim)
     await sim.create(PODS, consumer("a"))
     assert await sim.phases(PODS) == {"a": "Running"}
-    assert await sim.read(ATTACHMENTS) == {}
+    assert await sim.read(VOLUME_ATTACHMENTS) == {}
 
 
 @pytest.mark.parametrize(("mode", "phase"), [("ReadWriteOnce", "Pending"), ("ReadWriteMany", "Running")])
@@ -173,13 +181,13 @@ async def test_attachment_survives_a_restart(tmp_path):
     async with upstream_cluster(store=store) as sim:
         await create_claim(sim)
         await sim.create(PODS, consumer("a", "linux-0"))
-        before = await sim.read(ATTACHMENTS)
+        before = await sim.read(VOLUME_ATTACHMENTS)
     async with upstream_cluster(store=store) as sim:
         await sim.advance(10)
-        assert await sim.read(ATTACHMENTS) == before
+        assert await sim.read(VOLUME_ATTACHMENTS) == before
         assert await list_nodes_with(sim, "volumesInUse") == ["linux-0"]
         await sim.delete(PODS, "a")
-        assert await sim.read(ATTACHMENTS) == {}
+        assert await sim.read(VOLUME_ATTACHMENTS) == {}
 
 
 @pytest.mark.parametrize("mode", ["WaitForFirstConsumer", "Immediate"])
@@ -196,7 +204,7 @@ async def test_volume_stays_in_an_allowed_zone(sim, mode):
 
 
 async def test_pod_waits_for_storage_capacity(sim):
-    await sim.create(DRIVERS, {"metadata": {"name": SIMULATED_DRIVER}, "spec": {"storageCapacity": True}})
+    await sim.create(CSI_DRIVERS, {"metadata": {"name": SIMULATED_DRIVER}, "spec": {"storageCapacity": True}})
     await create_claim(sim)
     await sim.create(PODS, consumer("a"))
     assert "2 node(s) did not have enough free storage" in (await list_messages(sim, "FailedScheduling"))[0]

@@ -6,8 +6,6 @@ import base64
 from collections.abc import AsyncIterator
 
 import pytest
-from kube32_controllers.common.serviceaccount import SECRETS
-from kube32_controllers.upstream.service_cidr import SERVICE_CIDRS
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_labels, get_name
@@ -18,7 +16,7 @@ from kube32_sim.apis.core.service_account_tokens import (
     NAME_ANNOTATION,
     TOKEN_SECRET_TYPE,
 )
-from kube32_sim.client import NODES, PODS, SERVICE_ACCOUNTS, SERVICES, Resource
+from kube32_sim.client import NODES, PODS, SECRETS, SERVICE_ACCOUNTS, SERVICE_CIDRS, SERVICES, Resource
 from kube32_sim.client.http import HttpClient
 from tests.support.objects import node, pod
 

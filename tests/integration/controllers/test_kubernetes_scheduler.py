@@ -6,10 +6,9 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
-from kube32_controllers.common.volume_protection import CLAIMS, VOLUMES
 
 from kube32_sim import Cluster
-from kube32_sim.client import EXPLANATIONS, NAMESPACES, PODS, SERVICES, Resource
+from kube32_sim.client import CLAIMS, EXPLANATIONS, NAMESPACES, PODS, SERVICES, VOLUMES, Resource
 from tests.integration.controllers.scheduler_harness import (
     HOSTNAME,
     REQUIRED,

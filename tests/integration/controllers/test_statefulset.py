@@ -1,11 +1,10 @@
 """Test the StatefulSet controller with the scheduler, kubelets and garbage collector."""
 
 import pytest
-from kube32_controllers.common.util.history import CONTROLLER_REVISIONS as REVISIONS
-from kube32_controllers.common.volume_protection import CLAIMS, VOLUMES
 from kube32_controllers.upstream.statefulset.controller import STATEFUL_SETS as SETS
 
-from kube32_sim.client import DAEMONSETS, PODS, Resource
+from kube32_sim.client import CLAIMS, DAEMONSETS, PODS, VOLUMES, Resource
+from kube32_sim.client import CONTROLLER_REVISIONS as REVISIONS
 from tests.integration.controllers.upstream_cluster import upstream_cluster
 from tests.support import objects
 

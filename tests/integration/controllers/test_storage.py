@@ -1,11 +1,9 @@
 """Test the binding, provisioning and reclaiming of volumes."""
 
 import pytest
-from kube32_controllers.common.volume_protection import ATTRIBUTES_CLASSES, CLAIMS, VOLUMES
-from kube32_controllers.upstream.volume.binder import STORAGE_CLASSES
 
 from kube32_sim import Cluster
-from kube32_sim.client import PODS
+from kube32_sim.client import CLAIMS, PODS, STORAGE_CLASSES, VOLUME_ATTRIBUTES_CLASSES, VOLUMES
 from tests.integration.controllers.upstream_cluster import upstream_cluster
 from tests.support import objects
 from tests.support.objects import claim_manifest
@@ -141,10 +139,10 @@ async def test_claim_protects_its_current_target_and_requested_attributes_classe
     await sim.client.patch(CLAIMS, "default", "files", {"status": status}, subresource="status")
     for name in ("current", "target", "requested", "unused"):
         await sim.client.create(
-            ATTRIBUTES_CLASSES, "", {"metadata": {"name": name}, "driverName": "d", "parameters": {"a": "b"}}
+            VOLUME_ATTRIBUTES_CLASSES, "", {"metadata": {"name": name}, "driverName": "d", "parameters": {"a": "b"}}
         )
-        await sim.client.delete(ATTRIBUTES_CLASSES, "", name)
+        await sim.client.delete(VOLUME_ATTRIBUTES_CLASSES, "", name)
     await sim.advance(1)
-    assert set(await sim.read(ATTRIBUTES_CLASSES)) == {"current", "target", "requested"}
+    assert set(await sim.read(VOLUME_ATTRIBUTES_CLASSES)) == {"current", "target", "requested"}
     await sim.delete(CLAIMS, "files")
-    assert await sim.read(ATTRIBUTES_CLASSES) == {}
+    assert await sim.read(VOLUME_ATTRIBUTES_CLASSES) == {}

@@ -2,12 +2,12 @@
 
 import pytest
 from kube32_controllers.common.pod_garbage_collector import PodGarbageCollector
-from kube32_controllers.common.volume_protection import CLAIMS, ClaimProtectionController
+from kube32_controllers.common.volume_protection import ClaimProtectionController
 from kube32_controllers.kube32.daemonset import Kube32DaemonSetController
 from kube32_controllers.upstream.daemonset.controller import DaemonSetController
 from kube32_controllers.upstream.volume.binder import ScheduledPodVolumeBinder
 
-from kube32_sim.client import DAEMONSETS, PODS
+from kube32_sim.client import CLAIMS, DAEMONSETS, PODS
 from kube32_sim.client.runtime.lister import StoreLister
 from kube32_sim.storage.objects import StoredObject
 from tests.integration.controllers.upstream_cluster import upstream_cluster

@@ -7,12 +7,24 @@ from typing import Any
 
 import pytest
 import pytest_asyncio
-from kube32_controllers.upstream.assumed_secrets import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, ROLE_BINDINGS, ROLES
 from kube32_controllers.upstream.node_zones import ZoneRateLimiter
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import ASSUME_SECRETS, FAULT, RUNS_AS
-from kube32_sim.client import DEPLOYMENTS, EVENTS, JOBS, NAMESPACES, NODES, PODS, SERVICE_ACCOUNTS, Resource
+from kube32_sim.client import (
+    CLUSTER_ROLE_BINDINGS,
+    CLUSTER_ROLES,
+    DEPLOYMENTS,
+    EVENTS,
+    JOBS,
+    NAMESPACES,
+    NODES,
+    PODS,
+    ROLE_BINDINGS,
+    ROLES,
+    SERVICE_ACCOUNTS,
+    Resource,
+)
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.environment import CERTIFICATES
 from tests.support.objects import claim_manifest, config_map, container, deployment, job, node, pod, pod_template

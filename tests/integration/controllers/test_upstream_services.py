@@ -6,11 +6,9 @@ from collections.abc import AsyncIterator
 
 import pytest
 import pytest_asyncio
-from kube32_controllers.upstream.endpoints import ENDPOINTS, SLICES
-from kube32_controllers.upstream.root_ca_publisher import CONFIG_MAPS
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import NAMESPACES, NODES, PODS, SERVICES, Resource
+from kube32_sim.client import CONFIG_MAPS, ENDPOINT_SLICES, ENDPOINTS, NAMESPACES, NODES, PODS, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import container, pod, service
 
@@ -36,32 +34,32 @@ async def test_terminating_pod_stays_in_slice_but_is_removed_from_endpoints(clus
     await client.delete(PODS, "n", "p")
     for publish in (False, True):
         await client.patch(SERVICES, "n", "s", {"spec": {"publishNotReadyAddresses": publish}})
-        (endpoint,) = (await settled(cluster, SLICES))[0]["endpoints"]
+        (endpoint,) = (await settled(cluster, ENDPOINT_SLICES))[0]["endpoints"]
         assert endpoint["conditions"] == {"ready": publish, "serving": True, "terminating": True}
         assert ("subsets" in (await settled(cluster, ENDPOINTS))[0]) == publish
     await cluster.advance(5)
-    await client.delete(SLICES, "n", (await settled(cluster, SLICES))[0]["metadata"]["name"])
-    assert not (await settled(cluster, SLICES))[0].get("endpoints")
+    await client.delete(ENDPOINT_SLICES, "n", (await settled(cluster, ENDPOINT_SLICES))[0]["metadata"]["name"])
+    assert not (await settled(cluster, ENDPOINT_SLICES))[0].get("endpoints")
     await client.delete(SERVICES, "n", "s")
-    assert await settled(cluster, SLICES) == await settled(cluster, ENDPOINTS) == []
+    assert await settled(cluster, ENDPOINT_SLICES) == await settled(cluster, ENDPOINTS) == []
 
 
 async def test_endpoints_of_selectorless_service_are_mirrored(cluster: Cluster) -> None:
     client = cluster.client
     subset = {"addresses": [{"ip": "10.0.0.1"}], "notReadyAddresses": [{"ip": "fd00::1"}], "ports": [{"port": 1}]}
     await client.create(ENDPOINTS, "n", {"metadata": {"name": "s"}, "subsets": [subset]})
-    assert await settled(cluster, SLICES) == []
+    assert await settled(cluster, ENDPOINT_SLICES) == []
     await client.create(SERVICES, "n", service("s", None))
-    assert {obj["addressType"]: obj["endpoints"] for obj in await settled(cluster, SLICES)} == {
+    assert {obj["addressType"]: obj["endpoints"] for obj in await settled(cluster, ENDPOINT_SLICES)} == {
         "IPv4": [{"addresses": ["10.0.0.1"], "conditions": {"ready": True}}],
         "IPv6": [{"addresses": ["fd00::1"], "conditions": {"ready": False}}],
     }
     metadata = {"name": "own", "labels": {"kubernetes.io/service-name": "s"}}
-    await client.create(SLICES, "n", {"metadata": metadata, "addressType": "IPv4"})
+    await client.create(ENDPOINT_SLICES, "n", {"metadata": metadata, "addressType": "IPv4"})
     await client.patch(
         ENDPOINTS, "n", "s", {"metadata": {"labels": {"endpointslice.kubernetes.io/skip-mirror": "true"}}}
     )
-    assert [obj["metadata"]["name"] for obj in await settled(cluster, SLICES)] == ["own"]
+    assert [obj["metadata"]["name"] for obj in await settled(cluster, ENDPOINT_SLICES)] == ["own"]
     await client.delete(SERVICES, "n", "s")
     assert await settled(cluster, ENDPOINTS) == []
 
@@ -126,7 +124,7 @@ async def test_slices_have_topology_hints(
     await cluster.client.create(SERVICES, "n", obj)
     for number in range(count):
         await cluster.client.create(PODS, "n", pod(f"p{number}", labels={"app": "x"}, spec={"nodeName": "linux-0"}))
-    endpoints = (await settled(cluster, SLICES))[0]["endpoints"]
+    endpoints = (await settled(cluster, ENDPOINT_SLICES))[0]["endpoints"]
     assert sorted(hint["name"] for item in endpoints for (hint,) in item.get("hints", {}).values()) == expected
 
 

@@ -1,8 +1,6 @@
 """Ingresses get the address of the control plane."""
 
-from kube32_controllers.kube32.ingress import INGRESSES
-
-from kube32_sim.client import NODES
+from kube32_sim.client import INGRESSES, NODES
 from tests.integration.kube32_api.helpers import also_strict
 
 

@@ -8,8 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.bootstrap import API_SERVICES
-from kube32_sim.client import NAMESPACES, Resource
+from kube32_sim.client import API_SERVICES, NAMESPACES, Resource
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.cluster import Cluster

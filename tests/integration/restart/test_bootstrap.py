@@ -8,8 +8,7 @@ from pathlib import Path
 import orjson
 import pytest
 
-from kube32_sim.apiserver.bootstrap import API_SERVICES
-from kube32_sim.client import SERVICES, Resource
+from kube32_sim.client import API_SERVICES, SERVICES, Resource
 from tests.support.objects import ENDPOINTS, SLICES, config_map, service
 from tests.support.restart import RestartableCluster, RestartMode, contents
 from tests.support.webhook import VALIDATING, rule

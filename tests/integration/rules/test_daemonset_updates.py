@@ -6,11 +6,10 @@ from itertools import pairwise
 from typing import Any
 
 import pytest
-from kube32_controllers.common.util.history import CONTROLLER_REVISIONS
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
-from kube32_sim.client import DAEMONSETS, PODS
+from kube32_sim.client import CONTROLLER_REVISIONS, DAEMONSETS, PODS
 from tests.integration.rules.environment import ClusterEnv, MakeEnv, count_available, is_ready, pods_of, record
 from tests.integration.rules.workloads import HASH, READY_AFTER, by_node, daemonset, get_daemonset, names, owned_pods
 

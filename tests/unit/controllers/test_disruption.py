@@ -2,7 +2,6 @@
 
 import pytest
 from kube32_controllers.common.disruption import (
-    BUDGETS,
     REPLICA_SETS,
     ControllerScale,
     DisruptionController,
@@ -13,7 +12,7 @@ from kube32_controllers.common.disruption import (
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.builtin import build_builtin_table
-from kube32_sim.client import DEPLOYMENTS, EVENTS, JOBS, PODS
+from kube32_sim.client import BUDGETS, DEPLOYMENTS, EVENTS, JOBS, PODS
 from kube32_sim.client.runtime.controller import Emit, Update
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions

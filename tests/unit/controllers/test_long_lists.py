@@ -1,9 +1,9 @@
 """Check that controllers do not read each item of one long list for each item of another."""
 
-from kube32_controllers.upstream.assumed_secrets import ROLE_BINDINGS, ROLES, AssumedSecretsController
-from kube32_controllers.upstream.endpoints import ENDPOINTS, EndpointsController
+from kube32_controllers.upstream.assumed_secrets import AssumedSecretsController
+from kube32_controllers.upstream.endpoints import EndpointsController
 
-from kube32_sim.client import NAMESPACES, SERVICES
+from kube32_sim.client import ENDPOINTS, NAMESPACES, ROLE_BINDINGS, ROLES, SERVICES
 from tests.support.workload_objects import FakeLister
 
 COUNT = 100

@@ -4,12 +4,7 @@ from __future__ import annotations
 
 import base64
 
-from kube32_controllers.common.serviceaccount import (
-    SECRETS,
-    SERVICE_ACCOUNTS,
-    ServiceAccountTokenController,
-    reconcile_token,
-)
+from kube32_controllers.common.serviceaccount import SERVICE_ACCOUNTS, ServiceAccountTokenController, reconcile_token
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.service_account_tokens import (
@@ -20,6 +15,7 @@ from kube32_sim.apis.core.service_account_tokens import (
     verify_token,
 )
 from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
+from kube32_sim.client import SECRETS
 from kube32_sim.client.runtime.controller import Delete, Patch, ReconcileResult
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.workload_objects import NOW, FakeLister

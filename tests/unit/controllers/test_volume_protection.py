@@ -2,15 +2,12 @@
 
 import pytest
 from kube32_controllers.common.volume_protection import (
-    ATTRIBUTES_CLASSES,
-    CLAIMS,
-    VOLUMES,
     AttributesClassProtectionController,
     ClaimProtectionController,
     VolumeProtectionController,
 )
 
-from kube32_sim.client import PODS
+from kube32_sim.client import CLAIMS, PODS, VOLUME_ATTRIBUTES_CLASSES, VOLUMES
 from kube32_sim.client.runtime.controller import Patch
 from tests.support.workload_objects import NOW, FakeLister
 
@@ -102,12 +99,14 @@ def test_attributes_class_keeps_finalizer_while_referenced():
     controller = AttributesClassProtectionController()
     assert list(controller.map_to_keys(CLAIMS, user, FakeLister({}))) == ["fast"]
     assert (
-        controller.reconcile("fast", FakeLister({ATTRIBUTES_CLASSES: [attributes_class], CLAIMS: [user]}), NOW).actions
+        controller.reconcile(
+            "fast", FakeLister({VOLUME_ATTRIBUTES_CLASSES: [attributes_class], CLAIMS: [user]}), NOW
+        ).actions
         == ()
     )
     assert controller.reconcile(
-        "fast", FakeLister({ATTRIBUTES_CLASSES: [attributes_class]}), NOW
-    ).actions == release_actions(ATTRIBUTES_CLASSES, attributes_class)
+        "fast", FakeLister({VOLUME_ATTRIBUTES_CLASSES: [attributes_class]}), NOW
+    ).actions == release_actions(VOLUME_ATTRIBUTES_CLASSES, attributes_class)
 
 
 @pytest.mark.parametrize(("grace_period", "is_released"), [(30, False), (0, True)])

@@ -11,10 +11,9 @@ from kube32_controllers.common.util.pod_control import compute_template_hash
 from kube32_controllers.common.util.status import build_status_patch
 from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import Resource
+from kube32_sim.client import CONTROLLER_REVISIONS, Resource
 from kube32_sim.client.runtime.controller import Action, Create, Delete, Lister, Patch
 
-CONTROLLER_REVISIONS = Resource("apps", "v1", "controllerrevisions")
 _MAX_PREFIX = 223  # as upstream; leaves room for the hash in a name
 
 

@@ -7,10 +7,8 @@ from collections.abc import Iterator
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause
 from kube32_sim.apis.resource.pod_claims import FINALIZER, build_consumer, get_consumers, is_reserved_for
-from kube32_sim.client import Resource
+from kube32_sim.client import RESOURCE_CLAIMS
 from kube32_sim.client.runtime.controller import Action, Patch, Update
-
-RESOURCE_CLAIMS = Resource("resource.k8s.io", "v1", "resourceclaims")
 
 
 def plan_reservation(

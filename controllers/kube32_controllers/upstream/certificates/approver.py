@@ -7,7 +7,6 @@ from collections.abc import Iterable
 from kube32_controllers.upstream.certificates.requests import (
     COMPONENT,
     KIND,
-    SIGNING_REQUESTS,
     check_kubelet_client,
     find_condition,
     get_common_name,
@@ -20,11 +19,9 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apis.certificates import GROUP, KUBELET_CLIENT_SIGNER, parse_request
-from kube32_sim.client import Resource
+from kube32_sim.client import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, SIGNING_REQUESTS, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, ReconcileResult, Update
 
-_CLUSTER_ROLES = Resource("rbac.authorization.k8s.io", "v1", "clusterroles")
-_CLUSTER_ROLE_BINDINGS = Resource("rbac.authorization.k8s.io", "v1", "clusterrolebindings")
 _MESSAGES = {
     "selfnodeclient": "Auto approving self kubelet client certificate after SubjectAccessReview.",
     "nodeclient": "Auto approving kubelet client certificate after SubjectAccessReview.",
@@ -39,7 +36,7 @@ def _awaits_approval(csr: JsonObject) -> bool:
 class ApprovingController(Controller):
     """Approves kubelet client requests. Upstream retries an unauthorized one; this controller watches RBAC instead."""
 
-    watches = (SIGNING_REQUESTS, _CLUSTER_ROLES, _CLUSTER_ROLE_BINDINGS)
+    watches = (SIGNING_REQUESTS, CLUSTER_ROLES, CLUSTER_ROLE_BINDINGS)
 
     def __init__(self, authorizer: Authorizer) -> None:
         self._authorizer = authorizer

@@ -4,18 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from kube32_controllers.upstream.certificates.requests import (
-    COMPONENT,
-    KIND,
-    SIGNING_REQUESTS,
-    find_condition,
-    is_issued,
-)
+from kube32_controllers.upstream.certificates.requests import COMPONENT, KIND, find_condition, is_issued
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import parse_time
-from kube32_sim.client import Resource
+from kube32_sim.client import SIGNING_REQUESTS, Resource
 from kube32_sim.client.runtime.controller import Controller, Delete, Lister, ReconcileResult
 
 FINISHED_TTL = 3600.0  # seconds

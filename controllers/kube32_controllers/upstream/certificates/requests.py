@@ -11,14 +11,11 @@ from kube32_sim.apimachinery.meta import get_conditions
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.certificates import (
     CLIENT_SIGNER,
-    GROUP,
     KUBELET_CLIENT_SIGNER,
     KUBELET_SERVING_SIGNER,
     list_organizations,
 )
-from kube32_sim.client import Resource
 
-SIGNING_REQUESTS = Resource(GROUP, "v1", "certificatesigningrequests")
 KIND = "CertificateSigningRequest"
 COMPONENT = "certificate-controller"
 _KEY_USAGES = ("digital signature", "key encipherment")

@@ -16,7 +16,6 @@ from kube32_controllers.upstream.certificates.requests import (
     COMPONENT,
     KIND,
     SIGNER_RULES,
-    SIGNING_REQUESTS,
     find_condition,
     is_issued,
     with_condition,
@@ -25,7 +24,7 @@ from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apis.certificates import parse_request
-from kube32_sim.client import Resource
+from kube32_sim.client import SIGNING_REQUESTS, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, ReconcileResult, Update
 
 MAX_LIFETIME = timedelta(days=365)  # upstream's --cluster-signing-duration

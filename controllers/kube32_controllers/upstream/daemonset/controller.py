@@ -14,7 +14,7 @@ from kube32_controllers.common.util.daemons import (
     build_deletion_cause,
     compute_max_unavailable,
 )
-from kube32_controllers.common.util.history import CONTROLLER_REVISIONS, RevisionHistory
+from kube32_controllers.common.util.history import RevisionHistory
 from kube32_controllers.common.util.ownership import MIN_AGE, AdoptingController, get_controller_of
 from kube32_controllers.common.util.pod_control import (
     BURST,
@@ -39,7 +39,7 @@ from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import build_object_ref
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
-from kube32_sim.client import DAEMONSETS, NODES, PODS, Resource
+from kube32_sim.client import CONTROLLER_REVISIONS, DAEMONSETS, NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
     Create,

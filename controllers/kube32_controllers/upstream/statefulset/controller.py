@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from itertools import islice
 
-from kube32_controllers.common.util.history import CONTROLLER_REVISIONS, RevisionHistory, get_revision_template
+from kube32_controllers.common.util.history import RevisionHistory, get_revision_template
 from kube32_controllers.common.util.ownership import MIN_AGE, AdoptingController, get_controller_of
 from kube32_controllers.common.util.pod_control import (
     BURST,
@@ -20,7 +20,6 @@ from kube32_controllers.common.util.pod_control import (
     is_available,
 )
 from kube32_controllers.common.util.status import build_status_patch
-from kube32_controllers.common.volume_protection import CLAIMS
 from kube32_controllers.upstream.statefulset.identity import (
     build_claim,
     build_claim_owner_references,
@@ -35,7 +34,7 @@ from kube32_controllers.upstream.statefulset.identity import (
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
-from kube32_sim.client import PODS, STATEFUL_SETS, Resource
+from kube32_sim.client import CLAIMS, CONTROLLER_REVISIONS, PODS, STATEFUL_SETS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
     Create,

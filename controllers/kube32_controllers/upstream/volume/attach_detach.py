@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
 from kube32_controllers.common.util.status import build_status_patch
-from kube32_controllers.common.volume_protection import CLAIMS, VOLUMES, PodsByClaim, iter_pod_claim_names
+from kube32_controllers.common.volume_protection import PodsByClaim, iter_pod_claim_names
 from kube32_controllers.upstream.node_lifecycle import has_out_of_service_taint, is_node_ready
 from kube32_controllers.upstream.volume.provisioner import plan_sidecar_finalizer_removal
 from kube32_sim.apimachinery.meta import get_name, get_nested
@@ -22,7 +22,7 @@ from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.apis.csi import UNIQUE_NAME_PREFIX, CSIVolume, find_csi_volume, requires_attachment
-from kube32_sim.client import NODES, PODS, Resource
+from kube32_sim.client import CLAIMS, CSI_DRIVERS, NODES, PODS, VOLUME_ATTACHMENTS, VOLUMES, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
     Controller,
@@ -36,8 +36,6 @@ from kube32_sim.client.runtime.controller import (
 )
 from kube32_sim.scheduler.kubernetes.volume_matching import allows_multiple_nodes
 
-ATTACHMENTS = Resource("storage.k8s.io", "v1", "volumeattachments")
-DRIVERS = Resource("storage.k8s.io", "v1", "csidrivers")
 COMPONENT = "attachdetach-controller"
 ATTACH_TIMEOUT = 120.0  # seconds until an attachment that no driver completes is reported
 MAX_UNMOUNT_WAIT = 360.0  # seconds until a volume is detached from an unhealthy node that still uses it
@@ -76,7 +74,7 @@ class Plan:
 class AttachDetachController(Controller):
     """Reconciles the attachments of each PersistentVolume, whose name is the key."""
 
-    watches = (VOLUMES, CLAIMS, PODS, NODES, ATTACHMENTS, DRIVERS)
+    watches = (VOLUMES, CLAIMS, PODS, NODES, VOLUME_ATTACHMENTS, CSI_DRIVERS)
 
     def __init__(self) -> None:
         self._pods = PodsByClaim()
@@ -93,7 +91,7 @@ class AttachDetachController(Controller):
             return [spec["volumeName"]] if spec.get("volumeName") else []
         if resource == NODES:
             return self._list_unsettled_keys(obj)
-        if resource == DRIVERS:
+        if resource == CSI_DRIVERS:
             return map(get_name, lister.list(VOLUMES))
         if resource == VOLUMES:
             return [get_name(obj)]
@@ -137,7 +135,7 @@ class AttachDetachController(Controller):
     def _find_consumers(self, volume: JsonObject, lister: Lister) -> dict[str, list[JsonObject]]:
         """Return the pods that need a volume to be attached, by node."""
         source = find_csi_volume(volume["spec"])
-        if source is None or not requires_attachment(lister.get(DRIVERS, "", source.driver)):
+        if source is None or not requires_attachment(lister.get(CSI_DRIVERS, "", source.driver)):
             return {}
         reference = volume["spec"].get("claimRef", {})
         claim = lister.get(CLAIMS, reference.get("namespace", ""), reference.get("name", ""))
@@ -169,7 +167,7 @@ class AttachDetachController(Controller):
         node = lister.get(NODES, "", node_name)
         if node is None:
             return
-        attachment = lister.get(ATTACHMENTS, "", state.name)
+        attachment = lister.get(VOLUME_ATTACHMENTS, "", state.name)
         cause = Cause(
             COMPONENT, "Attach", f"a pod on {node_name} uses the volume {key}", build_object_ref("Pod", pods[0])
         )
@@ -179,7 +177,7 @@ class AttachDetachController(Controller):
             if not failure:
                 spec = {"attacher": source.driver, "nodeName": node_name, "source": {"persistentVolumeName": key}}
                 plan.actions.append(
-                    Create(ATTACHMENTS, "", {"metadata": {"name": state.name}, "spec": spec}, cause=cause)
+                    Create(VOLUME_ATTACHMENTS, "", {"metadata": {"name": state.name}, "spec": spec}, cause=cause)
                 )
         elif is_terminating(attachment):
             return  # The volume is attached again once the detachment has finished.
@@ -214,7 +212,7 @@ class AttachDetachController(Controller):
         holders = [
             node
             for node, state in self._attachments[get_name(volume)].items()
-            if lister.exists(ATTACHMENTS, "", state.name)
+            if lister.exists(VOLUME_ATTACHMENTS, "", state.name)
         ]
         holders += [action.obj["spec"]["nodeName"] for action in plan.actions if isinstance(action, Create)]
         if not holders:
@@ -228,7 +226,7 @@ class AttachDetachController(Controller):
         """Plan to detach a volume from a node, unless the node's kubelet may still have it mounted."""
         state = self._attachments[key][node_name]
         node = lister.get(NODES, "", node_name) or {}
-        attachment = lister.get(ATTACHMENTS, "", state.name)
+        attachment = lister.get(VOLUME_ATTACHMENTS, "", state.name)
 
         def is_this_volume(unique_name: str) -> bool:
             # The PersistentVolume may be gone, but the attachment's name is derived from the same values.
@@ -258,24 +256,26 @@ class AttachDetachController(Controller):
         if others != attached:  # Update the Node first, so that its kubelet does not mount a volume that is leaving.
             plan.actions.append(_build_node_patch(node, others, cause))
         if attachment is not None and not is_terminating(attachment):
-            plan.actions.append(Delete(ATTACHMENTS, "", state.name, attachment["metadata"]["uid"], cause=cause))
+            plan.actions.append(Delete(VOLUME_ATTACHMENTS, "", state.name, attachment["metadata"]["uid"], cause=cause))
 
 
 class CSIAttacher(Controller):
     """Completes every attachment and detachment at once, as the external-attacher of any CSI driver would."""
 
-    watches = (ATTACHMENTS,)
+    watches = (VOLUME_ATTACHMENTS,)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         return [get_name(obj)] if _MANAGED_NAME.fullmatch(get_name(obj)) else []
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        attachment = lister.get(ATTACHMENTS, "", key)
+        attachment = lister.get(VOLUME_ATTACHMENTS, "", key)
         if attachment is None:
             return ReconcileResult()
         if not is_terminating(attachment):
-            return ReconcileResult((build_status_patch(ATTACHMENTS, attachment, attached=True, attachError=None),))
-        return ReconcileResult(tuple(plan_sidecar_finalizer_removal(ATTACHMENTS, attachment)))
+            return ReconcileResult(
+                (build_status_patch(VOLUME_ATTACHMENTS, attachment, attached=True, attachError=None),)
+            )
+        return ReconcileResult(tuple(plan_sidecar_finalizer_removal(VOLUME_ATTACHMENTS, attachment)))
 
 
 def _has_stopped(pod: JsonObject) -> bool:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 
 from kube32_controllers.common.util.status import build_status_patch
-from kube32_controllers.common.volume_protection import CLAIMS, VOLUMES, PodsByClaim, iter_pod_claim_names
+from kube32_controllers.common.volume_protection import PodsByClaim, iter_pod_claim_names
 from kube32_controllers.upstream.volume.provisioner import PROVISIONED_BY, plan_provisioning, plan_volume_deletion
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
@@ -20,7 +20,7 @@ from kube32_sim.apis.default_classes import (
     find_default_class,
     get_storage_class,
 )
-from kube32_sim.client import NODES, PODS, Resource
+from kube32_sim.client import CLAIMS, NODES, PODS, STORAGE_CLASSES, VOLUMES, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
     Controller,
@@ -40,7 +40,6 @@ from kube32_sim.scheduler.kubernetes.volume_matching import (
     refers_to,
 )
 
-STORAGE_CLASSES = Resource("storage.k8s.io", "v1", "storageclasses")
 COMPONENT = "persistentvolume-controller"
 _PROVISIONER_KEYS = ("volume.kubernetes.io/storage-provisioner", "volume.beta.kubernetes.io/storage-provisioner")
 

@@ -6,10 +6,9 @@ from collections.abc import Iterable
 from copy import deepcopy
 
 from kube32_controllers.common.util.ownership import build_controller_reference, is_controlled_by
-from kube32_controllers.common.volume_protection import CLAIMS
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
-from kube32_sim.client import PODS, Resource
+from kube32_sim.client import CLAIMS, PODS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
     Controller,

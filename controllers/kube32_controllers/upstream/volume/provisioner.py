@@ -5,14 +5,13 @@ from __future__ import annotations
 import zlib
 from collections.abc import Iterator
 
-from kube32_controllers.common.volume_protection import ATTRIBUTES_CLASSES, VOLUMES
 from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.csi import describe_ignored_input, get_csi_driver_name, get_driver_name
 from kube32_sim.apis.default_classes import LOCAL_PROVISIONER
-from kube32_sim.client import NODES, Resource
+from kube32_sim.client import CSI_NODES, NODES, VOLUME_ATTRIBUTES_CLASSES, VOLUMES, Resource
 from kube32_sim.client.runtime.controller import Action, Create, Delete, Emit, Lister, Patch, build_object_reference
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 from kube32_sim.scheduler.interface import SELECTED_NODE
@@ -20,7 +19,6 @@ from kube32_sim.scheduler.kubernetes.constraints import parse_node_term
 from kube32_sim.scheduler.kubernetes.volume_matching import allows_multiple_nodes, build_topology_terms
 
 PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
-CSI_NODES = Resource("storage.k8s.io", "v1", "csinodes")
 _SIDECAR_FINALIZER_PREFIXES = ("external-attacher/", "external-provisioner.volume.kubernetes.io/")
 
 
@@ -44,7 +42,7 @@ def plan_provisioning(claim: JsonObject, storage_class: JsonObject, lister: List
         return
     if is_terminating(claim) or lister.get(VOLUMES, "", name):
         return
-    if ignored := describe_ignored_input(wanted, lambda name: lister.get(ATTRIBUTES_CLASSES, "", name)):
+    if ignored := describe_ignored_input(wanted, lambda name: lister.get(VOLUME_ATTRIBUTES_CLASSES, "", name)):
         # Nobody sees the API server's warning about a claim that a controller has created.
         yield Emit(reference, "Warning", "NotSimulated", ignored, "kube32-sim")
     spec: JsonObject = {

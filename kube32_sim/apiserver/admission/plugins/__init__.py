@@ -10,6 +10,18 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TypeVar
 
+from kube32_sim.apimachinery.group_resources import (
+    CLAIMS,
+    INGRESSES,
+    NAMESPACES,
+    NODES,
+    PODS,
+    PRIORITY_CLASSES,
+    SERVICES,
+    SIGNING_REQUESTS,
+    VOLUME_ATTRIBUTES_CLASSES,
+    VOLUMES,
+)
 from kube32_sim.apimachinery.strategy import ResourceInfo, WriteContext
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis import unreconciled_kinds
@@ -31,7 +43,6 @@ from kube32_sim.apiserver.admission.plugins import (
     tolerations,
 )
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig as AdmissionConfig
-from kube32_sim.apiserver.admission.request import NAMESPACES
 
 T = TypeVar("T")
 Mutator = Callable[[str, JsonObject, JsonObject | None, WriteContext, AdmissionConfig], None]
@@ -39,7 +50,7 @@ Validator = Callable[[JsonObject, JsonObject | None, WriteContext], None]
 WarningCollector = Callable[[JsonObject, JsonObject | None, WriteContext], Sequence[str]]
 
 _MUTATORS: Mapping[GroupResource, Mapping[str, Mutator]] = {
-    ("", "pods"): {
+    PODS: {
         "LimitRanger": limit_ranger.mutate,
         "ServiceAccount": service_account.mutate,
         "AlwaysPullImages": optional.set_pull_policy,
@@ -48,20 +59,15 @@ _MUTATORS: Mapping[GroupResource, Mapping[str, Mutator]] = {
         "RuntimeClass": runtime_class.mutate,
         "PodTopologyLabels": pod_topology.mutate,
     },
-    ("", "nodes"): {"TaintNodesByCondition": nodes.taint_new_node},
-    ("", "persistentvolumeclaims"): {
+    NODES: {"TaintNodesByCondition": nodes.taint_new_node},
+    CLAIMS: {
         "DefaultStorageClass": storage.set_default_storage_class,
         "StorageObjectInUseProtection": storage.add_protection_finalizer,
     },
-    ("", "persistentvolumes"): {"StorageObjectInUseProtection": storage.add_protection_finalizer},
-    ("storage.k8s.io", "volumeattributesclasses"): {"StorageObjectInUseProtection": storage.add_protection_finalizer},
-    ("networking.k8s.io", "ingresses"): {"DefaultIngressClass": storage.set_default_ingress_class},
+    VOLUMES: {"StorageObjectInUseProtection": storage.add_protection_finalizer},
+    VOLUME_ATTRIBUTES_CLASSES: {"StorageObjectInUseProtection": storage.add_protection_finalizer},
+    INGRESSES: {"DefaultIngressClass": storage.set_default_ingress_class},
 }
-_SIGNING_REQUESTS = ("certificates.k8s.io", "certificatesigningrequests")
-_SERVICES = ("", "services")
-_PODS = ("", "pods")
-_CLAIMS = ("", "persistentvolumeclaims")
-_PRIORITY_CLASSES = ("scheduling.k8s.io", "priorityclasses")
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,7 +148,7 @@ def _keep_enabled(plugins: Mapping[str, T], config: AdmissionConfig) -> list[T]:
 def _select_deletion_validators(group_resource: GroupResource, config: AdmissionConfig) -> list[Validator]:
     if group_resource == NAMESPACES and "NamespaceLifecycle" in config.plugins:
         return [lifecycle.check_namespace_deletion]
-    if group_resource == _PRIORITY_CLASSES:  # Upstream's registry checks this, so it cannot be disabled.
+    if group_resource == PRIORITY_CLASSES:  # Upstream's registry checks this, so it cannot be disabled.
         return [lifecycle.check_priority_class_deletion]
     return []
 
@@ -152,36 +158,36 @@ def _find_validators(
 ) -> dict[str, Validator]:
     """Return the validators that apply to a write by plugin name, whether or not they are enabled."""
     validators: dict[str, Validator] = {}
-    if group_resource in (_PODS, _CLAIMS) and subresource in ("", "resize"):
+    if group_resource in (PODS, CLAIMS) and subresource in ("", "resize"):
         validators["LimitRanger"] = lambda obj, old, context: limit_ranger.validate(verb, obj, context)
-    if group_resource == _PODS and not subresource:
+    if group_resource == PODS and not subresource:
         validators["AlwaysPullImages"] = optional.check_pull_policy
-    if group_resource == _PODS and subresource in ("", "ephemeralcontainers"):
+    if group_resource == PODS and subresource in ("", "ephemeralcontainers"):
         validators["PodSecurity"] = _check_pod_security
-    if group_resource == _SIGNING_REQUESTS and subresource == "approval":
+    if group_resource == SIGNING_REQUESTS and subresource == "approval":
         validators["CertificateApproval"] = certificates.check_approval
-    if group_resource == _SIGNING_REQUESTS and subresource == "status":
+    if group_resource == SIGNING_REQUESTS and subresource == "status":
         validators["CertificateSigning"] = certificates.check_signing
     if subresource:
         return validators
     if group_resource == NAMESPACES:
         validators["PodSecurity"] = pod_security.validate_namespace
-    if group_resource == _PRIORITY_CLASSES:
+    if group_resource == PRIORITY_CLASSES:
         validators["Priority"] = lambda obj, old, context: priority.validate(obj, context)
     validators["OwnerReferencesPermissionEnforcement"] = optional.check_owner_permissions
-    if group_resource == _CLAIMS and verb == "update":
+    if group_resource == CLAIMS and verb == "update":
         validators["PersistentVolumeClaimResize"] = storage.check_resize
-    if group_resource == _PODS and verb == "create" and config.resolve_classes:
+    if group_resource == PODS and verb == "create" and config.resolve_classes:
         validators["RuntimeClass"] = lambda obj, old, context: runtime_class.validate(obj, context)
-    if group_resource == _SIGNING_REQUESTS and verb == "create":
+    if group_resource == SIGNING_REQUESTS and verb == "create":
         validators["CertificateSubjectRestriction"] = certificates.check_subject
-    if group_resource == _SERVICES:
+    if group_resource == SERVICES:
         validators["DenyServiceExternalIPs"] = optional.deny_external_ips
     return validators
 
 
 def _select_policy_warnings(group_resource: GroupResource, verb: str) -> list[WarningCollector]:
-    if (group_resource == _PODS and verb == "create") or group_resource in pod_security.POD_TEMPLATE_PATHS:
+    if (group_resource == PODS and verb == "create") or group_resource in pod_security.POD_TEMPLATE_PATHS:
         return [lambda obj, old, context: pod_security.collect_warnings(obj, context)]
     if group_resource == NAMESPACES and verb == "update":
         return [lambda obj, old, context: pod_security.collect_namespace_warnings(obj, old or {}, context)]
@@ -197,7 +203,7 @@ def _select_simulation_warnings(
         collectors.append(
             lambda obj, old, context: sim_annotations.collect_warnings(group_resource, resource_type.kind, obj, old)
         )
-    if config.annotation_warnings and group_resource == _PODS and verb == "create":
+    if config.annotation_warnings and group_resource == PODS and verb == "create":
         collectors.append(lambda obj, old, context: sim_annotations.collect_completion_warnings(obj, context, config))
     if resource_type.group == "resource.k8s.io" and "resourceclaim" in config.controllers:
         collectors.append(lambda obj, old, context: unsupported_dra.collect_warnings(resource_type.kind, obj))
@@ -205,7 +211,7 @@ def _select_simulation_warnings(
         collectors.append(
             lambda obj, old, context: unreconciled_kinds.get_creation_warnings(group_resource, obj, config.controllers)
         )
-    if group_resource == _CLAIMS and "persistentvolume-binder" in config.controllers:
+    if group_resource == CLAIMS and "persistentvolume-binder" in config.controllers:
         collectors.append(lambda obj, old, context: storage.collect_claim_warnings(obj, old, context, config))
     return collectors
 

@@ -6,6 +6,7 @@ from base64 import b64decode, b64encode
 from collections.abc import Iterator
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
@@ -15,7 +16,7 @@ from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PAT
 
 _OWN_PATH = "metadata.annotations"
 ANNOTATION_PATHS = {
-    ("", "pods"): (_OWN_PATH,),
+    PODS: (_OWN_PATH,),
     **{key: (_OWN_PATH, ".".join((*path, _OWN_PATH))) for key, path in POD_TEMPLATE_PATHS.items()},
 }
 """Paths of the annotations that can hold a module. The last path of each resource leads to the pod's annotations."""

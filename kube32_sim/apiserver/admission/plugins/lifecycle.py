@@ -7,10 +7,10 @@ system PriorityClasses cannot be deleted.
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import not_found
+from kube32_sim.apimachinery.group_resources import NAMESPACES
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
-from kube32_sim.apiserver.admission.request import NAMESPACES
 
 _SYSTEM_NAMESPACES = ("default", "kube-system", "kube-public")
 _SYSTEM_PRIORITY_CLASSES = ("system-cluster-critical", "system-node-critical")

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from kube32_sim.apimachinery.errors import format_aggregate
+from kube32_sim.apimachinery.group_resources import LIMIT_RANGES
 from kube32_sim.apimachinery.quantity import Quantity, parse_resource_list
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
@@ -12,7 +13,6 @@ from kube32_sim.apis.core.pod.resources import compute_pod_requests_and_limits
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
 
-LIMIT_RANGES = ("", "limitranges")
 ANNOTATION = "kubernetes.io/limit-ranger"
 Amounts = Mapping[str, Quantity]
 

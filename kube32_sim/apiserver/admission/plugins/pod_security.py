@@ -12,12 +12,22 @@ from functools import cache, partial
 from typing import Any
 
 from kube32_sim.apimachinery.errors import FieldError, invalid, invalid_value
+from kube32_sim.apimachinery.group_resources import (
+    CRON_JOBS,
+    DAEMONSETS,
+    DEPLOYMENTS,
+    JOBS,
+    NAMESPACES,
+    PODS,
+    REPLICA_SETS,
+    REPLICATION_CONTROLLERS,
+    STATEFUL_SETS,
+)
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.integers import parse_clamped
 from kube32_sim.apis.core.pod.validation.security import SAFE_SYSCTLS
 from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
-from kube32_sim.apiserver.admission.request import NAMESPACES
 
 # A check takes a pod spec and returns `reason (detail)` in upstream's wording, or "" if the pod complies.
 
@@ -325,20 +335,19 @@ def _run_always(check: Check) -> Check:
 _LATEST_MINOR = 36
 
 
-PODS = ("", "pods")
 MAX_CHECKED_PODS = 3000  # existing pods to check when a namespace's level changes, as upstream
 _LABEL_PREFIX = "pod-security.kubernetes.io/"
 _VALID_LEVELS = ("privileged", "baseline", "restricted")
 _is_version = re.compile(r"latest|v1\.(?:0|[1-9][0-9]*)").fullmatch
 POD_TEMPLATE_PATHS = {
-    ("apps", "deployments"): ("spec", "template"),
-    ("apps", "replicasets"): ("spec", "template"),
-    ("apps", "daemonsets"): ("spec", "template"),
-    ("apps", "statefulsets"): ("spec", "template"),
-    ("", "replicationcontrollers"): ("spec", "template"),
+    DEPLOYMENTS: ("spec", "template"),
+    REPLICA_SETS: ("spec", "template"),
+    DAEMONSETS: ("spec", "template"),
+    STATEFUL_SETS: ("spec", "template"),
+    REPLICATION_CONTROLLERS: ("spec", "template"),
     ("", "podtemplates"): ("template",),
-    ("batch", "jobs"): ("spec", "template"),
-    ("batch", "cronjobs"): ("spec", "jobTemplate", "spec", "template"),
+    JOBS: ("spec", "template"),
+    CRON_JOBS: ("spec", "jobTemplate", "spec", "template"),
 }
 
 

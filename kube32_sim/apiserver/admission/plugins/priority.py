@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
+from kube32_sim.apimachinery.group_resources import PRIORITY_CLASSES
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
 
-PRIORITY_CLASSES = ("scheduling.k8s.io", "priorityclasses")
 _PREEMPT_LOWER_PRIORITY = "PreemptLowerPriority"
 _MISMATCH_MESSAGE = "must not be provided in pod spec; priority admission controller computed"
 

@@ -8,15 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
+from kube32_sim.apimachinery.group_resources import CLAIMS, PODS, QUOTAS, SERVICES
 from kube32_sim.apimachinery.quantity import add, parse_resource_list, subtract
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.core.pod.resources import ResourceList
 from kube32_sim.apis.core.quota_usage import (
-    CLAIMS,
-    PODS,
-    SERVICES,
     ZERO,
     compute_scoped_usage,
     compute_total_usage,
@@ -27,8 +25,6 @@ from kube32_sim.apis.core.quota_usage import (
     parse_hard_limits,
 )
 from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
-
-QUOTAS = ("", "resourcequotas")
 
 
 def check(

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from math import inf
 
+from kube32_sim.apimachinery.group_resources import RUNTIME_CLASSES
 from kube32_sim.apimachinery.quantity import parse
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
-
-RUNTIME_CLASSES = ("node.k8s.io", "runtimeclasses")
 
 
 def _get_runtime_class(obj: JsonObject, context: WriteContext) -> JsonObject:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import zlib
 from collections.abc import Iterable, Iterator
 
+from kube32_sim.apimachinery.group_resources import SERVICE_ACCOUNTS
 from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
@@ -14,7 +15,6 @@ from kube32_sim.apis.core.strategy import ENFORCE_MOUNTABLE_SECRETS
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
 
-SERVICE_ACCOUNTS = ("", "serviceaccounts")
 DEFAULT_SERVICE_ACCOUNT = "default"
 MIRROR_POD_ANNOTATION = "kubernetes.io/config.mirror"
 

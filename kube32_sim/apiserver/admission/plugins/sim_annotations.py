@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
@@ -16,8 +17,7 @@ from kube32_sim.apis.sim.container_behaviors import PLURAL, parse_container_beha
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 
-_PODS = ("", "pods")
-_KINDS = {_PODS: "Pod", ("", "nodes"): "Node"}
+_KINDS = {PODS: "Pod", NODES: "Node"}
 
 
 def collect_warnings(group_resource: tuple[str, str], kind: str, obj: JsonObject, old: JsonObject | None) -> list[str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kube32_sim.apimachinery.group_resources import STORAGE_CLASSES, VOLUME_ATTRIBUTES_CLASSES
 from kube32_sim.apimachinery.quantity import parse
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
@@ -44,7 +45,7 @@ def set_default_storage_class(
     annotations = obj["metadata"].get("annotations") or {}
     if verb != "create" or "storageClassName" in obj["spec"] or BETA_STORAGE_CLASS_ANNOTATION in annotations:
         return
-    name = find_default_class(context.cluster.list(("storage.k8s.io", "storageclasses")), DEFAULT_STORAGE_CLASS_KEYS)
+    name = find_default_class(context.cluster.list(STORAGE_CLASSES), DEFAULT_STORAGE_CLASS_KEYS)
     if name is not None:
         obj["spec"]["storageClassName"] = name
 
@@ -62,8 +63,6 @@ def set_default_ingress_class(
         spec["ingressClassName"] = name
 
 
-_STORAGE_CLASSES = ("storage.k8s.io", "storageclasses")
-_ATTRIBUTES_CLASSES = ("storage.k8s.io", "volumeattributesclasses")
 _RESIZE_FORBIDDEN = (
     "only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize"
 )
@@ -76,7 +75,7 @@ def check_resize(obj: JsonObject, old: JsonObject | None, context: WriteContext)
     if (old.get("status") or {}).get("phase") != "Bound":
         raise build_forbidden_error(context, obj, "Only bound persistent volume claims can be expanded")
     name = get_storage_class(obj)
-    storage_class = context.cluster.get(_STORAGE_CLASSES, "", name) if name and name == get_storage_class(old) else None
+    storage_class = context.cluster.get(STORAGE_CLASSES, "", name) if name and name == get_storage_class(old) else None
     if storage_class is None or not storage_class.get("allowVolumeExpansion"):
         raise build_forbidden_error(context, obj, _RESIZE_FORBIDDEN)
 
@@ -90,13 +89,13 @@ def collect_claim_warnings(
         if spec.get("volumeAttributesClassName") == old["spec"].get("volumeAttributesClassName"):
             return []
         return ["kube32-sim does not modify volumes, so a new volumeAttributesClassName needs an external resizer"]
-    storage_class = context.cluster.get(_STORAGE_CLASSES, "", get_storage_class(claim))
+    storage_class = context.cluster.get(STORAGE_CLASSES, "", get_storage_class(claim))
     if storage_class is None or storage_class["provisioner"] == NO_PROVISIONER or spec.get("volumeName"):
         return []
     provisioner = storage_class["provisioner"]
     if not is_simulated(provisioner, config.storage_provisioners):
         return [f"the claim stays Pending until a volume is created for it: {format_provisioner_remedy(provisioner)}"]
-    ignored = describe_ignored_input(spec, lambda name: context.cluster.get(_ATTRIBUTES_CLASSES, "", name))
+    ignored = describe_ignored_input(spec, lambda name: context.cluster.get(VOLUME_ATTRIBUTES_CLASSES, "", name))
     return [ignored] if ignored else []
 
 

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes, Authorizer
 from kube32_sim.apimachinery.errors import format_aggregate
+from kube32_sim.apimachinery.group_resources import NAMESPACES
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.admissionregistration.expressions import (
@@ -28,7 +29,6 @@ from kube32_sim.apis.cel.values import (
 )
 from kube32_sim.apiserver.admission.matching import get_namespace_name
 from kube32_sim.apiserver.admission.request import (
-    NAMESPACES,
     AdmissionRequest,
     build_group_version_kind,
     build_group_version_resource,

@@ -20,6 +20,7 @@ import aiohttp
 import orjson
 from aiohttp.abc import AbstractResolver, ResolveResult
 
+from kube32_sim.apimachinery.group_resources import ENDPOINTS, PODS, SERVICES
 from kube32_sim.apimachinery.strategy import ObjectReader
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_ready
@@ -29,8 +30,6 @@ from kube32_sim.storage.interface import Store
 from kube32_sim.version import VERSION
 
 HTTPS_PORT = 443
-_SERVICES = ("", "services")
-_ENDPOINTS = ("", "endpoints")
 _SERVICE_SUFFIX = ".svc"
 
 
@@ -110,7 +109,7 @@ class ServiceResolver(AbstractResolver):
     def _resolve_service(self, namespace: str, name: str, port: int) -> tuple[str, int]:
         if route := _find_route(self._routes, namespace, name, port):
             return route
-        service = self._cluster.get(_SERVICES, namespace, name)
+        service = self._cluster.get(SERVICES, namespace, name)
         if service is None:
             raise WebhookUnreachableError(f'service "{name}" not found')
         spec = service["spec"]
@@ -119,7 +118,7 @@ class ServiceResolver(AbstractResolver):
         if all(entry.get("port") != port for entry in spec.get("ports") or ()):
             raise WebhookUnreachableError(f'no service port {port} found for service "{name}"')
         if not spec.get("selector"):
-            address = _find_endpoint(self._cluster.get(_ENDPOINTS, namespace, name) or {}, service, port)
+            address = _find_endpoint(self._cluster.get(ENDPOINTS, namespace, name) or {}, service, port)
             if address is not None:
                 return address
         raise WebhookUnreachableError(
@@ -226,7 +225,7 @@ class WebhookClient:
         namespace = reference["namespace"]
         name = reference["name"]
         port = reference.get("port", HTTPS_PORT)
-        spec = (self._cluster.get(_SERVICES, namespace, name) or {}).get("spec", {})
+        spec = (self._cluster.get(SERVICES, namespace, name) or {}).get("spec", {})
         if (
             _find_route(self._routes, namespace, name, port)
             or not spec.get("selector")
@@ -234,9 +233,7 @@ class WebhookClient:
             or all(entry.get("port") != port for entry in spec.get("ports") or ())
         ):
             return ""
-        selected = (
-            pod for pod in store.list(("", "pods"), namespace) if spec["selector"].items() <= pod.labels.items()
-        )
+        selected = (pod for pod in store.list(PODS, namespace) if spec["selector"].items() <= pod.labels.items())
         if not any(not pod.deleting and is_ready(pod.get_object()) for pod in selected):
             return ""
         return f"its Service has only simulated pods; {_format_route_hint(namespace, name)}"

@@ -11,12 +11,12 @@ import orjson
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError, format_go_value
+from kube32_sim.apimachinery.group_resources import NAMESPACES
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import jsontext
 from kube32_sim.apimachinery.serializer.decode.diagnose import get_json_type_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.request import (
-    NAMESPACES,
     AdmissionRequest,
     build_group_version_kind,
     build_group_version_resource,

@@ -10,13 +10,13 @@ from hashlib import sha256
 import orjson
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.group_resources import BLOBS
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.offload import run_on_event_loop
-from kube32_sim.apis import sim
 from kube32_sim.apis.kube32 import WASM_BASE64, WASM_SHA256, WASM_SIZE, is_sha256
 from kube32_sim.apiserver.admission.plugins.board_annotations import ANNOTATION_PATHS, decode_module
 from kube32_sim.apiserver.registry.field_manager import LAST_APPLIED
@@ -25,7 +25,6 @@ from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.options import format_flag_name
 from kube32_sim.storage.interface import KeyExistsError, KeyNotFoundError, Store
 
-BLOBS = (sim.GROUP, "blobs")
 MAX_UNREFERENCED = 8  # Recent modules stay available to `sha256:` references and to writes in flight.
 
 Modules = dict[str, bytes]

@@ -5,14 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Protocol
 
+from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.plugins import pod_topology
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
-
-PODS = ("", "pods")
 
 
 class Binder(Protocol):
@@ -44,7 +43,7 @@ class PodBindingHook(KindHook):
         # Bind in a dry run too, so that the response shows what would be stored.
         pod = write.obj
         self.binder.bind_on_create(pod, write.context.now)
-        node = self._store.get(pod_topology.NODES, pod["spec"].get("nodeName", ""))
+        node = self._store.get(NODES, pod["spec"].get("nodeName", ""))
         if node is not None:
             pod_topology.add_topology_labels(pod, node.labels)
 

@@ -3,25 +3,18 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import ApiError, collect_field_errors, invalid
+from kube32_sim.apimachinery.group_resources import IP_ADDRESSES, SERVICE_CIDRS, SERVICES
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.offload import run_on_event_loop
 from kube32_sim.apis.core.service.validation import validate_cluster_ips
-from kube32_sim.apiserver.registry.service_addresses import (
-    IP_ADDRESSES,
-    SERVICES,
-    IPAddressManager,
-    get_cluster_ips,
-    is_allocator_managed,
-)
+from kube32_sim.apiserver.registry.service_addresses import IPAddressManager, get_cluster_ips, is_allocator_managed
 from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators, allocate
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
-
-SERVICE_CIDRS = ("networking.k8s.io", "servicecidrs")
 
 
 class ServiceAllocationHook(KindHook):

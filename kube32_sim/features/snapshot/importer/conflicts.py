@@ -10,12 +10,27 @@ from enum import StrEnum
 
 import orjson
 
+from kube32_sim.apimachinery.group_resources import (
+    BLOBS,
+    CONFIG_MAPS,
+    CRDS,
+    ENDPOINT_SLICES,
+    ENDPOINTS,
+    EVENTS,
+    IP_ADDRESSES,
+    LEASES,
+    NAMESPACES,
+    NODES,
+    PRIORITY_CLASSES,
+    SERVICE_ACCOUNTS,
+    SERVICE_CIDRS,
+    SERVICES,
+    STORAGE_CLASSES,
+)
 from kube32_sim.apimachinery.types import GroupResource
-from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
 from kube32_sim.apis.default_classes import LOCAL_PROVISIONER, STANDARD_CLASS
 from kube32_sim.apis.kube32 import is_sha256
 from kube32_sim.apiserver.bootstrap import KUBE32_NAMESPACE, SYSTEM_CONFIG_MAPS, SYSTEM_NAMESPACES
-from kube32_sim.apiserver.registry.kinds.inline_images import BLOBS
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject
 from kube32_sim.storage.objects import StoredObject
 
@@ -40,24 +55,20 @@ class ConflictResolution(StrEnum):
 _BOOTSTRAP_GROUPS = frozenset(("flowcontrol.apiserver.k8s.io", "apiregistration.k8s.io"))
 """API groups in which every object is treated as a bootstrap object."""
 _BOOTSTRAP_KEYS: Mapping[GroupResource, Collection[str]] = {
-    ("", "namespaces"): (*SYSTEM_NAMESPACES, KUBE32_NAMESPACE),
-    ("", "configmaps"): [f"kube-system/{name}" for name in SYSTEM_CONFIG_MAPS],
-    ("", "services"): ("default/kubernetes",),
-    ("", "endpoints"): ("default/kubernetes",),
-    ("discovery.k8s.io", "endpointslices"): ("default/kubernetes",),
-    ("networking.k8s.io", "servicecidrs"): ("kubernetes",),
-    ("scheduling.k8s.io", "priorityclasses"): ("system-node-critical", "system-cluster-critical"),
+    NAMESPACES: (*SYSTEM_NAMESPACES, KUBE32_NAMESPACE),
+    CONFIG_MAPS: [f"kube-system/{name}" for name in SYSTEM_CONFIG_MAPS],
+    SERVICES: ("default/kubernetes",),
+    ENDPOINTS: ("default/kubernetes",),
+    ENDPOINT_SLICES: ("default/kubernetes",),
+    SERVICE_CIDRS: ("kubernetes",),
+    PRIORITY_CLASSES: ("system-node-critical", "system-cluster-critical"),
 }
 _BOOTSTRAP_NAMES: Mapping[GroupResource, str] = {
-    ("", "serviceaccounts"): "default",
-    ("", "configmaps"): "kube-root-ca.crt",
+    SERVICE_ACCOUNTS: "default",
+    CONFIG_MAPS: "kube-root-ca.crt",
 }
 """The names of the objects that are created automatically in every namespace, by resource."""
 _RBAC_BOOTSTRAP_LABEL = ("rbac.authorization.k8s.io", "kubernetes.io/bootstrapping", "rbac-defaults")
-_EVENTS = ("", "events")
-_NODES = ("", "nodes")
-_ADDRESSES = ("networking.k8s.io", "ipaddresses")
-_LEASES = ("coordination.k8s.io", "leases")
 _LEASE_NAMESPACE = "kube-node-lease"
 
 
@@ -65,7 +76,7 @@ def resolve_conflict(
     new: ValidatedObject, existing: StoredObject, policy: ConflictPolicy, simulated_nodes: Collection[str]
 ) -> ConflictResolution:
     """Decide whether an imported object replaces the existing one, is skipped, or fails the import."""
-    if new.resource_type.group_resource == CRD_RESOURCE and _has_same_spec(new, existing):
+    if new.resource_type.group_resource == CRDS and _has_same_spec(new, existing):
         return ConflictResolution.SAME
     if existing.group_resource == BLOBS and is_sha256(existing.name):
         return ConflictResolution.SAME
@@ -76,15 +87,15 @@ def resolve_conflict(
 
 def _is_replaceable(existing: StoredObject, simulated_nodes: Collection[str]) -> bool:
     group_resource = existing.group_resource
-    if group_resource[0] in _BOOTSTRAP_GROUPS or group_resource == _EVENTS:
+    if group_resource[0] in _BOOTSTRAP_GROUPS or group_resource == EVENTS:
         return True
     if existing.key in _BOOTSTRAP_KEYS.get(group_resource, ()) or _BOOTSTRAP_NAMES.get(group_resource) == existing.name:
         return True
-    if group_resource == _NODES or (group_resource == _LEASES and existing.namespace == _LEASE_NAMESPACE):
+    if group_resource == NODES or (group_resource == LEASES and existing.namespace == _LEASE_NAMESPACE):
         return existing.name in simulated_nodes
-    if group_resource == ("storage.k8s.io", "storageclasses"):
+    if group_resource == STORAGE_CLASSES:
         return (existing.name, existing.get_object().get("provisioner")) == (STANDARD_CLASS, LOCAL_PROVISIONER)
-    if group_resource == _ADDRESSES:
+    if group_resource == IP_ADDRESSES:
         parent = existing.get_object()["spec"].get("parentRef") or {}
         return (parent.get("namespace"), parent.get("name")) == ("default", "kubernetes")
     group, label, value = _RBAC_BOOTSTRAP_LABEL

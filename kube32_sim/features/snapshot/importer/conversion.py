@@ -16,6 +16,14 @@ from kube32_controllers.common.util.pod_control import compute_template_hash, ge
 from kube32_controllers.upstream.deployment.replica_sets import HASH_LABEL as DEPLOYMENT_HASH_LABEL
 from kube32_controllers.upstream.deployment.replica_sets import compute_current_hash, strip_hash_label
 
+from kube32_sim.apimachinery.group_resources import (
+    CONTROLLER_REVISIONS,
+    DAEMONSETS,
+    DEPLOYMENTS,
+    NODES,
+    PODS,
+    REPLICA_SETS,
+)
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import get_simulated_node_type, reports_free_resources
@@ -23,13 +31,6 @@ from kube32_sim.apis.sim.annotations import FAULT, RUNS_AS
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject
 from kube32_sim.kubelet.imported_nodes import format_runs_as_annotation
 from kube32_sim.kubelet.node_status import is_ready
-
-NODES = ("", "nodes")
-PODS = ("", "pods")
-DEPLOYMENTS = ("apps", "deployments")
-DAEMON_SETS = ("apps", "daemonsets")
-REPLICA_SETS = ("apps", "replicasets")
-REVISIONS = ("apps", "controllerrevisions")
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,9 +81,9 @@ class WorkloadConverter:
                     controller["uid"],
                     compute_template_hash(strip_hash_label(obj["spec"]["template"])),
                 )
-        elif resource_type.group_resource == DAEMON_SETS:
+        elif resource_type.group_resource == DAEMONSETS:
             self._daemon_sets[uid] = compute_template_hash(obj["spec"]["template"])
-        elif resource_type.group_resource == REVISIONS:
+        elif resource_type.group_resource == CONTROLLER_REVISIONS:
             controller = get_controller_ref(obj)
             if controller is not None:
                 label = (metadata.get("labels") or {}).get(DAEMON_HASH_LABEL, "")

@@ -17,22 +17,27 @@ import orjson
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError, FieldError
+from kube32_sim.apimachinery.group_resources import (
+    CRDS,
+    EVENTS,
+    IP_ADDRESSES,
+    NAMESPACES,
+    NODES,
+    PODS,
+    SECRETS,
+    SERVICE_CIDRS,
+    SERVICES,
+)
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.apimachinery.util.terminal import format_names, pluralize
-from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
 from kube32_sim.apis.core.service_account_tokens import reissue_stored_token
 from kube32_sim.apiserver.registry.registry import MAX_ATTEMPTS, Registry
 from kube32_sim.apiserver.registry.service_addresses import get_cluster_ips
 from kube32_sim.features.snapshot import CONFLICT_HINT
 from kube32_sim.features.snapshot.importer.conflicts import ConflictPolicy, ConflictResolution, resolve_conflict
-from kube32_sim.features.snapshot.importer.conversion import (
-    NODES,
-    WorkloadConverter,
-    adopt_node,
-    index_external_board_pods,
-)
+from kube32_sim.features.snapshot.importer.conversion import WorkloadConverter, adopt_node, index_external_board_pods
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject
 from kube32_sim.storage.gc_pause import pause_gc
 from kube32_sim.storage.interface import (
@@ -45,20 +50,19 @@ from kube32_sim.storage.objects import StoredObject
 
 # Dependencies are stored first. Otherwise, another replica could garbage-collect an object before its owner exists.
 
-NAMESPACES: GroupResource = ("", "namespaces")
 _IMPORT_FIRST: Sequence[GroupResource] = (
     NAMESPACES,
-    ("networking.k8s.io", "servicecidrs"),
-    ("networking.k8s.io", "ipaddresses"),
+    SERVICE_CIDRS,
+    IP_ADDRESSES,
     NODES,
 )
-_IMPORT_LAST: Sequence[GroupResource] = (("", "pods"), ("", "events"))
+_IMPORT_LAST: Sequence[GroupResource] = (PODS, EVENTS)
 _DEFAULT_RANK = len(_IMPORT_FIRST)
 
 
 def get_import_rank(resource_type: ResourceType) -> int:
     """Return the position of a resource type in the import order, lowest first."""
-    if resource_type.group_resource == CRD_RESOURCE:
+    if resource_type.group_resource == CRDS:
         return -1
     if resource_type.group_resource in _IMPORT_FIRST:
         return _IMPORT_FIRST.index(resource_type.group_resource)
@@ -99,8 +103,6 @@ def batch_by_dependency(objects: Sequence[ValidatedObject]) -> list[list[Validat
     return [batches[depth] for depth in sorted(batches)]
 
 
-SERVICES: GroupResource = ("", "services")
-SECRETS = ("", "secrets")
 _REWRITTEN_RESOURCES = frozenset((SERVICES, NODES, SECRETS))
 BATCH_SIZE = 64  # concurrent writes to etcd, or writes to another store between yields to the event loop
 
@@ -166,7 +168,7 @@ class ImportTransaction:
         self._objects.sort(key=lambda validated: get_import_rank(validated.resource_type))
         objects = self._objects
         self._objects = []
-        if not self._options.dry_run and objects and objects[0].resource_type.group_resource == CRD_RESOURCE:
+        if not self._options.dry_run and objects and objects[0].resource_type.group_resource == CRDS:
             objects = await self._import_crds(objects)
         loaded_crds = self._result.loaded
         try:
@@ -198,7 +200,7 @@ class ImportTransaction:
         await self._store.wait_until_writable()
         others = []
         for validated in await self._check(objects):
-            if validated.resource_type.group_resource == CRD_RESOURCE:
+            if validated.resource_type.group_resource == CRDS:
                 await self._store.wait_until_writable()
                 await self._persist(validated, partial(self._import_crd, validated))
             else:
@@ -226,7 +228,7 @@ class ImportTransaction:
             resolution = resolve_conflict(validated, existing, options.policy, options.simulated_nodes)
             if resolution is ConflictResolution.REPLACE:
                 accepted.append(validated)
-                if existing.uid != validated.uid and group_resource != CRD_RESOURCE:
+                if existing.uid != validated.uid and group_resource != CRDS:
                     self._to_replace[group_resource, validated.key] = existing.uid
             elif resolution is ConflictResolution.FAIL:
                 message = f"{validated.display_name} already exists"
@@ -284,7 +286,7 @@ class ImportTransaction:
         if other is None or (other.group_resource, other.key) == identity:
             return
         # A replaced object frees its UID, but only after the CRDs have been stored.
-        is_crd = validated.resource_type.group_resource == CRD_RESOURCE
+        is_crd = validated.resource_type.group_resource == CRDS
         if is_crd or (other.group_resource, other.key) not in self._to_replace:
             self._uids.setdefault(uid, self._registry.ids.generate_uid())
 
@@ -301,7 +303,7 @@ class ImportTransaction:
         """Create or update a CustomResourceDefinition and start serving its type."""
         obj = self._resolve_metadata(validated)
         store = self._store
-        group_resource = CRD_RESOURCE
+        group_resource = CRDS
         existing = store.get(group_resource, validated.key)
         if existing is None:
             stored = (await store.create(group_resource, validated.key, obj)).stored

@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import FieldError
+from kube32_sim.apimachinery.group_resources import BLOBS, CRDS
 from kube32_sim.apimachinery.leniency import run_validation
 from kube32_sim.apimachinery.meta import build_field_reader, get_object_key
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
@@ -24,10 +25,8 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata
 from kube32_sim.apis import conversion, sim
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
-from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
 from kube32_sim.apis.sim import container_behaviors
 from kube32_sim.apiserver.admission.plugins import board_annotations
-from kube32_sim.apiserver.registry.kinds.inline_images import BLOBS
 from kube32_sim.options import DEFAULT_LIMITS
 from kube32_sim.storage.objects import NO_LABELS, EncodedObject, encode_object
 
@@ -142,7 +141,7 @@ class ImportValidator:
             obj = resource_type.custom.to_storage(obj)
             metadata = obj["metadata"]
         self._check_invariants(obj, metadata, resource_type)
-        if resource_type.group_resource == CRD_RESOURCE:
+        if resource_type.group_resource == CRDS:
             self._register_crd(obj)
         if resource_type.custom is not None:
             obj = resource_type.custom.with_version_marker(obj)
@@ -232,7 +231,7 @@ class ImportValidator:
         if path is not None:
             field_errors += _validate_containers(obj, path)
         # The server parses these types as soon as they are stored, so they must be entirely valid.
-        if resource_type.group_resource in (CRD_RESOURCE, _CONTAINER_BEHAVIORS) and not field_errors:
+        if resource_type.group_resource in (CRDS, _CONTAINER_BEHAVIORS) and not field_errors:
             context = WriteContext(resource_type, "", metadata["name"], self.now, self.cluster)
             field_errors = run_validation(lambda: resource_type.strategy.validate(obj, context), resource_type.lenient)
         if field_errors:

@@ -12,15 +12,13 @@ from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import Client, Resource
+from kube32_sim.client import SERVICE_ACCOUNTS, SERVICES, Client, Resource
 from kube32_sim.kubelet.resize import build_allocated_pod, is_resize_pending
 from kube32_sim.kubelet.runtime.container import EnvironmentSources, PodHandle
 from kube32_sim.kubelet.runtime.shell.commands import PROGRAM_DIRECTORIES
 
 _REFERENCE = re.compile(r"\$\$|\$\(([^)]*)\)")
 _SUBSCRIPT = re.compile(r"metadata\.(labels|annotations)\['(.*)'\]")
-_SERVICES = Resource("", "v1", "services")
-_SERVICE_ACCOUNTS = Resource("", "v1", "serviceaccounts")
 _TOKEN_RENEWAL_FRACTION = 0.8  # of a token's lifetime, as in the upstream kubelet
 
 DataResource = Literal["configmaps", "secrets"]
@@ -115,7 +113,7 @@ class PodData:
         }
         try:
             response = await self._client.create(
-                _SERVICE_ACCOUNTS,
+                SERVICE_ACCOUNTS,
                 metadata["namespace"],
                 {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": spec},
                 subresource="token",
@@ -238,9 +236,9 @@ class PodData:
         pod = self._owner.pod
         services: list[JsonObject] = []
         try:
-            services.append(await self._client.get(_SERVICES, "default", "kubernetes"))
+            services.append(await self._client.get(SERVICES, "default", "kubernetes"))
             if pod["spec"].get("enableServiceLinks", True):
-                services += (await self._client.list(_SERVICES, pod["metadata"]["namespace"])).items
+                services += (await self._client.list(SERVICES, pod["metadata"]["namespace"])).items
         except ApiError:
             pass  # A node's credentials may not allow this, and few scripts read these variables.
         variables: dict[str, str] = {}

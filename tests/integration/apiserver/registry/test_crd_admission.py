@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.apiserver.registry.custom_types import API_SERVICES, CHECK_INTERVAL
+from kube32_sim.apimachinery.group_resources import API_SERVICES
+from kube32_sim.apiserver.registry.custom_types import CHECK_INTERVAL
 from kube32_sim.client import ApiError, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.crds import CRDS, crd_resource, custom_object, definition

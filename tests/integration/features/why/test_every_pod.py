@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from kube32_sim.apimachinery.group_resources import PODS as POD_GROUP_RESOURCE
 from kube32_sim.client import PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.why.causal_chain import build_causal_chain
 from kube32_sim.features.why.journal import CREATED
-from kube32_sim.features.why.journal import PODS as POD_GROUP_RESOURCE
 from kube32_sim.features.why.journal_index import JournalIndex
 from tests.support.churn import ChurnRound
 

@@ -7,9 +7,10 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
 from kube32_sim.features.why.causal_chain import build_causal_chain
-from kube32_sim.features.why.journal import CHANGED, CREATED, DELETED, PODS, JournalEntry
+from kube32_sim.features.why.journal import CHANGED, CREATED, DELETED, JournalEntry
 from kube32_sim.features.why.journal_index import IndexedEntry, JournalIndex
 
 COUNT = 1000
