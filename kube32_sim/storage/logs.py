@@ -14,6 +14,7 @@ from typing import Literal, NamedTuple
 
 from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import round_to_micros
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event
 
@@ -22,6 +23,7 @@ Stream = Literal["stdout", "stderr"]
 MAX_TOTAL_BYTES = 128 << 20  # for the whole cluster, including CHUNK_OVERHEAD_BYTES
 CHUNK_OVERHEAD_BYTES = 150
 MERGE_BELOW_BYTES = 4096  # consecutive writes at one instant share a chunk up to about this size
+LINE_SECONDS = 1e-6  # between the timestamps of lines that are written at once; many clients parse no finer unit
 TERMINATION_MESSAGE_LINES = 80  # the kubelet's limits for FallbackToLogsOnError
 TERMINATION_MESSAGE_BYTES = 2048
 
@@ -30,7 +32,7 @@ class LogChunk(NamedTuple):
     """Output that a container wrote at one time. It may hold several lines or part of one.
 
     Attributes:
-        time: Unix time in seconds.
+        time: The Unix time of the first line. Each further line is `LINE_SECONDS` later.
         stamp: The prefix for `--timestamps` if it is not derived from `time`, as for a board that has no clock.
     """
 
@@ -38,6 +40,13 @@ class LogChunk(NamedTuple):
     time: float
     stream: Stream = "stdout"
     stamp: str = ""
+
+    def get_line_time(self, index: int) -> float:
+        return round_to_micros(self.time + index * LINE_SECONDS)
+
+    def keep_end(self, size: int) -> LogChunk:
+        """Return the last `size` bytes, which must be more than 0. The lines keep their times."""
+        return self._replace(text=self.text[-size:], time=self.get_line_time(self.text.count(b"\n", 0, -size)))
 
 
 class LogLimits(NamedTuple):
@@ -53,22 +62,39 @@ Follower = Callable[[int, LogChunk], None]  # receives the attempt's number and 
 
 @dataclass(slots=True)
 class AttemptLog:
-    """The most recent output of one attempt. `truncated` is set once older output has been dropped."""
+    """The most recent output of one attempt.
+
+    Attributes:
+        truncated: Older output has been dropped.
+        next_time: The earliest time that the next line can have.
+    """
 
     attempt: int
     chunks: deque[LogChunk] = field(default_factory=deque)
     size: int = 0
     truncated: bool = False
+    next_time: float = 0.0
 
     @property
     def memory_bytes(self) -> int:
         return self.size + CHUNK_OVERHEAD_BYTES * len(self.chunks)
 
-    def append(self, chunk: LogChunk) -> None:
+    def append(self, chunk: LogChunk) -> LogChunk:
+        """Add a chunk, and return it with a time that is later than that of the last line.
+
+        Clients such as Dagster take lines with equal timestamps for parts of one line.
+        """
+        continues = not chunk.stamp and chunk.time <= self.next_time
+        if continues:
+            chunk = chunk._replace(time=self.next_time)
+        self.next_time = chunk.get_line_time(chunk.text.count(b"\n"))
         self.size += len(chunk.text)
-        if self.chunks and _can_merge(self.chunks[-1], chunk):
-            chunk = chunk._replace(text=self.chunks.pop().text + chunk.text)
-        self.chunks.append(chunk)
+        last = self.chunks[-1] if continues and self.chunks else None
+        if last is not None and last.stream == chunk.stream and len(last.text) < MERGE_BELOW_BYTES:
+            self.chunks[-1] = last._replace(text=last.text + chunk.text)
+        else:
+            self.chunks.append(chunk)
+        return chunk
 
     def trim(self, limits: LogLimits) -> None:
         """Drop the oldest output until the log is within `limits`."""
@@ -82,13 +108,8 @@ class AttemptLog:
                 # A single line that exceeds the limit is cut instead of leaving the log empty.
                 kept = whole_lines if whole_lines or self.chunks else oldest.text[-room:]
                 if kept:
-                    self.chunks.appendleft(oldest._replace(text=kept))
+                    self.chunks.appendleft(oldest.keep_end(len(kept)))
                     self.size += len(kept)
-
-
-def _can_merge(last: LogChunk, new: LogChunk) -> bool:
-    same_origin = last.time == new.time and last.stream == new.stream and not new.stamp
-    return same_origin and len(last.text) < MERGE_BELOW_BYTES
 
 
 class UploadPosition(NamedTuple):
@@ -151,7 +172,7 @@ class LogStore:
         if log is None:
             return
         before = log.memory_bytes
-        log.append(chunk)
+        chunk = log.append(chunk)
         log.trim(limits)
         self._memory_bytes += log.memory_bytes - before
         if self._memory_bytes > MAX_TOTAL_BYTES:
@@ -257,7 +278,7 @@ def select_last_lines(chunks: Iterable[LogChunk], count: int) -> list[LogChunk]:
         if found >= newlines:
             skipped = chunk.text.rsplit(b"\n", newlines)[0]
             if rest := chunk.text[len(skipped) + 1 :]:
-                selected.append(chunk._replace(text=rest))
+                selected.append(chunk.keep_end(len(rest)))
             break
         newlines -= found
         selected.append(chunk)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from io import BytesIO
 from typing import Any
 
 from kube32_sim.apimachinery import errors
@@ -114,14 +115,14 @@ class LogFormatter:
         return data
 
     def _add_timestamps(self, chunk: LogChunk) -> bytes:
-        stamp = chunk.stamp or format_rfc3339_micro(chunk.time).replace("Z", "000Z")
-        prefix = f"{stamp} ".encode()
-        # A final newline gets no prefix, because the next line may be written at another time.
-        text = chunk.text[:-1].replace(b"\n", b"\n" + prefix) + chunk.text[-1:]
-        if self._at_line_start:
-            text = prefix + text
-        self._at_line_start = text.endswith(b"\n")
-        return text
+        text = bytearray()
+        for index, line in enumerate(BytesIO(chunk.text)):  # Unlike `splitlines`, this splits only at newlines.
+            if self._at_line_start:
+                stamp = chunk.stamp or format_rfc3339_micro(chunk.get_line_time(index)).replace("Z", "000Z")
+                text += f"{stamp} ".encode()
+            text += line
+            self._at_line_start = line.endswith(b"\n")
+        return bytes(text)
 
 
 def check_node_exists(registry: Registry, pod: JsonObject) -> None:

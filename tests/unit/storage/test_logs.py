@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kube32_sim.apimachinery.util.clock import EPOCH
 from kube32_sim.storage import logs
 from kube32_sim.storage.logs import AttemptLog, LogChunk, LogLimits, LogStore, select_last_lines
 
@@ -60,3 +63,27 @@ def test_restored_logs_are_independent() -> None:
     duplicate.write(POD, "c", 0, b"b\n", 0.0)
     assert read(original, 0) == b"a\n"
     assert read(duplicate, 0) == b"a\nb\n"
+
+
+def list_line_times(chunks: Iterable[LogChunk]) -> list[float]:
+    return [chunk.get_line_time(index) for chunk in chunks for index in range(chunk.text.count(b"\n"))]
+
+
+def test_each_line_is_later_than_the_last_and_keeps_its_time_in_any_part_of_the_log() -> None:
+    log = AttemptLog(0)
+    followed = [
+        log.append(LogChunk(text, EPOCH + seconds, stream))
+        for text, seconds, stream in [
+            (b"a\nb\n", 0, "stdout"),
+            (b"c\n", 0, "stdout"),
+            (b"d\ne\n", 0, "stderr"),
+            (b"f\n", -5, "stdout"),  # The system clock was set back.
+            (b"g\nh\n", 1, "stdout"),
+        ]
+    ]
+    times = list_line_times(log.chunks)
+    assert [round((time - EPOCH) * 1e6) for time in times] == [0, 1, 2, 3, 4, 5, 1_000_000, 1_000_001]
+    assert list_line_times(followed) == times
+    assert list_line_times(select_last_lines(log.chunks, 4)) == times[-4:]
+    log.trim(LogLimits(max_bytes=14, max_chunks=10))
+    assert list_line_times(log.chunks) == times[-7:]

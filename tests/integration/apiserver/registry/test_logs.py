@@ -64,8 +64,8 @@ def log_error(cluster: Cluster, **options: Any) -> str:
 )
 async def test_log_comes_from_latest_run(cluster: Cluster, states: tuple[JsonObject, ...], started: str) -> None:
     await create_pod(cluster, *states)
-    stamp = f"2026-01-01T00:00:{started}.000000000Z"
-    assert log_text(cluster, timestamps=True) == f"{stamp} on\n{stamp} off\n"
+    stamp = f"2026-01-01T00:00:{started}"
+    assert log_text(cluster, timestamps=True) == f"{stamp}.000000000Z on\n{stamp}.000001000Z off\n"
 
 
 async def test_log_of_waiting_container_is_rejected(cluster: Cluster) -> None:
@@ -80,7 +80,7 @@ async def test_previous_returns_last_terminated_run(cluster: Cluster, state: Jso
     await create_pod(cluster, state)
     assert log_error(cluster, previous=True) == 'previous terminated container "c" in pod "p" not found'
     await set_container_state(cluster, state, TERMINATED)
-    stamp = "2026-01-01T00:00:10.000000000Z"
+    stamp = "2026-01-01T00:00:10.000001000Z"
     assert log_text(cluster, previous=True, timestamps=True, tail_lines=1) == f"{stamp} off\n"
 
 

@@ -131,7 +131,7 @@ async def test_follower_gets_one_timestamp_per_line_and_no_later_attempt(bare, r
         assert (await response.text()).splitlines() == [
             "2026-01-01T12:00:00.000000000Z one",
             "2026-01-01T12:00:00.500000000Z two",
-            "2026-01-01T12:00:02.000000000Z three",
+            "2026-01-01T12:00:02.000001000Z three",
         ]
 
 
