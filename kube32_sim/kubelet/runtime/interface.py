@@ -6,7 +6,7 @@ stays a pure function of the pod, its previous state and these answers.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from math import inf
 from typing import Literal, NamedTuple, Protocol
 
@@ -50,6 +50,16 @@ class ProbeRequest(NamedTuple):
     name: str
     kind: ProbeKind
     due: float
+
+
+class DiskUsage(NamedTuple):
+    """The bytes in a pod's `emptyDir` volumes and in its running containers' writable layers, by name.
+
+    A volume or container that no script has used may be missing.
+    """
+
+    volumes: Mapping[str, int]
+    containers: Mapping[str, int]
 
 
 class RuntimeView(Protocol):

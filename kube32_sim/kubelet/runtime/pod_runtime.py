@@ -24,11 +24,13 @@ from kube32_sim.kubelet.runtime.container_ids import format_container_id, is_imp
 from kube32_sim.kubelet.runtime.interface import (
     Attempt,
     ContainerKind,
+    DiskUsage,
     ProbeKind,
     ProbeRequest,
     RunPlan,
     get_hook,
     is_sidecar,
+    iter_containers,
 )
 from kube32_sim.kubelet.runtime.job_attempts import count_earlier_failures
 from kube32_sim.storage.logs import LogStore, Stream
@@ -204,6 +206,10 @@ class PodRuntime:
 
     def get_hook_result(self, attempt: Attempt, kind: HookKind) -> HookResult | None:
         return self._get_container(attempt).hooks.get(kind)
+
+    def get_disk_usage(self) -> DiskUsage:
+        """Return what scripts have written. The kubelet is woken when that changes, if the pod limits it."""
+        return DiskUsage({}, {}) if self._sandbox is None else self._sandbox.get_disk_usage()
 
     def _find_behavior(self, name: str) -> ContainerBehavior | None:
         behaviors = self._node.runtime.behaviors
@@ -445,10 +451,18 @@ class PodRuntime:
         self._node.wake(self)
 
     def notify_files_changed(self) -> None:
+        if _limits_disk_usage(self.pod):
+            self.wake()
         for probe in self._exec_probes.values():
             if not probe.outdated:
                 probe.outdated = True
                 self.wake()
+
+
+def _limits_disk_usage(pod: JsonObject) -> bool:
+    if any(get_nested(volume, "emptyDir.sizeLimit") for volume in pod["spec"].get("volumes") or ()):
+        return True
+    return any("ephemeral-storage" in (get_nested(spec, "resources.limits") or ()) for spec, _ in iter_containers(pod))
 
 
 def _check_probe_port(spec: JsonObject, probe: JsonObject) -> ProbeResult:

@@ -47,6 +47,9 @@ class Node:
         """Return the bytes that the node and its descendants count toward `MAX_POD_BYTES`."""
         return ENTRY_BYTES + len(self.data) + sum(child.measure() for child in self.children.values())
 
+    def count_bytes(self) -> int:
+        return len(self.data) + sum(child.count_bytes() for child in self.children.values())
+
     def add_directories(self, names: Iterable[str]) -> Node:
         """Return the descendant at a relative path, creating missing directories."""
         node = self

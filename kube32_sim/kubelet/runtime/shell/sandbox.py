@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.remote_command import ProcessStreams
 from kube32_sim.apimachinery.util.clock import Clock, Signal
 from kube32_sim.client import Client
 from kube32_sim.kubelet.runtime.container import START_ERROR, Container, PodHandle, ProbeResult
-from kube32_sim.kubelet.runtime.interface import get_security_setting
+from kube32_sim.kubelet.runtime.interface import DiskUsage, get_security_setting
 from kube32_sim.kubelet.runtime.shell.commands import (
     PROGRAMS,
     describe_missing_executable,
@@ -150,6 +150,14 @@ class PodSandbox:
             self._get_attempt(container).cancel = task.cancel
         else:
             self._exit_at(container, 0, container.started_at + seconds)
+
+    def get_disk_usage(self) -> DiskUsage:
+        layers = {
+            name: attempt.context.files.find_mount("/").volume.root.count_bytes()
+            for name, attempt in self._attempts.items()
+            if attempt.context is not None
+        }
+        return DiskUsage(self._volumes.measure_empty_dirs(), layers)
 
     def handles_sigterm(self, container: Container) -> bool:
         """Return whether a container's script decides how the container ends after SIGTERM."""

@@ -79,6 +79,10 @@ class PodVolumes:
         """Give back the space that an ended attempt used outside the pod's volumes."""
         self._usage.used = sum(volume.root.measure() for volume in self._volumes.values() if not volume.projected)
 
+    def measure_empty_dirs(self) -> dict[str, int]:
+        names = (name for name in self._volumes if self._find_spec(name).get("emptyDir") is not None)
+        return {name: self._volumes[name].root.count_bytes() for name in names}
+
     def warn_about_size_limits(self) -> None:
         """Warn once about each `emptyDir` that has outgrown its `sizeLimit`."""
         for name, limit in list(self._size_limits.items()):
