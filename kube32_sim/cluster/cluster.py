@@ -71,7 +71,7 @@ if TYPE_CHECKING:
     from kube32_sim.cluster.sync import BlockingCluster
     from kube32_sim.features.fork.fork import Fork, ForkState
     from kube32_sim.features.fork.resource import ForkQuota
-    from kube32_sim.features.preview.sandbox import Sandbox, SandboxSpec
+    from kube32_sim.features.preview.cluster_copy.control_plane import Sandbox, SandboxSpec
     from kube32_sim.features.replay.request_log import RequestLog
 
 log = logging.getLogger(__name__)

@@ -30,8 +30,8 @@ from kube32_sim.cluster.controller_manager import ControllerManager
 from kube32_sim.cluster.dependencies import ClusterDependencies
 from kube32_sim.cluster.profile import KUBERNETES, Profile, resolve_profile
 from kube32_sim.cluster.registry_factory import build_registry
-from kube32_sim.features.preview.sandbox import RunScope, SandboxSpec
-from kube32_sim.features.preview.server_options import SANDBOX_OPTIONS
+from kube32_sim.features.preview.cluster_copy.control_plane import RunScope, SandboxSpec
+from kube32_sim.features.preview.source.server_options import SANDBOX_OPTIONS
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.kubelet.node_object import LEASE_NAMESPACE, build_heartbeat_patch
 from kube32_sim.kubelet.process import PROGRAM as KUBELET
@@ -64,7 +64,7 @@ _INDEXED_RESOURCES = ("nodes", "volumeattachments")  # Controllers learn of thes
 
 
 class PreviewSandbox:
-    """Implementation of `features.preview.sandbox.Sandbox`.
+    """Implementation of `features.preview.cluster_copy.control_plane.Sandbox`.
 
     `parent` holds the options of the server that is previewed.
     """

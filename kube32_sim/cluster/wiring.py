@@ -29,7 +29,7 @@ from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.features.clock import ClockResource
 from kube32_sim.features.faults import resource
 from kube32_sim.features.faults.resource import FaultScenarioResource
-from kube32_sim.features.preview.server_options import publish_options
+from kube32_sim.features.preview.source.server_options import publish_options
 from kube32_sim.features.replay.buffer import RecordingBuffer
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.kubelet.resume import list_local_nodes
@@ -40,8 +40,8 @@ from kube32_sim.options import SERVE_OPTIONS, OptionError, ServeOptions
 if TYPE_CHECKING:
     from kube32_sim.features.fork.fork import Fork
     from kube32_sim.features.fork.resource import ForkQuota, ForkResource
+    from kube32_sim.features.preview.cluster_copy.control_plane import SandboxFactory
     from kube32_sim.features.preview.resource import PreviewResource
-    from kube32_sim.features.preview.sandbox import SandboxFactory
     from kube32_sim.features.snapshot.importer.resource import SnapshotResource
 
 T = TypeVar("T")

@@ -12,7 +12,7 @@ from typing import Any
 from kube32_sim.apimachinery.util.terminal import print_stderr
 from kube32_sim.cli.commands.output import write_stdout
 from kube32_sim.cli.progress import show_progress_bar
-from kube32_sim.features.preview.placements import PreviewError
+from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.options import OptionError
 
 MAX_INT_DIGITS = 100_000  # in an operations file; parsing an integer takes quadratic time

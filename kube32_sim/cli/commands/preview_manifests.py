@@ -12,12 +12,12 @@ from kube32_sim.apimachinery.util.terminal import print_stderr
 from kube32_sim.cli.commands.output import write_stdout
 from kube32_sim.cli.progress import show_progress_bar
 from kube32_sim.client.manifests import Manifest, read_manifests
-from kube32_sim.features.preview import placer
-from kube32_sim.features.preview.direct import admit_pods, place_pods
-from kube32_sim.features.preview.placements import ClusterState, Prediction, PreviewError
-from kube32_sim.features.preview.printer import render
-from kube32_sim.features.preview.profiles import detect_profile
-from kube32_sim.features.preview.state import assume_pod_limits, read_cluster, read_file
+from kube32_sim.features.preview.output.placements import render
+from kube32_sim.features.preview.questions.kestrel import admit_pods, place_pods
+from kube32_sim.features.preview.results import ClusterState, Prediction, PreviewError
+from kube32_sim.features.preview.scheduling import placer
+from kube32_sim.features.preview.scheduling.profiles import detect_profile
+from kube32_sim.features.preview.source.reading import assume_pod_limits, read_cluster, read_file
 from kube32_sim.options import ServeOptions
 from kube32_sim.options.nodes import LINUX
 
@@ -54,7 +54,7 @@ async def read_input(parsed: argparse.Namespace) -> tuple[ClusterState, list[Man
     if parsed.nodes and parsed.profile == "kubernetes":
         state = assume_pod_limits(state)
     if parsed.board_file is not None:
-        from kube32_sim.features.preview.node_changes import add_board_types  # imports the kubelet
+        from kube32_sim.features.preview.questions.explain.node_changes import add_board_types  # imports the kubelet
 
         state = add_board_types(state, parsed.board_file)
     return replace(state, scheduler_config=config), manifests

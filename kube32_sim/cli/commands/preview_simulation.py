@@ -15,17 +15,18 @@ from kube32_sim.cli.commands.preview_manifests import check_output_size, print_p
 from kube32_sim.cli.progress import show_progress_bar
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.cluster.sandbox import PreviewSandbox
-from kube32_sim.features.preview import capacity_printer, changes_printer
-from kube32_sim.features.preview.boards import release_pods
-from kube32_sim.features.preview.drain import drain_nodes, select_nodes
-from kube32_sim.features.preview.engine import check_manifests, count_requested_pods, predict
-from kube32_sim.features.preview.explain import Explanation, build_explanation
-from kube32_sim.features.preview.node_count import count_needed_nodes
-from kube32_sim.features.preview.node_failure import analyze_failures
-from kube32_sim.features.preview.placements import CandidatePod, ClusterState, Placement, Prediction, PreviewError
-from kube32_sim.features.preview.scaling import ScalingAnalysis
-from kube32_sim.features.preview.simulator import MAX_PODS, Simulator, open_simulator
-from kube32_sim.features.preview.trials import SuggestionTrials
+from kube32_sim.features.preview.cluster_copy.running import MAX_PODS, Simulator, open_simulator
+from kube32_sim.features.preview.output import capacity as capacity_printer
+from kube32_sim.features.preview.output import explanation as changes_printer
+from kube32_sim.features.preview.questions.apply.prediction import check_manifests, count_requested_pods, predict
+from kube32_sim.features.preview.questions.drain import drain_nodes, select_nodes
+from kube32_sim.features.preview.questions.explain.explanation import Explanation, build_explanation
+from kube32_sim.features.preview.questions.explain.trials import SuggestionTrials
+from kube32_sim.features.preview.questions.how_many.analysis import ScalingAnalysis
+from kube32_sim.features.preview.questions.nodes_needed import count_needed_nodes
+from kube32_sim.features.preview.questions.survive import analyze_failures
+from kube32_sim.features.preview.results import CandidatePod, ClusterState, Placement, Prediction, PreviewError
+from kube32_sim.features.preview.scheduling.boards import release_pods
 from kube32_sim.options import ServeOptions
 from kube32_sim.scheduler.cache import get_pod_key
 

@@ -1,5 +1,5 @@
 """Predict what applying manifests, or losing nodes, would do to a cluster, without changing it.
 
-`state` reads the cluster, `simulator` runs a temporary copy of it, and `engine` applies the manifests and reports the
-difference. `direct` is a shortcut for standalone pods. `resource` serves SchedulingPreview.
+`source` reads the cluster, `cluster_copy` runs a temporary copy of it, `questions` change that copy and observe it,
+and `output` formats their answers. `resource` serves SchedulingPreview.
 """

@@ -27,21 +27,21 @@ from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.virtual_resources import authorize_read
 from kube32_sim.client.manifests import Manifest, ManifestError, parse_manifests
-from kube32_sim.features.preview.direct import admit_pods, are_standalone_pods, place_pods
-from kube32_sim.features.preview.engine import check_manifests, predict
-from kube32_sim.features.preview.live import (
+from kube32_sim.features.preview.cluster_copy.control_plane import SandboxFactory
+from kube32_sim.features.preview.cluster_copy.running import open_simulator
+from kube32_sim.features.preview.output.placements import build_document
+from kube32_sim.features.preview.questions.apply.prediction import check_manifests, predict
+from kube32_sim.features.preview.questions.kestrel import admit_pods, are_standalone_pods, place_pods
+from kube32_sim.features.preview.results import ClusterState, Prediction, PreviewError
+from kube32_sim.features.preview.scheduling.placer import MAX_NODE_RESULTS, PodPlacer, create_placer
+from kube32_sim.features.preview.scheduling.profiles import PROFILES
+from kube32_sim.features.preview.source.live import (
     CapturedState,
     MayList,
     TranslationCache,
     read_related_state,
     simulate_live,
 )
-from kube32_sim.features.preview.placements import ClusterState, Prediction, PreviewError
-from kube32_sim.features.preview.placer import MAX_NODE_RESULTS, PodPlacer, create_placer
-from kube32_sim.features.preview.printer import build_document
-from kube32_sim.features.preview.profiles import PROFILES
-from kube32_sim.features.preview.sandbox import SandboxFactory
-from kube32_sim.features.preview.simulator import open_simulator
 from kube32_sim.options.values import ConfigDocument
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.storage.gc_pause import pause_gc

@@ -11,9 +11,9 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.features.preview.placements import CandidatePod, ClusterState
-from kube32_sim.features.preview.placer import create_placer
-from kube32_sim.features.preview.profiles import create_simulation
+from kube32_sim.features.preview.results import CandidatePod, ClusterState
+from kube32_sim.features.preview.scheduling.placer import create_placer
+from kube32_sim.features.preview.scheduling.profiles import create_simulation
 from kube32_sim.kubelet import addresses
 from kube32_sim.kubelet.admission import Rejection, ResourceGrant, create_ledger
 from kube32_sim.kubelet.cached_pod import CachedPod

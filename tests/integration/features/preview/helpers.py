@@ -8,9 +8,9 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Resource
 from kube32_sim.client.manifests import Manifest, parse_manifests
 from kube32_sim.cluster.sandbox import PreviewSandbox
-from kube32_sim.features.preview.engine import predict
-from kube32_sim.features.preview.placements import ClusterState, Prediction
-from kube32_sim.features.preview.simulator import open_simulator
+from kube32_sim.features.preview.cluster_copy.running import open_simulator
+from kube32_sim.features.preview.questions.apply.prediction import predict
+from kube32_sim.features.preview.results import ClusterState, Prediction
 from tests.support import objects
 from tests.support.objects import with_kind
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import random
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.features.preview.capacity import Template
-from kube32_sim.features.preview.placements import CandidatePod, ClusterState
+from kube32_sim.features.preview.questions.how_many.capacity import Template
+from kube32_sim.features.preview.results import CandidatePod, ClusterState
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"

@@ -16,8 +16,8 @@ from kube32_sim import Cluster, ServeOptions
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS, Resource
-from kube32_sim.features.preview.printer import build_document
-from kube32_sim.features.preview.state import read_cluster
+from kube32_sim.features.preview.output.placements import build_document
+from kube32_sim.features.preview.source.reading import read_cluster
 from tests.integration.features.preview.helpers import PREVIEWS, preview, simulate, to_manifests
 from tests.integration.features.preview.random_cluster import ONLY_SCHEDULER, RandomCluster, unschedulable_message
 from tests.support import objects
@@ -143,7 +143,8 @@ async def test_translation_cache_tracks_cluster_changes(seed: int) -> None:
 
 
 async def test_translation_cache_is_dropped_above_size_limit(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    from kube32_sim.features.preview import live, resource
+    from kube32_sim.features.preview import resource
+    from kube32_sim.features.preview.source import live
 
     created = []
     monkeypatch.setattr(resource, "TranslationCache", lambda: created.append(1) or live.TranslationCache())

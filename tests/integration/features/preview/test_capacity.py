@@ -4,10 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.features.preview.capacity import MAX_PODS, CapacityEstimate, CapacityPlanner, Template
-from kube32_sim.features.preview.explain import would_run
-from kube32_sim.features.preview.placements import CandidatePod, ClusterState
-from kube32_sim.features.preview.placer import create_placer
+from kube32_sim.features.preview.questions.explain.explanation import would_run
+from kube32_sim.features.preview.questions.how_many.capacity import (
+    MAX_PODS,
+    CapacityEstimate,
+    CapacityPlanner,
+    Template,
+)
+from kube32_sim.features.preview.results import CandidatePod, ClusterState
+from kube32_sim.features.preview.scheduling.placer import create_placer
 from tests.integration.features.preview.random_states import StateGenerator, template
 
 PROFILES = ("kube32", "kestrel")

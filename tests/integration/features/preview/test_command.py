@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from kube32_sim.cli import main
-from kube32_sim.features.preview import placer
+from kube32_sim.features.preview.scheduling import placer
 from kube32_sim.kestrel.operations import count_steps
 from tests.support.servers import CLONE, command_environment, running_server
 from tests.support.waiting import WAIT_TIMEOUT

@@ -8,11 +8,11 @@ from collections import Counter
 import pytest
 
 from kube32_sim.apimachinery import quantity
-from kube32_sim.features.preview import explain
-from kube32_sim.features.preview.explain import Explanation, apply_changes, would_run
-from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
-from kube32_sim.features.preview.placer import create_placer
-from kube32_sim.features.preview.pod_changes import CHANGE_KINDS
+from kube32_sim.features.preview.questions.explain import explanation as explain
+from kube32_sim.features.preview.questions.explain.explanation import Explanation, apply_changes, would_run
+from kube32_sim.features.preview.questions.explain.pod_changes import CHANGE_KINDS
+from kube32_sim.features.preview.results import CandidatePod, ClusterState, PreviewError
+from kube32_sim.features.preview.scheduling.placer import create_placer
 from tests.integration.features.preview.random_states import StateGenerator
 
 PROFILES = ("kube32", "kestrel")

@@ -13,8 +13,8 @@ from kube32_sim import Cluster, ServeOptions
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, PODS
 from kube32_sim.client.manifests import Manifest
-from kube32_sim.features.preview.placements import Placement
-from kube32_sim.features.preview.state import read_cluster
+from kube32_sim.features.preview.results import Placement
+from kube32_sim.features.preview.source.reading import read_cluster
 from tests.integration.features.preview.helpers import simulate
 from tests.integration.features.preview.random_cluster import ONLY_SCHEDULER, RandomCluster, unschedulable_message
 from tests.support.seeds import seeds

@@ -5,8 +5,8 @@ from dataclasses import replace
 
 import pytest
 
-from kube32_sim.features.preview.placements import CandidatePod, ClusterState, NodeResult, PreviewError, Victim
-from kube32_sim.features.preview.placer import create_placer
+from kube32_sim.features.preview.results import CandidatePod, ClusterState, NodeResult, PreviewError, Victim
+from kube32_sim.features.preview.scheduling.placer import create_placer
 from kube32_sim.kestrel import run
 from kube32_sim.kestrel.cluster import Cluster
 from kube32_sim.kestrel.specs import InvalidSpecError, parse_node, parse_pod

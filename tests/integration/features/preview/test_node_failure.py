@@ -7,13 +7,16 @@ from dataclasses import replace
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.features.preview.capacity import CapacityPlanner
-from kube32_sim.features.preview.explain import would_run
-from kube32_sim.features.preview.failure_search import NodeFailureAnalyzer, estimate_resilient_capacity
-from kube32_sim.features.preview.node_failure import find_failure_domains
-from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
-from kube32_sim.features.preview.placer import create_placer
-from kube32_sim.features.preview.profiles import create_simulation
+from kube32_sim.features.preview.questions.explain.explanation import would_run
+from kube32_sim.features.preview.questions.how_many.capacity import CapacityPlanner
+from kube32_sim.features.preview.questions.how_many.failure_search import (
+    NodeFailureAnalyzer,
+    estimate_resilient_capacity,
+)
+from kube32_sim.features.preview.questions.survive import find_failure_domains
+from kube32_sim.features.preview.results import CandidatePod, ClusterState, PreviewError
+from kube32_sim.features.preview.scheduling.placer import create_placer
+from kube32_sim.features.preview.scheduling.profiles import create_simulation
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kestrel.translation.objects import get_binding_sort_key
 from tests.integration.features.preview.random_states import StateGenerator, template

@@ -7,9 +7,9 @@ from dataclasses import replace
 import pytest
 import yaml
 
-from kube32_sim.features.preview import printer
-from kube32_sim.features.preview.placements import CandidatePod, NodeResult, Placement, Prediction, Victim
-from kube32_sim.features.preview.printer import OUTPUTS
+from kube32_sim.features.preview.output import placements as printer
+from kube32_sim.features.preview.output.placements import OUTPUTS
+from kube32_sim.features.preview.results import CandidatePod, NodeResult, Placement, Prediction, Victim
 
 SCORED = ("memory", "esp32.io/gpio")
 TAINT = NodeResult("s3", "node(s) had untolerated taint(s)", detail="board=s3:NoSchedule")

@@ -6,7 +6,7 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.client import DEPLOYMENTS, PODS, Resource
-from kube32_sim.features.preview.state import read_cluster
+from kube32_sim.features.preview.source.reading import read_cluster
 from tests.integration.features.preview.helpers import WEB, machine, nodes_of, preview, web
 from tests.support import objects
 from tests.support.objects import container, with_kind

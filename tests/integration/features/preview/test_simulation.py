@@ -10,10 +10,11 @@ from kube32_sim import Cluster
 from kube32_sim.cli import main
 from kube32_sim.client import DEPLOYMENTS, JOBS, Resource
 from kube32_sim.cluster.sandbox import PreviewSandbox
-from kube32_sim.features.preview import resource, simulator
-from kube32_sim.features.preview.apply import LAST_APPLIED
-from kube32_sim.features.preview.engine import predict
-from kube32_sim.features.preview.placements import ClusterState
+from kube32_sim.features.preview import resource
+from kube32_sim.features.preview.cluster_copy import running as simulator
+from kube32_sim.features.preview.questions.apply.manifests import LAST_APPLIED
+from kube32_sim.features.preview.questions.apply.prediction import predict
+from kube32_sim.features.preview.results import ClusterState
 from tests.integration.features.preview.helpers import (
     autoscaler,
     machine,

@@ -10,9 +10,9 @@ from kube32_sim import Cluster, ServeOptions
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES, PODS
 from kube32_sim.client.http import HttpClient
-from kube32_sim.features.preview.placements import PreviewError
-from kube32_sim.features.preview.profiles import create_simulation
-from kube32_sim.features.preview.state import read_cluster, read_file
+from kube32_sim.features.preview.results import PreviewError
+from kube32_sim.features.preview.scheduling.profiles import create_simulation
+from kube32_sim.features.preview.source.reading import read_cluster, read_file
 from tests.support import objects
 
 

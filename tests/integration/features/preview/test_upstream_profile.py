@@ -6,7 +6,7 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, EXPLANATIONS, JOBS, NODES, PODS
-from kube32_sim.features.preview.state import read_cluster
+from kube32_sim.features.preview.source.reading import read_cluster
 from tests.conformance.scheduler.results import RECORDED_CASES, cluster_objects, load_case
 from tests.integration.features.preview.helpers import HOSTNAME, WEB, machine, nodes_of, preview, web
 from tests.integration.features.preview.preview_objects import workload

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.features.preview.placements import CandidatePod, ClusterState, Placement, PreviewError
-from kube32_sim.features.preview.placer import create_placer
+from kube32_sim.features.preview.results import CandidatePod, ClusterState, Placement, PreviewError
+from kube32_sim.features.preview.scheduling.placer import create_placer
 from tests.support import objects
 
 TOPOLOGY_KEYS = {"node": "kubernetes.io/hostname", "zone": "topology.kubernetes.io/zone"}

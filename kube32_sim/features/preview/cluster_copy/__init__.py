@@ -1,0 +1,1 @@
+"""Run a temporary copy of the cluster with the real admission, controllers, scheduler and kubelets."""

@@ -1,0 +1,215 @@
+"""Record the pods that a simulation creates and deletes, and the scheduler's reasons for each decision."""
+
+from __future__ import annotations
+
+from collections import defaultdict, deque
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+
+from kube32_controllers.common.scheduler import Scheduler
+from kube32_controllers.common.util.pod_control import get_controller_ref
+from kube32_controllers.common.util.unbinding import is_daemon_pod
+from kube32_controllers.upstream.deployment.replica_sets import strip_hash_label
+
+from kube32_sim.apimachinery.group_resources import DEPLOYMENTS
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.client import PODS
+from kube32_sim.client.runtime.controller import Emit, Lister, ReconcileResult
+from kube32_sim.features.preview.results import CandidatePod, NodeResult, Placement, limit_results
+from kube32_sim.features.preview.scheduling.placer import NodeEvaluator, PluginEvaluator
+from kube32_sim.scheduler.cache import PodInfo
+from kube32_sim.scheduler.interface import SchedulingAlgorithm
+from kube32_sim.storage.interface import Store
+from kube32_sim.storage.objects import Event, StoredObject
+
+HOLD_INTERVAL = 10.0  # seconds
+
+Workload = tuple[str, str]  # a namespace, and a kind and name such as `Deployment/web` or `Pod/web`
+
+
+class ObservedScheduler(Scheduler):
+    """A scheduler that passes each pod to `on_attempt` before it decides.
+
+    While `only_daemon_pods` is set, other pending pods wait.
+    """
+
+    def __init__(self, algorithm: SchedulingAlgorithm, on_attempt: Callable[[JsonObject, PodInfo], None]) -> None:
+        super().__init__(algorithm)
+        self._on_attempt = on_attempt
+        self.only_daemon_pods = False
+
+    def bind_on_create(self, pod: JsonObject, now: str) -> list[Emit]:
+        if self.handles(pod):
+            self._on_attempt(pod, self.cache.read_incoming_pod(pod))
+        return super().bind_on_create(pod, now)
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        info = self.cache.waiting.get(key)
+        namespace, _, name = key.partition("/")
+        pod = lister.get(PODS, namespace, name)
+        if info is not None and pod is not None:
+            if self.only_daemon_pods and not is_daemon_pod(pod):
+                return ReconcileResult(requeue_at=now + HOLD_INTERVAL)
+            self._on_attempt(pod, info)
+        return super().reconcile(key, lister, now)
+
+
+def find_workload(store: Store, pod: JsonObject) -> Workload:
+    """Return the Deployment or other workload that controls a pod, or the pod itself."""
+    metadata = pod["metadata"]
+    reference = get_controller_ref(pod)
+    if reference is None:
+        return metadata["namespace"], f"Pod/{metadata.get('name', '')}"
+    if reference["kind"] == "ReplicaSet" and (replica_set := store.get_by_uid(reference["uid"])):
+        reference = get_controller_ref(replica_set.get_object()) or reference
+    return metadata["namespace"], f"{reference['kind']}/{reference['name']}"
+
+
+def has_old_template(store: Store, pod: JsonObject) -> bool:
+    """Return whether a pod belongs to a ReplicaSet that its Deployment is replacing."""
+    reference = get_controller_ref(pod)
+    replica_set = store.get_by_uid(reference["uid"]) if reference and reference["kind"] == "ReplicaSet" else None
+    deployment = store.get_by_uid(replica_set.owners[0]) if replica_set and replica_set.owners else None
+    if replica_set is None or deployment is None or deployment.group_resource != DEPLOYMENTS:
+        return False
+    spec = deployment.get_object()["spec"]
+    template = strip_hash_label(replica_set.get_object()["spec"]["template"])
+    return not spec.get("paused") and template != strip_hash_label(spec["template"])
+
+
+def list_workload_pods(store: Store, owner: StoredObject) -> list[StoredObject]:
+    """Return the pods that a workload owns directly or through ReplicaSets, by name. A pod is its own workload."""
+    if owner.group_resource == PODS.group_resource:
+        return [owner]
+    owned = [item for item in store.list_by_owner(owner.uid) if item.group_resource[1] in ("pods", "replicasets")]
+    return sorted((pod for item in owned for pod in list_workload_pods(store, item)), key=lambda pod: pod.key)
+
+
+@dataclass(slots=True)
+class SchedulingRecord:
+    """The details of the decision that gave a pod its node. `victims` holds the preempted pods."""
+
+    node: str
+    score: int | None
+    message: str
+    tied: tuple[str, ...] = ()
+    node_results: tuple[NodeResult, ...] = ()
+    omitted: int = 0
+    victims: Sequence[JsonObject] = ()
+
+
+@dataclass(slots=True)
+class PodRecord:
+    """A new pod. `admitted` is the pod as it was created, without the node that the scheduler chose."""
+
+    admitted: JsonObject
+    latest: StoredObject
+    workload: Workload
+    is_outdated: bool
+    is_deleted: bool = False
+
+
+@dataclass(slots=True)
+class ChangeLog:
+    """What has happened to pods since the log was created. Pods are identified by UID.
+
+    Attributes:
+        details: Record the result of every node, or of the best `limit` nodes if that is not 0.
+        created: The new pods, in order.
+        deleted: The pods whose deletion has started, in order.
+        refusals: The first reason why each standalone pod got no node, if pods are scheduled on creation.
+        preemptors: The `namespace/name` of the pod that preempted each victim.
+        replacements: The pod that replaces each victim or failed pod.
+        failed_creates: The error of each controller whose latest attempt to create a pod or claim failed.
+        delayed_by_quota: The workloads that created a pod after a quota had denied one.
+        pod_warnings: The latest Warning event of each pod's kubelet.
+    """
+
+    store: Store
+    algorithm: SchedulingAlgorithm
+    details: bool = False
+    limit: int = 0
+    created: dict[str, PodRecord] = field(default_factory=dict)
+    deleted: dict[str, JsonObject] = field(default_factory=dict)
+    decisions: dict[str, SchedulingRecord] = field(default_factory=dict)
+    refusals: dict[str, SchedulingRecord] = field(default_factory=dict)
+    preemptors: dict[str, str] = field(default_factory=dict)
+    replacements: dict[str, str] = field(default_factory=dict)
+    failed_creates: dict[str, str] = field(default_factory=dict)
+    delayed_by_quota: dict[Workload, None] = field(default_factory=dict)
+    pod_warnings: dict[str, str] = field(default_factory=dict)
+    _attempted: set[str] = field(default_factory=set)
+    _unreplaced: dict[Workload, deque[str]] = field(default_factory=lambda: defaultdict(deque))
+    _evaluator: NodeEvaluator | None = None
+
+    def record(self, emit: Emit) -> None:
+        """Handle an event of a controller."""
+        if emit.reason == "FailedCreate":
+            self.failed_creates[emit.involved_object.get("uid", "")] = emit.message
+
+    def observe_pod(self, event: Event) -> None:
+        stored = event.stored
+        if event.type == "ADDED":
+            self._add(stored)
+            return
+        is_deleted = event.type == "DELETED" or stored.deleting
+        if is_deleted:
+            self.deleted.setdefault(stored.uid, stored.get_object())
+        if record := self.created.get(stored.uid):
+            record.latest = stored
+            record.is_deleted = is_deleted
+
+    def note_failure(self, pod: JsonObject) -> None:
+        """Let a failed pod stand for the pods with which its controller replaces it."""
+        self._unreplaced[find_workload(self.store, pod)].append(pod["metadata"]["uid"])
+
+    def _add(self, stored: StoredObject) -> None:
+        pod = stored.get_object()
+        if stored.uid in self._attempted:  # It was bound while it was created.
+            pod = {**pod, "spec": {name: value for name, value in pod["spec"].items() if name != "nodeName"}}
+        workload = find_workload(self.store, pod)
+        self.created[stored.uid] = PodRecord(pod, stored, workload, has_old_template(self.store, pod))
+        if victims := self._unreplaced.get(workload):
+            self.replacements[victims.popleft()] = stored.uid
+        for owner in stored.owners:
+            if "exceeded quota" in self.failed_creates.pop(owner, ""):
+                self.delayed_by_quota[workload] = None
+
+    def observe_attempt(self, pod: JsonObject, info: PodInfo) -> None:
+        """Record the decision that the scheduler is about to make."""
+        is_first = info.uid not in self._attempted
+        self._attempted.add(info.uid)
+        earlier = self.decisions.get(info.uid)
+        if earlier is not None and earlier.victims:
+            return  # The decision to preempt explains the placement.
+        decision = self.algorithm.schedule(info)
+        if not decision.node and not decision.victims:
+            # Its creator gets this reason in the response. Boards report other amounts once earlier pods have started.
+            if is_first and not self.algorithm.event_driven and get_controller_ref(pod) is None:
+                self.refusals[info.uid] = self.evaluate(pod, info, "", None, decision.message)
+            return
+        record = self.evaluate(pod, info, decision.node or decision.nominated, decision.score, decision.message)
+        victims = (self.store.get(PODS.group_resource, key) for key in decision.victims)
+        record.victims = [victim.get_object() for victim in victims if victim is not None]
+        self.decisions[info.uid] = record
+        for victim in record.victims:
+            uid = victim["metadata"]["uid"]
+            if uid not in self.preemptors and not is_terminating(victim):
+                self.preemptors[uid] = f"{pod['metadata']['namespace']}/{pod['metadata']['name']}"
+                self._unreplaced[find_workload(self.store, victim)].append(uid)
+
+    def evaluate(self, pod: JsonObject, info: PodInfo, node: str, score: int | None, message: str) -> SchedulingRecord:
+        """Describe a decision, including the result of each node in the scheduler's current state."""
+        spec = info.requirements.spec
+        record = SchedulingRecord(node, score, message)
+        if score is not None and len(tied := self.algorithm.list_nodes_with_score(spec, score)) > 1:
+            record.tied = tuple(tied)
+        if self.details and not self.algorithm.find_unsupported_reason(info):
+            if self._evaluator is None:
+                self._evaluator = (PluginEvaluator if self.algorithm.event_driven else NodeEvaluator)(self.algorithm)
+            full = Placement(CandidatePod(pod), node, score, message, node_results=self._evaluator.evaluate(spec))
+            limited = limit_results(full, self.limit)
+            record.node_results = limited.node_results
+            record.omitted = limited.omitted
+        return record

@@ -1,0 +1,400 @@
+"""Write a cluster's objects directly into the store of a sandbox, and stand in for those that could not be read."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+
+import orjson
+
+from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.meta import get_conditions, get_name, get_nested
+from kube32_sim.apimachinery.meta import get_object_key as get_store_key
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apimachinery.util.clock import EPOCH, format_rfc3339, parse_optional_time, yield_to_loop
+from kube32_sim.apis import conversion
+from kube32_sim.apis.core.node_state import reports_free_resources
+from kube32_sim.apis.core.pod.state import is_finished, is_terminating
+from kube32_sim.apis.core.quota_usage import find_group_resource
+from kube32_sim.apis.sim.annotations import FAULT
+from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.preview.cluster_copy.control_plane import Sandbox
+from kube32_sim.features.preview.cluster_copy.owners import Objects, WorkloadKey, adopt_pods
+from kube32_sim.features.preview.results import ClusterState, PreviewError, get_object_key
+from kube32_sim.features.preview.scheduling.boards import get_revision
+from kube32_sim.features.preview.source.decoding import NODE, POD, RESOURCE_TYPES, decode_existing
+from kube32_sim.features.preview.source.kinds import CRD_KIND, WORKLOAD_KINDS, get_kind_key
+from kube32_sim.features.preview.source.references import Reference, find_pod_spec, iter_references
+from kube32_sim.scheduler.cache import SchedulerCache
+from kube32_sim.scheduler.kestrel.translation.objects import get_binding_sort_key
+from kube32_sim.storage.memory import MemoryStore
+from kube32_sim.storage.objects import StoredObject, encode_object
+
+YIELD_EVERY = 256  # objects loaded between yields to the event loop, which may belong to a server
+# A manifest can fix a missing ConfigMap. No other reason for waiting is simulated.
+_SIMULATED_WAITS = ("ContainerCreating", "PodInitializing", "CreateContainerConfigError")
+_ALWAYS_ACTIVE_KINDS = ("Namespace", "PodDisruptionBudget")
+_ASSUMED_KINDS = ("Namespace", "ServiceAccount", "ConfigMap", "Secret", "RuntimeClass")
+
+
+@dataclass(slots=True)
+class LoadedState:
+    """What the simulation must know about the loaded objects.
+
+    Attributes:
+        active: The keys of the objects that controllers still have to act on, by resource.
+        indexed_pods: The keys of the pods for which `is_indexed_pod` is true.
+        frozen_pods: The node of each pod, by UID, that keeps its status until it is deleted or leaves that node.
+        down_nodes: Names of the nodes that are not Ready, and therefore get no kubelet.
+        unhealthy_nodes: These nodes and those under pressure. Their taints must stay, whatever a kubelet reports.
+        unknown_owners: UIDs of owners that were not loaded.
+    """
+
+    active: dict[GroupResource, dict[str, None]] = field(default_factory=lambda: defaultdict(dict))
+    indexed_pods: dict[str, None] = field(default_factory=dict)
+    frozen_pods: dict[str, str] = field(default_factory=dict)
+    down_nodes: set[str] = field(default_factory=set)
+    unhealthy_nodes: set[str] = field(default_factory=set)
+    unknown_owners: set[str] = field(default_factory=set)
+    warnings: list[str] = field(default_factory=list)
+
+
+def find_start_time(state: ClusterState) -> float:
+    """Return a Unix time just after the state was read. It depends only on the state, so previews are reproducible."""
+    times = [pod["metadata"].get("creationTimestamp") or "" for pod in state.pods]
+    times += [condition.get("lastHeartbeatTime") or "" for node in state.nodes for condition in get_conditions(node)]
+    return (parse_optional_time(max(times, default="")) or EPOCH) + 60.0
+
+
+def without_conversion_webhook(crd: JsonObject) -> JsonObject:
+    if get_nested(crd, "spec.conversion.strategy") != "Webhook":
+        return crd
+    return {**crd, "spec": {**crd["spec"], "conversion": {"strategy": "None"}}}
+
+
+def remove_deadline(job: JsonObject) -> bool:
+    """Let a Job keep running however much time a simulation takes, and return whether it had a deadline."""
+    has_deadline = "activeDeadlineSeconds" in job["spec"]
+    job["spec"] = {name: value for name, value in job["spec"].items() if name != "activeDeadlineSeconds"}
+    return has_deadline
+
+
+def is_indexed_pod(pod: JsonObject) -> bool:
+    """Return whether a controller may index a pod: to adopt it, or to know who uses a volume or device."""
+    spec = pod["spec"]
+    has_claims = any("persistentVolumeClaim" in item or "ephemeral" in item for item in spec.get("volumes") or ())
+    return has_claims or "resourceClaims" in spec or not pod["metadata"].get("ownerReferences")
+
+
+def assume_ready(node: JsonObject) -> JsonObject:
+    """Return a handwritten Node with a Ready condition, unless it has one."""
+    conditions = get_conditions(node)
+    if any(condition.get("type") == "Ready" for condition in conditions):
+        return node
+    status = {**(node.get("status") or {}), "conditions": [*conditions, {"type": "Ready", "status": "True"}]}
+    return {**node, "status": status}
+
+
+class StateLoader:
+    """Loader of one state. It bypasses admission, because the objects already exist, and does not modify them."""
+
+    def __init__(self, sandbox: Sandbox, state: ClusterState, *, upstream: bool) -> None:
+        self._sandbox = sandbox
+        self._registry = sandbox.registry
+        self._state = state
+        self._upstream = upstream
+        self._long_ago = format_rfc3339(sandbox.registry.clock.now() - 86400)
+        self._objects: Objects = defaultdict(dict)
+        self._uids: set[str] = set()
+        self._result = LoadedState()
+
+    async def load(self, manifests: Sequence[Manifest], cache: SchedulerCache) -> LoadedState:
+        """Load the state into the store and the scheduler's cache, ready for applying `manifests`."""
+        for crd in self._state.objects.get(CRD_KIND, ()):
+            self._collect(without_conversion_webhook(crd))
+        await self._store_kinds([CRD_KIND])
+        await self._sandbox.serve_custom_types()
+        for kind, objects in self._state.objects.items():
+            for obj in objects if kind != CRD_KIND else ():
+                self._collect(obj)
+        for node in self._state.nodes:
+            self._add("Node", self._complete_node(node))
+        for number, pod in enumerate(self._state.pods, 1):
+            self._add("Pod", self._complete_pod(pod))
+            if number % YIELD_EVERY == 0:
+                await yield_to_loop()
+        planned = dict(_iter_planned_workloads(manifests))
+        adopt_pods(self._objects, planned, replica_sets=self._upstream)
+        self._assume_references(manifests)
+        for job in self._objects["Job"].values():
+            remove_deadline(job)
+        for quota in self._objects["ResourceQuota"].values():
+            self._subtract_unseen_usage(quota)
+
+        await self._store_kinds([kind for kind in self._objects if kind not in (CRD_KIND, "Node", "Pod")])
+        await self._store_nodes_and_pods(cache)
+        store = self._registry.store
+        for kind, namespace, name in planned:  # Its controller must record the current revision before the update.
+            self._result.active[RESOURCE_TYPES[kind].group_resource][f"{namespace}/{name}"] = None
+        self._result.unknown_owners = {uid for uid in self._result.unknown_owners if store.get_by_uid(uid) is None}
+        await self._sandbox.bootstrap()
+        return self._result
+
+    def _find_type(self, obj: JsonObject) -> ResourceType | None:
+        group, _, version = obj["apiVersion"].rpartition("/")
+        resource_type = self._registry.table.get_by_kind(group, version, obj["kind"])
+        return resource_type if resource_type is not None and resource_type.is_stored else None
+
+    def _collect(self, obj: JsonObject) -> None:
+        resource_type = self._find_type(obj)
+        if resource_type is None or not obj["metadata"].get("name"):
+            return
+        kind = get_kind_key(obj["apiVersion"], obj["kind"])
+        type_meta = {"apiVersion": obj["apiVersion"], "kind": obj["kind"]}
+        namespace = obj["metadata"].get("namespace") or "default"
+        if kind not in RESOURCE_TYPES and resource_type.schema:  # The other kinds were decoded when they were read.
+            try:
+                obj = decode_existing(Manifest(obj, "the cluster", namespace), resource_type)[0]
+            except PreviewError as error:
+                self._result.warnings += [f"{line}; the object is ignored" for line in str(error).splitlines()]
+                return
+        if resource_type.namespaced:
+            obj = {**obj, "metadata": {**obj["metadata"], "namespace": namespace}}
+        if kind in WORKLOAD_KINDS and not get_nested(obj, "spec.template.spec.containers"):
+            return  # A controller could not use it.
+        if kind == "Job" and "selector" not in obj["spec"]:  # It is handwritten.
+            selector = {"matchLabels": {"job-name": get_name(obj)}}
+            template = obj["spec"]["template"]
+            labels = (get_nested(template, "metadata.labels") or {}) | selector["matchLabels"]
+            metadata = {**template.get("metadata", {}), "labels": labels}
+            spec = {**obj["spec"], "manualSelector": True, "selector": selector}
+            obj = {**obj, "spec": {**spec, "template": {**template, "metadata": metadata}}}
+        self._add(kind, {**conversion.to_storage_version(resource_type, obj), **type_meta})
+
+    def _add(self, kind: str, obj: JsonObject) -> None:
+        """Add a copy of an object that has its own metadata, with the fields that every stored object has."""
+        metadata = dict(obj["metadata"])
+        metadata.pop("managedFields", None)
+        if not metadata.get("uid") or metadata["uid"] in self._uids:
+            metadata["uid"] = self._registry.ids.generate_uid()
+        self._uids.add(metadata["uid"])
+        metadata.setdefault("creationTimestamp", self._long_ago)
+        if kind in WORKLOAD_KINDS:
+            metadata.setdefault("generation", 1)
+        references = metadata.get("ownerReferences")
+        if references and not all("uid" in item and "name" in item for item in references):
+            defaults = {"apiVersion": "apps/v1", "kind": "", "name": "unknown", "uid": "unknown"}
+            metadata["ownerReferences"] = [{**defaults, **item} for item in references]
+        self._objects[kind][get_object_key(obj)] = {**obj, "metadata": metadata}
+
+    def _complete_node(self, node: JsonObject) -> JsonObject:
+        status = node.get("status") or {}
+        # A board's kubelet changes its allocatable resources, so they cannot stand in for a missing capacity.
+        node = {
+            "spec": {},
+            **node,
+            "status": {**status, "capacity": status.get("capacity") or status.get("allocatable", {})},
+        }
+        if self._upstream:
+            node = assume_ready(node)
+        is_ready = any((item.get("type"), item.get("status")) == ("Ready", "True") for item in get_conditions(node))
+        if not is_ready or FAULT in (node["metadata"].get("annotations") or ()):
+            self._result.down_nodes.add(get_name(node))
+        taints = (taint.get("key", "") for taint in node["spec"].get("taints") or ())
+        if not is_ready or any(key.endswith(("-pressure", "/network-unavailable")) for key in taints):
+            self._result.unhealthy_nodes.add(get_name(node))
+        return node
+
+    def _complete_pod(self, pod: JsonObject) -> JsonObject:
+        """Return a pod with the fields that a handwritten one may lack. A bound pod is assumed to be ready."""
+        spec = pod.get("spec") or {}
+        status = pod.get("status") or {}
+        if not spec.get("containers"):
+            spec = {**spec, "containers": [{"name": "main", "image": "unknown"}]}
+        if "priority" not in spec and (name := spec.get("priorityClassName")):
+            spec = {**spec, "priority": self._objects["PriorityClass"].get(("", name), {}).get("value", 0)}
+        if "phase" not in status:
+            # A board's report does not include a pod that has not started.
+            node = self._objects["Node"].get(("", spec.get("nodeName", "")))
+            status = {**status, "phase": "Running" if node and not reports_free_resources(node) else "Pending"}
+        if status["phase"] == "Running" and "conditions" not in status:
+            status = {
+                **status,
+                "conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": self._long_ago}],
+            }
+        return {**pod, "spec": spec, "status": status}
+
+    def _subtract_unseen_usage(self, quota: JsonObject) -> None:
+        """Lower a quota by the reported usage of kinds that were not read, which its controller would count as 0."""
+        namespace = quota["metadata"]["namespace"]
+        hard = dict(get_nested(quota, "spec.hard") or {})
+        for name, used in (get_nested(quota, "status.used") or {}).items():
+            group_resource = find_group_resource(name)
+            if name not in hard or group_resource is None or not self._registry.table.serves(group_resource):
+                continue
+            counted = self._registry.table.get_by_group_resource(group_resource)
+            is_listed = self._state.has_listed(get_kind_key(counted.api_version, counted.kind), namespace)
+            if not is_listed and not (counted.kind == "Pod" and self._state.pods):
+                hard[name] = quantity.subtract(quantity.parse(hard[name]), quantity.parse(used)).text
+        if hard:
+            quota["spec"] = {**quota["spec"], "hard": hard}
+
+    def _assume_references(self, manifests: Sequence[Manifest]) -> None:
+        """Add empty objects for what workloads need, if the state cannot tell whether it exists."""
+        declared = {(manifest.kind, manifest.name) for manifest in manifests}
+        for namespace in dict.fromkeys(key[0] for objects in self._objects.values() for key in objects if key[0]):
+            if ("", namespace) not in self._objects["Namespace"]:
+                self._assume("", Reference("Namespace", namespace))
+        for manifest in manifests:
+            spec = find_pod_spec(manifest.obj)
+            references = list(iter_references(spec))
+            resource_type = self._find_type(manifest.obj)
+            if manifest.namespace != "default" and (resource_type is None or resource_type.namespaced):
+                references.append(Reference("Namespace", manifest.namespace))
+            if spec.get("volumes") or get_nested(manifest.obj, "spec.volumeClaimTemplates") or _is_claim(manifest):
+                self._warn_about_storage_classes(manifest, declared)
+            for reference in references:
+                if reference[:2] not in declared and self._is_unknown(manifest.namespace, reference):
+                    self._result.warnings.append(_describe_assumption(manifest, reference))
+                    self._assume(manifest.namespace, reference)
+        # Existing workloads evidently have what they need.
+        for kind in WORKLOAD_KINDS:
+            for (namespace, _), workload in self._objects[kind].items():
+                for reference in iter_references(find_pod_spec(workload)):
+                    if self._is_unknown(namespace, reference):
+                        self._assume(namespace, reference)
+
+    def _warn_about_storage_classes(self, manifest: Manifest, declared: Iterable[tuple[str, str]]) -> None:
+        creates_claims = _is_claim(manifest) or b'"volumeClaimTemplate' in orjson.dumps(manifest.obj, default=str)
+        has_class = self._state.has_listed("StorageClass") or any(kind == "StorageClass" for kind, _ in declared)
+        if creates_claims and not has_class:
+            self._result.warnings.append(
+                f"{manifest.display_name}: no StorageClass was found, so no volume can be provisioned; "
+                "add StorageClasses to the --nodes file"
+            )
+
+    def _get_key(self, namespace: str, reference: Reference) -> tuple[str, str]:
+        is_cluster_scoped = reference.kind in ("Namespace", "PriorityClass", "RuntimeClass")
+        return "" if is_cluster_scoped else namespace, reference.name
+
+    def _is_unknown(self, namespace: str, reference: Reference) -> bool:
+        if self._state.has_listed(reference.kind, namespace) or reference.name.startswith("system-"):
+            return False
+        existing = self._objects[reference.kind].get(self._get_key(namespace, reference))
+        return existing is None or bool(reference.keys and existing.get("isAssumed"))
+
+    def _assume(self, namespace: str, reference: Reference) -> None:
+        if reference.kind not in _ASSUMED_KINDS:
+            return
+        key = self._get_key(namespace, reference)
+        if key not in self._objects[reference.kind]:
+            metadata = {"name": reference.name, "namespace": key[0]} if key[0] else {"name": reference.name}
+            obj = {"apiVersion": reference.api_version, "kind": reference.kind, "metadata": metadata, "isAssumed": True}
+            if reference.kind == "Namespace":
+                metadata["labels"] = {"kubernetes.io/metadata.name": reference.name}  # type: ignore[assignment]
+                obj |= {"spec": {"finalizers": ["kubernetes"]}, "status": {"phase": "Active"}}
+            self._add(reference.kind, obj)
+        if reference.keys:
+            self._objects[reference.kind][key].setdefault("data", {}).update(dict.fromkeys(reference.keys, ""))
+
+    async def _store_kinds(self, kinds: Iterable[str]) -> None:
+        for kind in kinds:
+            for number, obj in enumerate(self._objects[kind].values(), 1):
+                resource_type = self._find_type(obj)
+                if resource_type is not None:
+                    stored = await self._store(resource_type, obj)
+                    if not _is_at_rest(kind, obj):
+                        self._result.active[stored.group_resource][stored.key] = None
+                if number % YIELD_EVERY == 0:
+                    await yield_to_loop()
+
+    async def _store_nodes_and_pods(self, cache: SchedulerCache) -> None:
+        pods = list(self._objects["Pod"].values())
+        if cache.model.load_order is not None:
+            pods.sort(key=get_binding_sort_key)
+        # The order of the revisions tells the scheduler which pods a board's latest report includes.
+        entries = [(POD, pod) for pod in pods] + [(NODE, node) for node in self._objects["Node"].values()]
+        entries.sort(key=lambda entry: get_revision(entry[1]))
+        revisions = {}
+        for number, (resource_type, obj) in enumerate(entries, 1):
+            stored = await self._store(resource_type, obj)
+            revisions[stored.uid] = stored.revision
+            if resource_type is POD and is_indexed_pod(obj):
+                self._result.indexed_pods[stored.key] = None
+            if resource_type is NODE:
+                cache.put_node(obj, stored.revision)
+            elif _is_frozen(obj):
+                self._result.frozen_pods[stored.uid] = obj["spec"]["nodeName"]
+            elif not is_finished(obj):
+                self._result.active[POD.group_resource][stored.key] = None
+            if number % YIELD_EVERY == 0:
+                await yield_to_loop()
+        for number, pod in enumerate(pods, 1):
+            cache.put_pod(pod, revisions[pod["metadata"]["uid"]])
+            if number % YIELD_EVERY == 0:
+                await yield_to_loop()
+
+    async def _store(self, resource_type: ResourceType, obj: JsonObject) -> StoredObject:
+        """Store an object in encoded form, which avoids compressing and caching thousands that are never read."""
+        store = self._registry.store
+        assert isinstance(store, MemoryStore)
+        content = {name: value for name, value in obj.items() if name not in ("apiVersion", "kind", "isAssumed")}
+        metadata = content["metadata"]
+        metadata.pop("resourceVersion", None)
+        values = store.get_bucket(resource_type.group_resource).read_field_values(content)
+        encoded = encode_object(content, metadata.get("labels") or {}, values, orjson.dumps)
+        self._result.unknown_owners.update(encoded.owners)
+        key = get_store_key(resource_type, metadata.get("namespace", ""), metadata["name"])
+        return (await store.create_encoded(resource_type.group_resource, key, encoded)).stored
+
+
+def _is_claim(manifest: Manifest) -> bool:
+    return manifest.kind == "PersistentVolumeClaim"
+
+
+def _describe_assumption(manifest: Manifest, reference: Reference) -> str:
+    assumption = "assuming that it exists" if reference.kind in _ASSUMED_KINDS else "assuming that it does not exist"
+    if reference.kind == "RuntimeClass":
+        assumption += " and has no overhead or scheduling constraints"
+    subject = f'{reference.kind} "{reference.name}"'
+    return f"{manifest.display_name}: {subject} was not found because that kind was not exported or read; {assumption}"
+
+
+def _iter_planned_workloads(manifests: Iterable[Manifest]) -> Iterator[tuple[WorkloadKey, JsonObject]]:
+    for manifest in manifests:
+        kind = get_kind_key(manifest.api_version, manifest.kind)
+        if kind in WORKLOAD_KINDS and manifest.obj["metadata"].get("name") and find_pod_spec(manifest.obj):
+            with suppress(PreviewError, ApiError):  # Applying the manifest reports the error.
+                obj = decode_existing(manifest, RESOURCE_TYPES[kind])[0]
+                type_meta = {"apiVersion": RESOURCE_TYPES[kind].api_version, "kind": kind}
+                yield (kind, manifest.namespace, manifest.name), {**obj, **type_meta}
+
+
+def _is_frozen(pod: JsonObject) -> bool:
+    """Return whether a pod has started, or waits for something that is not simulated, such as its image."""
+    status = pod["status"]
+    if not pod["spec"].get("nodeName") or is_terminating(pod):
+        return False
+    statuses = (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ()))
+    return status["phase"] == "Running" or any(
+        get_nested(item, "state.waiting.reason") not in _SIMULATED_WAITS for item in statuses
+    )
+
+
+def _is_at_rest(kind: str, obj: JsonObject) -> bool:
+    """Return whether an object's status shows that its controller has nothing to do."""
+    status = obj.get("status") or {}
+    if kind == "Job":
+        return bool(status.get("active") or status.get("conditions"))
+    if kind in WORKLOAD_KINDS:
+        desired = obj["spec"].get("replicas", status.get("desiredNumberScheduled"))
+        current = status.get("replicas", status.get("currentNumberScheduled"))
+        updated = status.get("updatedReplicas", status.get("updatedNumberScheduled", current))
+        return bool(status.get("observedGeneration") == obj["metadata"]["generation"] and desired == current == updated)
+    if kind in ("PersistentVolume", "PersistentVolumeClaim"):
+        return status.get("phase") == "Bound"
+    return kind not in _ALWAYS_ACTIVE_KINDS and (kind != "HorizontalPodAutoscaler" or bool(status))

@@ -1,0 +1,224 @@
+"""Complete the workloads of a state, so that the simulator's controllers adopt their pods instead of replacing them.
+
+An export often lacks ReplicaSets, ControllerRevisions or the workloads themselves, and every implementation computes
+template hashes differently.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from copy import deepcopy
+from typing import Any
+
+from kube32_controllers.common.util.pod_control import compute_template_hash, get_controller_ref
+from kube32_controllers.kube32.daemonset import compute_revision_hash
+from kube32_controllers.kube32.deployment import compute_pod_template_hash
+from kube32_controllers.kube32.workload_controller import has_hash
+from kube32_controllers.upstream.deployment.replica_sets import HASH_LABEL, compute_current_hash, strip_hash_label
+
+from kube32_sim.apimachinery.meta import get_labels, get_name, get_nested
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_active
+from kube32_sim.features.preview.results import get_object_key
+
+REVISION_LABEL = "controller-revision-hash"
+OUTDATED = "outdated"  # the hash of pods whose template is unknown
+
+WorkloadKey = tuple[str, str, str]  # kind, namespace, name
+Objects = dict[str, dict[tuple[str, str], JsonObject]]  # by kind, then by namespace and name
+
+
+def adopt_pods(objects: Objects, planned: Mapping[WorkloadKey, JsonObject], *, replica_sets: bool) -> None:
+    """Add missing owners and update the pods' owner references and hash labels, in place.
+
+    The metadata of the objects must not be shared, and must include a UID.
+
+    Args:
+        planned: The defaulted workloads of the manifests. One whose pods exist is assumed to exist too.
+        replica_sets: Deployments own their pods through ReplicaSets, as they do upstream.
+    """
+    with_history = {get_nested(get_controller_ref(obj), "uid") for obj in objects["ControllerRevision"].values()}
+    for key, pods in _group_by_workload(objects).items():
+        kind, namespace, name = key
+        workload = objects[kind].get((namespace, name))
+        if workload is None and key in planned:
+            workload = objects[kind][namespace, name] = _reconstruct(planned[key], pods)
+        if workload is None:
+            continue
+        if kind == "Deployment" and replica_sets:
+            _add_replica_sets(objects, workload, pods)
+            continue
+        has_revisions = replica_sets and workload["metadata"]["uid"] in with_history
+        if kind in ("Deployment", "DaemonSet", "StatefulSet") and not has_revisions:
+            _relabel(objects, workload, pods, upstream=replica_sets)
+        for pod in pods:
+            _set_controller(pod, workload)
+    for replica_set in objects["ReplicaSet"].values():
+        reference = get_controller_ref(replica_set) or {}
+        if deployment := objects["Deployment"].get((get_object_key(replica_set)[0], reference.get("name", ""))):
+            _set_controller(replica_set, deployment)
+
+
+def _group_by_workload(objects: Objects) -> dict[WorkloadKey, list[JsonObject]]:
+    groups = defaultdict(list)
+    for (namespace, _), pod in objects["Pod"].items():
+        reference = get_controller_ref(pod)
+        if reference is None or reference.get("apiVersion") not in ("apps/v1", "batch/v1", "v1"):
+            continue
+        kind = reference.get("kind", "")
+        name = reference.get("name", "")
+        if kind == "ReplicaSet":
+            replica_set = objects[kind].get((namespace, name))
+            parent = get_controller_ref(replica_set) if replica_set else None
+            suffix = f"-{get_labels(pod).get(HASH_LABEL)}"
+            if parent is not None and parent.get("kind") == "Deployment":
+                kind = "Deployment"
+                name = parent.get("name", "")
+            elif replica_set is None and name.endswith(suffix):
+                kind = "Deployment"
+                name = name.removesuffix(suffix)
+        if kind != "Node":
+            groups[kind, namespace, name].append(pod)
+    return groups
+
+
+def _reconstruct(planned: JsonObject, pods: Sequence[JsonObject]) -> JsonObject:
+    """Return the workload that presumably created `pods`: the planned one, with their number and template."""
+    workload = deepcopy(planned)
+    spec = workload["spec"]
+    if "replicas" in spec:
+        spec["replicas"] = sum(map(is_active, pods))
+    if not _matches_template(pods[0], workload) and workload["kind"] != "Job":
+        spec["template"] = _derive_template(pods[0], workload)
+    namespace, name = get_object_key(workload)
+    uid = f"assumed-{workload['kind']}-{namespace}-{name}"
+    workload["metadata"] = {"name": name, "namespace": namespace, "uid": uid, "generation": 1}
+    workload["metadata"]["creationTimestamp"] = pods[0]["metadata"]["creationTimestamp"]
+    if workload["kind"] == "Job":
+        spec |= {"manualSelector": True, "selector": {"matchLabels": get_labels(pods[0])}}
+        spec["template"]["metadata"] = {**spec["template"].get("metadata", {}), "labels": get_labels(pods[0])}
+    return workload
+
+
+def _derive_template(pod: JsonObject, workload: JsonObject) -> JsonObject:
+    template = workload["spec"]["template"]
+    added = {"nodeName", "hostname", "subdomain", "priority", "preemptionPolicy", "overhead", "ephemeralContainers"}
+    if workload["kind"] == "DaemonSet":
+        added |= {"affinity", "nodeSelector"}  # They pin the pod to its node.
+    spec = {name: value for name, value in pod["spec"].items() if name not in added}
+    spec |= {name: value for name, value in template["spec"].items() if name in added}
+    # The annotation makes the template differ even if the pod differs only in its metadata.
+    metadata = {"labels": get_labels(template), "annotations": {"sim.kube32.io/template": OUTDATED}}
+    return {"metadata": metadata, "spec": spec}
+
+
+def _add_replica_sets(objects: Objects, deployment: JsonObject, pods: Iterable[JsonObject]) -> None:
+    """Give every pod of a Deployment an existing ReplicaSet."""
+    namespace, name = get_object_key(deployment)
+    assumed: set[str] = set()
+    for pod in pods:
+        reference = get_controller_ref(pod) or {}
+        replica_set = objects["ReplicaSet"].get((namespace, reference.get("name", "")))
+        if reference.get("kind") != "ReplicaSet" or replica_set is None:
+            is_current = _is_current(objects, deployment, pod)
+            pod_hash = compute_current_hash(deployment) if is_current else OUTDATED
+            key = (namespace, f"{name}-{pod_hash}")
+            if key not in objects["ReplicaSet"]:
+                template = deployment["spec"]["template"] if is_current else _derive_template(pod, deployment)
+                objects["ReplicaSet"][key] = _build_replica_set(deployment, template, pod_hash)
+                assumed.add(pod_hash)
+            replica_set = objects["ReplicaSet"][key]
+            if pod_hash in assumed:
+                replica_set["spec"]["replicas"] += is_active(pod)
+            _set_label(pod, HASH_LABEL, pod_hash)
+        _set_controller(pod, replica_set)
+
+
+def _build_replica_set(deployment: JsonObject, template: JsonObject, pod_hash: str) -> JsonObject:
+    namespace, name = get_object_key(deployment)
+    labels = {**get_labels(template), HASH_LABEL: pod_hash}
+    selector = deployment["spec"].get("selector") or {}
+    metadata = {"name": f"{name}-{pod_hash}", "namespace": namespace, "labels": labels, "generation": 1}
+    metadata["creationTimestamp"] = deployment["metadata"]["creationTimestamp"]
+    replica_set = {
+        "apiVersion": "apps/v1",
+        "kind": "ReplicaSet",
+        "metadata": {**metadata, "uid": f"{deployment['metadata']['uid']}-{pod_hash}"},
+        "spec": {
+            "replicas": 0,
+            "selector": {**selector, "matchLabels": {**selector.get("matchLabels", {}), HASH_LABEL: pod_hash}},
+            "template": {**template, "metadata": {**template.get("metadata", {}), "labels": labels}},
+        },
+    }
+    _set_controller(replica_set, deployment)
+    return replica_set
+
+
+def _relabel(objects: Objects, workload: JsonObject, pods: Iterable[JsonObject], *, upstream: bool) -> None:
+    """Give the up-to-date pods of a workload the hash that the simulator's controller expects."""
+    label = HASH_LABEL if workload["kind"] == "Deployment" else REVISION_LABEL
+    pod_hash = compute_template_hash(workload["spec"]["template"])
+    if workload["kind"] == "StatefulSet":
+        pod_hash = f"{get_name(workload)}-{pod_hash}"
+    elif not upstream:
+        pod_hash = compute_pod_template_hash(workload) if label == HASH_LABEL else compute_revision_hash(workload)
+    for pod in pods:
+        if has_hash(pod, label, pod_hash):
+            continue
+        if _is_current(objects, workload, pod):
+            _set_label(pod, label, pod_hash)
+        elif label not in get_labels(pod):
+            _set_label(pod, label, OUTDATED)
+    if upstream and "status" in workload:
+        workload["status"] = {key: value for key, value in workload["status"].items() if key != "collisionCount"}
+
+
+def _is_current(objects: Objects, workload: JsonObject, pod: JsonObject) -> bool:
+    """Return whether a pod has its workload's template.
+
+    The first conclusive source decides: the pod's ReplicaSet, the workload's status, or the pod's fields.
+    """
+    template = workload["spec"]["template"]
+    reference = get_controller_ref(pod) or {}
+    replica_set = objects["ReplicaSet"].get((get_object_key(pod)[0], reference.get("name", "")))
+    if replica_set is not None and reference.get("kind") == "ReplicaSet":
+        return strip_hash_label(replica_set["spec"]["template"]) == strip_hash_label(template)
+    status = workload.get("status") or {}
+    if status.get("observedGeneration") == workload["metadata"].get("generation"):
+        if "updateRevision" in status:
+            return bool(get_labels(pod).get(REVISION_LABEL) == status["updateRevision"])
+        updated = status.get("updatedReplicas") or status.get("updatedNumberScheduled")
+        if updated and updated == status.get("replicas", status.get("currentNumberScheduled")):
+            return True
+    was_derived = get_nested(template, "metadata.annotations") == {"sim.kube32.io/template": OUTDATED}
+    return was_derived or _matches_template(pod, workload)
+
+
+def _matches_template(pod: JsonObject, workload: JsonObject) -> bool:
+    template = workload["spec"]["template"]
+    if workload["kind"] == "DaemonSet":  # The controller rewrites these fields.
+        template = {**template, "spec": {**template["spec"], "affinity": {}, "tolerations": []}}
+    return _is_superset(pod, template)
+
+
+def _is_superset(actual: Any, wanted: Any) -> bool:
+    """Return whether `actual` equals `wanted` except for additions, such as those that admission makes."""
+    if isinstance(wanted, dict):
+        return all(_is_superset((actual or {}).get(key), value) for key, value in wanted.items())
+    if isinstance(wanted, list) and all(isinstance(item, dict) for item in wanted):
+        return all(any(_is_superset(other, item) for other in actual or ()) for item in wanted)
+    return bool(actual == wanted)
+
+
+def _set_label(pod: JsonObject, label: str, value: str) -> None:
+    pod["metadata"]["labels"] = {**get_labels(pod), label: value}
+
+
+def _set_controller(obj: JsonObject, owner: JsonObject) -> None:
+    uid = owner["metadata"]["uid"]
+    old = get_controller_ref(obj)
+    if old is None or old.get("uid") != uid:
+        others = [reference for reference in obj["metadata"].get("ownerReferences") or () if reference is not old]
+        reference = {"apiVersion": owner["apiVersion"], "kind": owner["kind"], "name": get_name(owner), "uid": uid}
+        obj["metadata"]["ownerReferences"] = [{**reference, "controller": True, "blockOwnerDeletion": True}, *others]

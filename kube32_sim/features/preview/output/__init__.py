@@ -1,0 +1,1 @@
+"""Format the answers as tables, JSON or YAML."""

@@ -1,0 +1,306 @@
+"""Format the answers of --how-many, --survive, --drain and --nodes-needed as tables, JSON or YAML."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.terminal import (
+    escape_unprintable,
+    format_names,
+    format_noun_and_names,
+    format_table,
+    pluralize,
+)
+from kube32_sim.features.preview.output.placements import NONE, Row, render_document
+from kube32_sim.features.preview.questions.drain import DrainResult
+from kube32_sim.features.preview.questions.explain.pod_changes import format_quantity
+from kube32_sim.features.preview.questions.how_many.capacity import MAX_PODS, CapacityEstimate, ResourceUsage
+from kube32_sim.features.preview.questions.nodes_needed import NodesNeeded
+from kube32_sim.features.preview.questions.survive import DomainFailure, FailureAnalysis
+
+
+def render(profile: str, capacity: CapacityEstimate | None, analysis: FailureAnalysis | None, output: str) -> str:
+    """Render a capacity estimate, a node failure analysis or both as text with a trailing newline.
+
+    `output` is `table`, `wide`, `json` or `yaml`.
+    """
+    if output in ("json", "yaml"):
+        return render_document(build_document(profile, capacity, analysis), output)
+    wide = output == "wide"
+    blocks = [] if capacity is None else list(_format_capacity_sections(capacity, analysis, wide=wide))
+    if analysis is not None:
+        blocks += _format_failure_sections(analysis, capacity, wide=wide)
+    return "\n\n".join("\n".join(block) for block in blocks if block) + "\n"
+
+
+def render_drain(profile: str, drain: DrainResult, output: str) -> str:
+    """Render the result of `--drain` like `render`."""
+    status = {
+        "nodes": list(drain.nodes),
+        "completes": drain.completes,
+        "evicted": list(drain.evicted),
+        "blocked": [
+            {"pod": item.pod, "node": item.node, "podDisruptionBudget": item.budget or None, "message": item.message}
+            for item in drain.blocked
+        ],
+        "stranded": list(drain.stranded),
+    }
+    subject = f"The drain of {format_noun_and_names('node', drain.nodes)}"
+    outcome = "finishes" if drain.completes else "does not finish"
+    lines = [f"{subject} {outcome}: {pluralize(len(drain.evicted), 'pod')} would be evicted."]
+    if drain.stranded:
+        lines.append(
+            f"{pluralize(len(drain.stranded), 'pod')} would not run elsewhere: {format_names(drain.stranded)}."
+        )
+    lines = list(map(escape_unprintable, lines))
+    if drain.blocked:
+        rows = [(item.pod, item.node, item.message) for item in drain.blocked]
+        lines += ["", *format_table([("POD", "NODE", "BLOCKED BY"), *rows])]
+    return _render_status(profile, {"drain": status}, lines, output)
+
+
+def render_nodes_needed(profile: str, result: NodesNeeded, output: str) -> str:
+    """Render the result of `--nodes-needed` like `render`."""
+    total = sum(addition.count for addition in result.additions)
+    status = {
+        "fits": not result.unplaced,
+        "total": total,
+        "nodes": [
+            {"like": addition.like, "count": addition.count, "daemonSetPods": addition.daemon_pods}
+            for addition in result.additions
+        ],
+        "unplaced": list(result.unplaced),
+    }
+    if result.unplaced:
+        summary = f"More nodes like the existing ones would not help these pods: {format_names(result.unplaced)}."
+        if total:
+            summary += f" All other pods fit with {pluralize(total, 'more node')}."
+    elif total:
+        summary = f"All pods fit with {pluralize(total, 'more node')}."
+    else:
+        summary = "All pods fit: no more nodes are needed."
+    lines = [escape_unprintable(summary)]
+    if total:
+        rows = [(addition.like, str(addition.count), str(addition.daemon_pods)) for addition in result.additions]
+        lines += ["", *format_table([("LIKE NODE", "ADD", "DAEMONSET PODS"), *rows])]
+    return _render_status(profile, {"nodesNeeded": status}, lines, output)
+
+
+def _render_status(profile: str, status: JsonObject, lines: Sequence[str], output: str) -> str:
+    if output in ("json", "yaml"):
+        return render_document({**build_document(profile, None, None), "status": status}, output)
+    return "\n".join(lines) + "\n"
+
+
+def _format_capacity_sections(
+    capacity: CapacityEstimate, analysis: FailureAnalysis | None, *, wide: bool
+) -> Iterator[list[str]]:
+    yield [
+        *format_table([*_build_template_rows(capacity, analysis)]),
+        *map(escape_unprintable, _format_limiting_factor(capacity)),
+    ]
+    yield format_table([*_build_usage_rows(capacity)])
+    if wide:
+        if capacity.stop_reason is not None and capacity.stop_reason.reasons:
+            reasons = capacity.stop_reason.reasons.items()
+            yield format_table([("REASON", "NODES"), *((reason, str(count)) for reason, count in reasons)])
+        yield format_table([*_build_node_rows(capacity)])
+
+
+def _build_template_rows(capacity: CapacityEstimate, analysis: FailureAnalysis | None) -> Iterator[Row]:
+    mix = capacity.requested is not None
+    header = ["TEMPLATE", *(["REQUESTED", "FIT", "RATIO", "MAX AT RATIO"] if mix else ["MORE"])]
+    if analysis is not None:
+        header.append("SURVIVE")
+    yield header
+    for index, template in enumerate(capacity.templates):
+        row = [template.name]
+        if capacity.requested is not None:
+            row += [
+                str(number) for number in (capacity.requested[index], capacity.fits[index], capacity.per_round[index])
+            ]
+        row.append("no limit" if capacity.additional_pods is None else str(capacity.additional_pods[index]))
+        if analysis is not None:
+            number = NONE if analysis.rounds is None else str(analysis.rounds * capacity.per_round[index])
+            row.append("no limit" if analysis.unbounded else number)
+        yield row
+
+
+def _format_limiting_factor(capacity: CapacityEstimate) -> Iterator[str]:
+    if capacity.stop_reason is None:
+        consumes_nothing = all(usage.free_before == usage.free_after for usage in capacity.usage)
+        reason = (
+            f"these pods use no resource that the {capacity.profile} profile tracks"
+            if consumes_nothing
+            else "all pods fit"
+        )
+        yield f"No limit found: {reason} ({capacity.tried} tried; the search stops at {MAX_PODS} pods)."
+        return
+    factor, nodes = capacity.stop_reason.limiting_factor
+    mix = len(capacity.templates) > 1
+    suffix = f" for {capacity.stop_reason.template}" if mix else ""
+    if capacity.stop_reason.rejection:
+        yield f"Limiting factor{suffix}: {factor}."
+    elif capacity.stop_reason.shortages:
+        shortages = [
+            f"{resource} on {pluralize(count, 'node')}" for resource, count in capacity.stop_reason.shortages.items()
+        ]
+        yield f"Limiting factor{suffix}: insufficient {', '.join(shortages)}."
+    else:
+        yield f"Limiting factor{suffix}: {factor} ({pluralize(nodes, 'node')})."
+
+
+def _build_usage_rows(capacity: CapacityEstimate) -> Iterator[Row]:
+    yield "RESOURCE", "CAPACITY", "FREE NOW", "FREE AFTER", "USED"
+    for usage in capacity.usage:
+        if usage.resource in _select_relevant_resources(capacity):
+            amounts = (usage.capacity, usage.free_before, usage.free_after)
+            yield (
+                usage.resource,
+                *(format_quantity(usage.resource, amount) for amount in amounts),
+                f"{_compute_used_percent(usage)}%",
+            )
+
+
+def _select_relevant_resources(capacity: CapacityEstimate) -> list[str]:
+    """Return the resources that the new pods consume, or all available resources if they consume none."""
+    available = [usage for usage in capacity.usage if usage.capacity]
+    return [usage.resource for usage in available if usage.free_before != usage.free_after] or [
+        usage.resource for usage in available
+    ]
+
+
+def _compute_used_percent(usage: ResourceUsage) -> int:
+    return 100 * (usage.capacity - usage.free_after) // usage.capacity if usage.capacity else 0
+
+
+def _build_node_rows(capacity: CapacityEstimate) -> Iterator[Row]:
+    resources = _select_relevant_resources(capacity)
+    yield (
+        "NODE",
+        *(template.name.upper() for template in capacity.templates),
+        *(f"{resource.upper()}%" for resource in resources),
+    )
+    zeros = (0,) * len(capacity.templates)
+    for name, usages in capacity.by_node.items():
+        used = [
+            str(_compute_used_percent(usage)) if usage.capacity else "-"
+            for usage in usages
+            if usage.resource in resources
+        ]
+        yield name, *map(str, capacity.nodes.get(name, zeros)), *used
+
+
+def _format_failure_sections(
+    analysis: FailureAnalysis, capacity: CapacityEstimate | None, *, wide: bool
+) -> Iterator[list[str]]:
+    yield list(map(escape_unprintable, _format_failure_summary(analysis, capacity)))
+    if wide:
+        rows: list[Row] = [(analysis.domain_type.upper(), "MOVED", "STRANDED", "PODS WITHOUT A NODE")]
+        for failure in analysis.failures:
+            stranded = format_names(failure.stranded) or NONE
+            rows.append((failure.domain, str(failure.moved), str(len(failure.stranded)), stranded))
+        yield format_table(rows)
+
+
+def _format_failure_summary(analysis: FailureAnalysis, capacity: CapacityEstimate | None) -> Iterator[str]:
+    if analysis.unplaced:
+        yield f"Pods that do not fit even without a failure: {format_names(analysis.unplaced)}."
+    added = ""
+    if analysis.unbounded:
+        added = " with any number of additional pods"
+    elif capacity is not None and analysis.rounds is not None:
+        added = f" with {pluralize(analysis.rounds * sum(capacity.per_round), 'pod')} added"
+    if analysis.is_survivable:
+        yield f"The cluster survives the loss of any {analysis.domain_type}{added}: all pods fit on the other nodes."
+    else:
+        failed = sum(bool(failure.stranded) for failure in analysis.failures)
+        caveat = ", even without new pods" if capacity is not None else ""
+        yield f"{failed} of {len(analysis.failures)} {analysis.domain_type} failures would leave pods pending{caveat}."
+    if analysis.worst is not None:
+        yield _format_worst_case(analysis.worst, analysis)
+
+
+def _format_worst_case(failure: DomainFailure, analysis: FailureAnalysis) -> str:
+    if not failure.stranded:
+        return (
+            f"The worst case is {analysis.domain_type} {failure.domain}: {pluralize(failure.moved, 'pod')} would move."
+        )
+    prefix = "With more pods, the worst case is" if analysis.is_survivable else "The worst case is"
+    stranded = f"{len(failure.stranded)} of its {pluralize(failure.moved, 'pod')} would have no node"
+    return f"{prefix} {analysis.domain_type} {failure.domain}: {stranded} ({format_names(failure.stranded)})."
+
+
+def build_document(profile: str, capacity: CapacityEstimate | None, analysis: FailureAnalysis | None) -> JsonObject:
+    """Build the CapacityPreview object. Amounts are Kubernetes quantities."""
+    status: JsonObject = {}
+    if capacity is not None:
+        status["capacity"] = _serialize_capacity(capacity)
+    if analysis is not None:
+        status["survival"] = _serialize_analysis(analysis, capacity)
+    spec = {"profile": profile}
+    return {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "CapacityPreview", "spec": spec, "status": status}
+
+
+def _serialize_capacity(capacity: CapacityEstimate) -> JsonObject:
+    obj: JsonObject = {"bounded": capacity.rounds is not None, "rounds": capacity.rounds, "templates": []}
+    for index, template in enumerate(capacity.templates):
+        entry: JsonObject = {"name": template.name, "namespace": template.pod.namespace}
+        if capacity.requested is not None:
+            entry |= {"wanted": capacity.requested[index], "fit": capacity.fits[index]}
+        entry |= {
+            "perRound": capacity.per_round[index],
+            "more": None if capacity.additional_pods is None else capacity.additional_pods[index],
+        }
+        obj["templates"].append(entry)
+    if capacity.stop_reason is not None:
+        factor, nodes = capacity.stop_reason.limiting_factor
+        stop: JsonObject = {"template": capacity.stop_reason.template, "first": factor, "nodes": nodes}
+        if capacity.stop_reason.rejection:
+            stop["refusal"] = capacity.stop_reason.rejection
+        stop |= {"lacking": dict(capacity.stop_reason.shortages), "reasons": dict(capacity.stop_reason.reasons)}
+        obj["stop"] = stop
+    obj["usage"] = list(map(_serialize_usage, capacity.usage))
+    names = [template.name for template in capacity.templates]
+    zeros = (0,) * len(names)
+    obj["nodes"] = [
+        {
+            "name": name,
+            "pods": dict(zip(names, capacity.nodes.get(name, zeros), strict=True)),
+            "usage": [_serialize_usage(usage) for usage in usages if usage.capacity],
+        }
+        for name, usages in capacity.by_node.items()
+    ]
+    return obj
+
+
+def _serialize_usage(usage: ResourceUsage) -> JsonObject:
+    amounts = {"capacity": usage.capacity, "freeNow": usage.free_before, "freeThen": usage.free_after}
+    texts = {name: format_quantity(usage.resource, amount) for name, amount in amounts.items()}
+    return {"resource": usage.resource, **texts, "usedPercent": _compute_used_percent(usage)}
+
+
+def _serialize_analysis(analysis: FailureAnalysis, capacity: CapacityEstimate | None) -> JsonObject:
+    obj: JsonObject = {"of": analysis.domain_type, "survives": analysis.is_survivable}
+    if capacity is not None:
+        rounds = None if analysis.unbounded else analysis.rounds
+        obj |= {"bounded": not analysis.unbounded, "rounds": rounds}
+        obj["templates"] = [
+            {"name": template.name, "more": None if rounds is None else rounds * per_round}
+            for template, per_round in zip(capacity.templates, capacity.per_round, strict=True)
+        ]
+    if analysis.unplaced:
+        obj["unplaced"] = list(analysis.unplaced)
+    obj["worst"] = None if analysis.worst is None else _serialize_failure(analysis.worst)
+    obj["losses"] = list(map(_serialize_failure, analysis.failures))
+    return obj
+
+
+def _serialize_failure(failure: DomainFailure) -> JsonObject:
+    return {
+        "name": failure.domain,
+        "nodes": list(failure.nodes),
+        "moved": failure.moved,
+        "stranded": list(failure.stranded),
+    }

@@ -1,0 +1,104 @@
+"""Format the changes that would make a pod fit as a table, JSON or YAML."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from typing import Any
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_table
+from kube32_sim.features.preview.output.placements import NONE, Row, abbreviate_names, render_document
+from kube32_sim.features.preview.questions.explain.explanation import Explanation
+from kube32_sim.features.preview.questions.explain.pod_changes import ProposedChange
+from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
+
+_MAX_WIDTH = 40  # longer values are truncated in tables
+_NOT_TRIED = "Not tried: lowering a request by more than 90%, and changing objects other than pods and nodes."
+
+
+def render(explanation: Explanation, output: str) -> str:
+    """Render an explanation as `table`, `wide`, `json` or `yaml`, with a trailing newline."""
+    if output in ("json", "yaml"):
+        return render_document(build_document(explanation), output)
+    return "\n".join(_format_explanation(explanation, wide=output == "wide")) + "\n"
+
+
+def _format_explanation(explanation: Explanation, *, wide: bool) -> list[str]:
+    name = escape_unprintable(format_namespaced_name(explanation.placement.pod.obj))
+    if explanation.fits:
+        victims = [victim.pod for victim in explanation.placement.victims]
+        evicts = f", evicting {abbreviate_names(victims)}" if victims else ""
+        return [f"{name} fits on {explanation.placement.node}{evicts}.", *_format_headroom(explanation)]
+    lines = [f"{name} does not fit: {escape_unprintable(explanation.placement.note or explanation.placement.message)}"]
+    if not explanation.is_created:
+        return [*lines, "No changes were tried, because the pod would not be created."]
+    if explanation.changes:
+        return [*lines, "", *_format_changes(explanation.changes, wide=wide)]
+    if explanation.change_pair:
+        return [
+            *lines,
+            "No single change helps. The pod fits with both of these changes:",
+            "",
+            *_format_changes(explanation.change_pair, wide=wide),
+        ]
+    return [*lines, _NOT_TRIED, "No single change helps, and no pair of changes was found."]
+
+
+def _format_headroom(explanation: Explanation) -> list[str]:
+    if not explanation.limits:
+        return []
+    rows: list[Row] = [("RESOURCE", "REQUESTED", "FITS UP TO", "FIELD")]
+    rows += [(limit.resource, limit.current, limit.maximum, limit.field) for limit in explanation.limits]
+    return ["", *format_table(rows)]
+
+
+def _format_changes(changes: Sequence[ProposedChange], *, wide: bool) -> list[str]:
+    rows: list[Row] = [("CHANGE", "FROM", "TO", "FITS ON", *(["OBJECT", "FIELD"] if wide else []))]
+    for change in changes:
+        nodes = ", ".join(change.nodes) if wide else abbreviate_names(change.nodes)
+        if len(change.nodes) > 1 and not wide:
+            nodes = f"{len(change.nodes)} nodes: {nodes}"
+        if change.victims:
+            nodes += f", evicting {abbreviate_names(change.victims)}"
+        extra = [change.target, change.field or NONE] if wide else []
+        rows.append((change.text, _format_value(change.before), _format_value(change.after), nodes, *extra))
+    return format_table(rows)
+
+
+def _format_value(value: Any) -> str:
+    if value is None:
+        return NONE
+    text = value if isinstance(value, str) else json.dumps(value)
+    return text if len(text) <= _MAX_WIDTH else f"{text[: _MAX_WIDTH - 1]}…"
+
+
+def build_document(explanation: Explanation) -> JsonObject:
+    """Build the PlacementExplanation object with the pod's placement and the suggested changes."""
+    placement = explanation.placement
+    status: JsonObject = {"fits": explanation.fits, "node": placement.node or None, "message": placement.message}
+    if placement.note:
+        status["note"] = placement.note
+    if placement.victims:
+        status["victims"] = [victim.pod for victim in placement.victims]
+    if explanation.fits:
+        status["limits"] = [
+            {"field": limit.field, "resource": limit.resource, "now": limit.current, "most": limit.maximum}
+            for limit in explanation.limits
+        ]
+    else:
+        status["changes"] = list(map(_serialize_change, explanation.changes))
+        status["pair"] = list(map(_serialize_change, explanation.change_pair))
+    pod = placement.pod
+    spec = {"profile": explanation.profile, "pod": pod.name, "namespace": pod.namespace}
+    return {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "PlacementExplanation", "spec": spec, "status": status}
+
+
+def _serialize_change(change: ProposedChange) -> JsonObject:
+    obj: JsonObject = {"kind": change.kind, "object": change.target}
+    if change.field:
+        obj["field"] = change.field
+    obj |= {"from": change.before, "to": change.after, "nodes": list(change.nodes), "text": change.text}
+    if change.victims:
+        obj["victims"] = list(change.victims)
+    return obj

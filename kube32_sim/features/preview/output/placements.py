@@ -1,0 +1,232 @@
+"""Format placements as a table, a wide table with per-node results, JSON or YAML.
+
+Names and messages are untrusted. Tables escape unprintable characters, and JSON and YAML escape all non-ASCII.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Sequence
+from typing import Any
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_names, format_table, pluralize
+from kube32_sim.features.preview.results import NodeResult, Placement, Prediction, WorkloadOutcome
+
+OUTPUTS = ("table", "wide", "json", "yaml")
+NONE = "<none>"
+ASSIGNED_PREFIX = "Successfully assigned "  # such messages only repeat the other columns
+
+MAX_NAMES = 3  # names listed in a message before "and N more"
+
+Row = Sequence[str]
+
+
+def render(prediction: Prediction, profile: str, output: str) -> str:
+    """Render a preview in one of the `OUTPUTS` formats, with a trailing newline."""
+    if output in ("json", "yaml"):
+        return render_document(build_document(prediction, profile), output)
+    placements = prediction.placements
+    outcomes = prediction.outcomes
+    blocks = [_format_summary(placements)] if placements or not outcomes else []
+    if output == "wide":
+        blocks += map(_format_details, placements)
+    blocks.append(
+        "\n".join(escape_unprintable(f"{outcome.name}: {_describe_outcome(outcome)}") for outcome in outcomes)
+    )
+    return "\n\n".join(filter(None, blocks)) + "\n"
+
+
+def render_document(document: JsonObject, output: str) -> str:
+    """Render a document as `json` or `yaml`, with a trailing newline."""
+    return json.dumps(document, indent=4) + "\n" if output == "json" else _dump_yaml(document)
+
+
+def _describe_outcome(outcome: WorkloadOutcome) -> str:
+    text = f"{len(outcome.kept)} kept, {outcome.placed} placed, {len(outcome.deleted)} deleted"
+    if outcome.deleted:
+        text += f" ({abbreviate_names([pod['metadata']['name'] for pod in outcome.deleted])})"
+    return f"{text}; the rollout is stuck" if outcome.stuck else text
+
+
+def _serialize_outcome(outcome: WorkloadOutcome) -> JsonObject:
+    return {
+        "name": outcome.name,
+        "namespace": outcome.namespace,
+        "kept": [pod["metadata"]["name"] for pod in outcome.kept],
+        "deleted": [pod["metadata"]["name"] for pod in outcome.deleted],
+        "stuck": outcome.stuck,
+        "message": _describe_outcome(outcome),
+    }
+
+
+def _format_summary(placements: Sequence[Placement]) -> str:
+    """Format one row per pod. The namespace column appears only if the pods span several namespaces."""
+    rows = [("NAMESPACE", "POD", "NODE", "SCORE", "MESSAGE")]
+    for placement in placements:
+        pod = placement.pod
+        score = NONE if placement.score is None else str(placement.score)
+        rows.append((pod.namespace, pod.name, placement.node or NONE, score, _format_message(placement)))
+    show_namespace = len({placement.pod.namespace for placement in placements}) > 1
+    return "\n".join(format_table(rows if show_namespace else [row[1:] for row in rows]))
+
+
+def _dump_yaml(document: JsonObject) -> str:
+    """Serialize a document as block-style YAML, without sorting keys or folding lines."""
+    import yaml
+
+    dumper: Any = type("Dumper", (getattr(yaml, "CSafeDumper", yaml.SafeDumper),), {})
+    dumper.add_representer(str, _represent_string)
+    dumper.ignore_aliases = lambda self, data: True
+    text = yaml.dump(document, Dumper=dumper, sort_keys=False, default_flow_style=False, width=2**31 - 1)
+    return str(text)
+
+
+def _format_message(placement: Placement) -> str:
+    """Return the MESSAGE column: why the pod has no node, or any ties, evictions and notes."""
+    if not placement.node:
+        return placement.message
+    notes = [] if placement.message.startswith(ASSIGNED_PREFIX) else [placement.message.removesuffix(".")]
+    if placement.tied:
+        others = [name for name in placement.tied if name != placement.node]
+        notes.append(f"tied with {abbreviate_names(others)}, first by name")
+    if placement.victims:
+        victims = [
+            f"{victim.pod} ({f'to {victim.node}' if victim.node else victim.phase.lower()})"
+            for victim in placement.victims
+        ]
+        notes.append(f"evicts {len(victims)}: {abbreviate_names(victims)}")
+    return "; ".join(filter(None, [*notes, placement.note]))
+
+
+def abbreviate_names(names: Sequence[str]) -> str:
+    """Join names with commas. If there are more than four, list the first three and add "and N more"."""
+    return format_names(names, MAX_NAMES + 1 if len(names) == MAX_NAMES + 1 else MAX_NAMES)
+
+
+def _format_details(placement: Placement) -> str:
+    """Format a pod's node results and victims, marking the selected node with `*`.
+
+    Return "" if the placement has neither node results nor victims.
+    """
+    if not placement.node_results and not placement.victims:
+        return ""
+    pod = placement.pod
+    owner = f" ({pod.owner})" if pod.owner else ""
+    note = "" if placement.node or not placement.note else f" ({placement.note})"
+    lines = [escape_unprintable(f"{pod.namespace}/{pod.name}{owner}: {placement.node or 'no node'}{note}")]
+    if placement.node_results:
+        marks = [" ", *("*" if result.node == placement.node else " " for result in placement.node_results)]
+        lines += [
+            f"{mark} {line}" for mark, line in zip(marks, format_table(_build_result_rows(placement)), strict=True)
+        ]
+    if placement.omitted:
+        lines.append(f"  and {pluralize(placement.omitted, 'more node')}")
+    if placement.victims:
+        rows = [("EVICTED", "PRIORITY", "NODE")]
+        rows += [
+            (victim.pod, str(victim.priority), victim.node or f"<{victim.phase.lower()}>")
+            for victim in placement.victims
+        ]
+        lines += [f"  {line}" for line in format_table(rows)]
+    return "\n".join(lines)
+
+
+def _build_result_rows(placement: Placement) -> list[Row]:
+    """Return the header and one row per node, with a column for each scored resource and plugin."""
+    resources = list(dict.fromkeys(name for result in placement.node_results for name, _ in result.percentages))
+    plugins = list(dict.fromkeys(name for result in placement.node_results for name, _ in result.plugins))
+    rows: list[Row] = [("NODE", "SCORE", *plugins, *(f"{name.upper()}%" for name in resources), "REASON")]
+    for result in placement.node_results:
+        percentages = dict(result.percentages)
+        numbers = [result.score, *map(dict(result.plugins).get, plugins), *map(percentages.get, resources)]
+        texts = ["-" if number is None else str(number) for number in numbers]
+        rows.append((result.node, *texts, _format_reason(result, placement)))
+    return rows
+
+
+def _format_reason(result: NodeResult, placement: Placement) -> str:
+    """Return the REASON column: the failing filter, a tie-break or evictions."""
+    reasons = [": ".join(filter(None, (result.reason, result.detail)))]
+    chosen = result.node == placement.node
+    if result.node in placement.tied:
+        reasons.append(f"first by name of {len(placement.tied)} tied" if chosen else "tied")
+    if chosen and placement.note:
+        reasons.append(placement.note)
+    if chosen and placement.victims:
+        reasons.append(f"fits after evicting {pluralize(len(placement.victims), 'pod')}")
+    return "; ".join(filter(None, reasons))
+
+
+def build_document(prediction: Prediction, profile: str) -> JsonObject:
+    """Build the SchedulingPreview object. Do not modify it, because equal node results share one dict."""
+    cache = _ResultObjectCache()
+    status: JsonObject = {"placements": [_serialize_placement(placement, cache) for placement in prediction.placements]}
+    if prediction.outcomes:
+        status["workloads"] = list(map(_serialize_outcome, prediction.outcomes))
+    if warnings := [*prediction.rejections, *prediction.failures, *prediction.warnings]:
+        status["warnings"] = list(dict.fromkeys(warnings))
+    return {
+        "apiVersion": "sim.kube32.io/v1alpha1",
+        "kind": "SchedulingPreview",
+        "spec": {"profile": profile},
+        "status": status,
+    }
+
+
+class _ResultObjectCache(dict[int, JsonObject]):
+    """Serialized node results by object identity. Identical pods share most of their results."""
+
+    def serialize(self, result: NodeResult) -> JsonObject:
+        obj = self.get(id(result))
+        if obj is None:
+            obj = self[id(result)] = _serialize_node_result(result)
+        return obj
+
+
+def _serialize_placement(placement: Placement, cache: _ResultObjectCache) -> JsonObject:
+    """Serialize a placement. Empty optional fields are omitted, but `node` and `score` become null."""
+    pod = placement.pod
+    obj: JsonObject = {"pod": pod.name, "namespace": pod.namespace}
+    if pod.owner:
+        obj["owner"] = pod.owner
+    obj |= {"node": placement.node or None, "score": placement.score, "message": placement.message}
+    if placement.note:
+        obj["note"] = placement.note
+    if placement.tied:
+        obj["tieBreak"] = list(placement.tied)
+    if placement.victims:
+        obj["victims"] = [
+            {"pod": victim.pod, "priority": victim.priority, "node": victim.node or None}
+            | ({} if victim.node else {"phase": victim.phase})
+            for victim in placement.victims
+        ]
+    if placement.node_results:
+        obj["nodes"] = list(map(cache.serialize, placement.node_results))
+    if placement.omitted:
+        obj["nodesOmitted"] = placement.omitted
+    return obj
+
+
+def _serialize_node_result(result: NodeResult) -> JsonObject:
+    node, reason, score, percentages, detail, plugins = result
+    obj: JsonObject = {"name": node, "feasible": not reason, "reason": reason, "score": score}
+    if not reason:
+        obj["percentages"] = dict(percentages)
+    if plugins:
+        obj["plugins"] = dict(plugins)
+    if detail:
+        obj["detail"] = detail
+    return obj
+
+
+# PyYAML treats these as strings, but other parsers may read them as numbers or booleans.
+_AMBIGUOUS_SCALAR = re.compile(r"[-+]?[.0-9][-+.:\w]*|[yYnN]")
+
+
+def _represent_string(dumper: Any, text: str) -> Any:
+    """Represent a string, quoting ambiguous values and escaping lone surrogates, which YAML cannot encode."""
+    escaped = text.encode(errors="backslashreplace").decode()
+    style = "'" if _AMBIGUOUS_SCALAR.fullmatch(escaped) else None
+    return dumper.represent_scalar("tag:yaml.org,2002:str", escaped, style=style)

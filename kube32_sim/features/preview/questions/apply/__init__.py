@@ -1,0 +1,1 @@
+"""Answer `-f`: what would applying these manifests do?"""

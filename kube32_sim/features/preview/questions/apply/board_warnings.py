@@ -1,0 +1,64 @@
+"""Warn about previewed pods that are too large for any board, or that fit only without the runtime's overhead."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.terminal import format_names
+from kube32_sim.apis.core.pod.state import is_active, is_pending_or_waiting
+from kube32_sim.features.boards.hints import collect_hints
+from kube32_sim.features.preview.results import ClusterState, Placement, get_object_key
+from kube32_sim.features.preview.scheduling.boards import find_node_type
+from kube32_sim.kubelet.admission import RUNTIME_OVERHEAD, BoardLedger
+from kube32_sim.kubelet.node_types import KIB
+
+
+def collect_board_warnings(
+    state: ClusterState,
+    placements: Sequence[Placement],
+    get_node: Callable[[str], JsonObject | None],
+    pods_on: Callable[[str], Iterable[JsonObject]],
+) -> list[str]:
+    """Return the warnings for placements. `pods_on` lists a node's pods, with or without the placed ones."""
+    stuck = [placement.pod.obj for placement in placements if not placement.node or placement.note]
+    started = [(placement.node, placement.pod.obj) for placement in placements if placement.node and not placement.note]
+    hints = collect_hints(state.nodes, stuck, state.server_profile)
+    return [*hints, *collect_overhead_warnings(started, get_node, pods_on)]
+
+
+def collect_overhead_warnings(
+    placed: Iterable[tuple[str, JsonObject]],
+    get_node: Callable[[str], JsonObject | None],
+    pods_on: Callable[[str], Iterable[JsonObject]],
+) -> list[str]:
+    """Return a warning if the pods, which are paired with their nodes, fit only without the runtime's overhead."""
+    by_node: dict[str, list[JsonObject]] = {}
+    for node, pod in placed:
+        by_node.setdefault(node, []).append(pod)
+    full = [name for name, pods in by_node.items() if _lacks_room(get_node(name), pods, pods_on)]
+    if not full:
+        return []
+    return [
+        f"on real boards, not all of these pods would start on {format_names(full)}: each pod needs about "
+        f"{RUNTIME_OVERHEAD // KIB}Ki more for the Wasm runtime, which `serve --strict` counts"
+    ]
+
+
+def _lacks_room(
+    node: JsonObject | None, placed: Sequence[JsonObject], pods_on: Callable[[str], Iterable[JsonObject]]
+) -> bool:
+    """Return whether a node is a board whose memory is exceeded once each pod's overhead is counted."""
+    if node is None or (node_type := find_node_type(node)) is None or not node_type.reports_free_resources:
+        return False
+    placed_keys = set(map(get_object_key, placed))
+    running = [
+        pod
+        for pod in pods_on(node["metadata"]["name"])
+        if get_object_key(pod) not in placed_keys
+        and is_active(pod)
+        and not is_pending_or_waiting(pod.get("status") or {})
+    ]
+    ledger = BoardLedger(node_type, RUNTIME_OVERHEAD)
+    needed = sum(ledger.restore(pod).amounts["memory"] for pod in (*running, *placed))
+    return needed > node_type.compute_allocatable()["memory"]

@@ -1,0 +1,264 @@
+"""Apply manifests to a simulation as `kubectl apply` does, and arrange hooks as Helm and Argo CD do."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from typing import Any
+
+import orjson
+
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.meta import get_annotations, get_nested, get_object_key
+from kube32_sim.apimachinery.patch.strategic import DIRECTIVE, ORDER_PREFIX, PatchMeta, lookup_patch_meta
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.serializer import field_validation
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
+from kube32_sim.client import Resource
+from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.preview.cluster_copy.loading import assume_ready, without_conversion_webhook
+from kube32_sim.features.preview.cluster_copy.running import Simulator
+from kube32_sim.features.preview.results import PreviewError
+from kube32_sim.features.preview.source.decoding import decode_strictly, describe_unknown_kind, strip_server_fields
+from kube32_sim.features.preview.source.kinds import CRD_KIND, WORKLOAD_KINDS, is_custom_group
+from kube32_sim.storage.objects import StoredObject
+
+LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
+HELM_HOOK = "helm.sh/hook"
+ARGO_HOOK = "argocd.argoproj.io/hook"
+_HELM_RELEASE = "meta.helm.sh/release-name"
+_WEIGHT_ANNOTATIONS = ("helm.sh/hook-weight", "argocd.argoproj.io/sync-wave")
+# A controller prepares these for the objects that follow, before kubectl can send its next request.
+_PREPARED_KINDS = ("Namespace", "ResourceQuota", CRD_KIND)
+_POD_FIELDS = frozenset(("containers", "image", "replicas", "resources", "podTemplate"))
+
+
+@dataclass(frozen=True, slots=True)
+class Release:
+    """Manifests by phase. Each hook must finish before the next one starts."""
+
+    before: Sequence[Manifest]
+    main: Sequence[Manifest]
+    after: Sequence[Manifest]
+
+
+def _get_annotation(manifest: Manifest, name: str) -> str:
+    annotations = manifest.obj["metadata"].get("annotations")
+    return str(annotations.get(name) or "") if isinstance(annotations, dict) else ""
+
+
+def list_hook_events(manifest: Manifest) -> set[str]:
+    """Return the events on which a hook runs, such as `pre-install`. The set is empty for other manifests."""
+    text = _get_annotation(manifest, HELM_HOOK) or _get_annotation(manifest, ARGO_HOOK)
+    return {event.strip() for event in text.split(",")} - {""}
+
+
+def _get_hook_sort_key(manifest: Manifest) -> tuple[int, bool, str]:
+    weight = 0
+    for name in _WEIGHT_ANNOTATIONS:
+        with suppress(ValueError):
+            weight = int(_get_annotation(manifest, name))
+    # Helm installs ServiceAccounts and configuration before workloads.
+    return weight, manifest.kind in ("Pod", *WORKLOAD_KINDS), manifest.name
+
+
+def plan_release(manifests: Sequence[Manifest], *, is_upgrade: bool) -> Release:
+    """Sort manifests into phases. Hooks for other events, such as tests and deletions, are left out."""
+    operation = "upgrade" if is_upgrade else "install"
+
+    def select_hooks(*events: str) -> list[Manifest]:
+        return sorted((item for item in manifests if list_hook_events(item) & {*events}), key=_get_hook_sort_key)
+
+    return Release(
+        before=select_hooks(f"pre-{operation}", "PreSync"),
+        main=[item for item in manifests if list_hook_events(item) <= {"Sync", "crd-install"}],
+        after=select_hooks(f"post-{operation}", "PostSync"),
+    )
+
+
+class Applier:
+    """A client that applies manifests in order and, like kubectl, continues after an error.
+
+    Attributes:
+        applied: Each accepted manifest, with its object as it was stored.
+        rejections: One line per problem.
+    """
+
+    def __init__(self, simulator: Simulator) -> None:
+        self._simulator = simulator
+        self._client = simulator.client.with_identity("kubectl-client-side-apply")
+        self.applied: list[tuple[Manifest, JsonObject]] = []
+        self.rejections: list[str] = []
+        self.warnings: list[str] = []
+
+    def find_type(self, manifest: Manifest) -> ResourceType | None:
+        resource_type = self._simulator.registry.table.get_by_kind(manifest.group, manifest.version, manifest.kind)
+        return resource_type if resource_type is not None and resource_type.is_stored else None
+
+    def find_existing(self, manifest: Manifest) -> StoredObject | None:
+        resource_type = self.find_type(manifest)
+        if resource_type is None or not manifest.obj["metadata"].get("name"):
+            return None
+        key = get_object_key(resource_type, manifest.namespace, manifest.name)
+        return self._simulator.store.get(resource_type.group_resource, key)
+
+    async def delete_existing(self, manifest: Manifest) -> None:
+        """Delete the object that an earlier run of a hook left behind."""
+        resource_type = self.find_type(manifest)
+        if resource_type is not None and self.find_existing(manifest) is not None:
+            with suppress(ApiError):  # Applying the manifest then reports the conflict.
+                options = {"propagationPolicy": "Background"}
+                await self._client.delete(
+                    _to_resource(resource_type), manifest.namespace, manifest.name, options=options
+                )
+            await self._simulator.settle()
+
+    async def apply(self, manifests: Iterable[Manifest]) -> None:
+        for manifest in manifests:
+            self.warnings += [f"{manifest.source}: {text}" for text in manifest.warnings]
+            try:
+                await self._apply(manifest)
+            except PreviewError as error:
+                self.rejections += str(error).split("\n")
+            except ApiError as error:
+                self.rejections += [f"{manifest.display_name}: {text}" for text in _describe_error(error)]
+            if manifest.kind in _PREPARED_KINDS:
+                await self._simulator.catch_up()
+
+    async def _apply(self, manifest: Manifest) -> None:
+        resource_type = self.find_type(manifest)
+        self.warnings += self._iter_custom_resource_warnings(manifest, resource_type)
+        if resource_type is None:
+            if is_custom_group(manifest.group) and not self._simulator.state.has_listed(CRD_KIND):
+                return
+            raise PreviewError(f"{manifest.display_name}: {describe_unknown_kind(manifest)}")
+        obj = self._decode(manifest, resource_type)
+        resource = _to_resource(resource_type)
+        if self.find_existing(manifest) is None:
+            if manifest.kind == "Node":
+                obj = assume_ready(obj)
+            result = await self._client.create(resource, manifest.namespace, obj)
+        else:
+            current = await self._client.get(resource, manifest.namespace, manifest.name)
+            obj.pop("status", None)
+            patch = build_patch(self._find_original(manifest, current), obj, current, resource_type.schema or "")
+            kind = "strategic" if resource_type.schema else "merge"
+            result = await self._client.patch(resource, manifest.namespace, manifest.name, patch, kind=kind)
+        self.applied.append((manifest, result))
+
+    def _decode(self, manifest: Manifest, resource_type: ResourceType) -> JsonObject:
+        """Return the object to send. Raise PreviewError or ApiError for the fields that strict validation rejects."""
+        obj = strip_server_fields(manifest)
+        if resource_type.schema:
+            lenient = not self._simulator.is_upstream
+            decode_strictly(replace(manifest, obj=obj), resource_type, self.warnings, lenient=lenient)
+        else:
+            content = {name: value for name, value in obj.items() if name not in ("apiVersion", "kind")}
+            unknown = decode_custom_resource(orjson.loads(orjson.dumps(content)), manifest.kind, resource_type)[1]
+            if unknown:
+                raise PreviewError(f"{manifest.display_name}: {field_validation.format_unknown_field(unknown[0])}")
+        if resource_type.namespaced:
+            obj["metadata"]["namespace"] = manifest.namespace
+        else:
+            obj["metadata"].pop("namespace", None)
+        if manifest.kind == "Job" and "uid" in manifest.obj["metadata"] and get_nested(obj, "spec.selector"):
+            obj["spec"]["manualSelector"] = True  # The generated selector of an exported Job contains its old UID.
+        return without_conversion_webhook(obj) if manifest.kind == CRD_KIND else obj
+
+    def _find_original(self, manifest: Manifest, current: JsonObject) -> JsonObject:
+        """Return the previously applied manifest. Its fields are removed unless the new manifest has them."""
+        annotations = get_annotations(current)
+        with suppress(KeyError, orjson.JSONDecodeError):
+            if isinstance(original := orjson.loads(annotations[LAST_APPLIED]), dict):
+                return strip_server_fields(replace(manifest, obj={"metadata": {}, **original}))
+        # Helm keeps its manifests elsewhere, and a handwritten object is its own manifest.
+        is_handwritten = any(
+            "uid" not in obj["metadata"] and obj["metadata"]["name"] == manifest.name
+            for obj in self._simulator.state.objects.get(manifest.kind, ())
+        )
+        is_assumed = current["metadata"]["uid"].startswith("assumed-")
+        if manifest.kind in WORKLOAD_KINDS and (_HELM_RELEASE in annotations or is_handwritten or is_assumed):
+            template = current["spec"]["template"]
+            return {"spec": {"template": template if is_assumed else {"spec": template["spec"]}}}
+        return {}
+
+    def _iter_custom_resource_warnings(self, manifest: Manifest, resource_type: ResourceType | None) -> Iterator[str]:
+        if not is_custom_group(manifest.group):
+            return
+        state = self._simulator.state
+        if resource_type is None and not state.has_listed(CRD_KIND):
+            yield f"{manifest.display_name}: not checked, because its {CRD_KIND} was not exported or read"
+        if _has_any_key(manifest.obj.get("spec"), _POD_FIELDS):
+            yield f"{manifest.display_name}: its controller is not simulated, so any pods that it creates are ignored"
+        for crd in state.objects.get(CRD_KIND, ()) if resource_type is not None else ():
+            is_own = (
+                get_nested(crd, "spec.group") == manifest.group and get_nested(crd, "spec.names.kind") == manifest.kind
+            )
+            if is_own and without_conversion_webhook(crd) is not crd:
+                yield f"{manifest.display_name}: the conversion webhook of its {CRD_KIND} was not called"
+
+
+def _to_resource(resource_type: ResourceType) -> Resource:
+    return Resource(resource_type.group, resource_type.version, resource_type.plural)
+
+
+def _has_any_key(value: Any, keys: frozenset[str]) -> bool:
+    if isinstance(value, dict):
+        return not keys.isdisjoint(value) or any(_has_any_key(item, keys) for item in value.values())
+    return isinstance(value, list) and any(_has_any_key(item, keys) for item in value)
+
+
+def _describe_error(error: ApiError) -> list[str]:
+    """Return one message for each invalid field, or else the error's message."""
+    causes = (error.details or {}).get("causes") or ()
+    if error.reason == "Invalid" and causes and all(cause.get("field") for cause in causes):
+        return list(dict.fromkeys(f"{cause['field']}: {cause['message']}" for cause in causes))
+    return [error.message]
+
+
+def build_patch(original: Any, modified: JsonObject, current: Any, schema_key: str) -> JsonObject:
+    """Return the three-way patch of a client-side apply: set what `modified` has, and remove what only `original` has.
+
+    It is a strategic merge patch for the OpenAPI definition `schema_key`, or a JSON merge patch if that is "".
+    """
+    original = original if isinstance(original, dict) else {}
+    current = current if isinstance(current, dict) else {}
+    fields = lookup_patch_meta(schema_key) if schema_key else {}
+    patch: JsonObject = {name: None for name in original if name not in modified}
+    for name, value in modified.items():
+        meta = fields.get(name, PatchMeta())
+        before = original.get(name)
+        if name == "strategy" and value != before and isinstance(value, dict) and value and meta.key:
+            # A strategy is a union, so kubectl also removes the members that the server defaulted.
+            before = {**dict.fromkeys(current.get(name) or ()), **(before if isinstance(before, dict) else {})}
+        if isinstance(value, dict) and not meta.replace:
+            patch[name] = build_patch(before, value, current.get(name), meta.key)
+        elif isinstance(value, list) and meta.merge_key and all(_has_key(item, meta.merge_key) for item in value):
+            patch[name] = _build_list_patch(before, value, current.get(name), meta)
+            patch[f"{ORDER_PREFIX}/{name}"] = [{meta.merge_key: item[meta.merge_key]} for item in value]
+        else:
+            patch[name] = value
+    return patch
+
+
+def _has_key(item: Any, merge_key: str) -> bool:
+    return isinstance(item, dict) and isinstance(item.get(merge_key), str | int)
+
+
+def _build_list_patch(original: Any, modified: list[JsonObject], current: Any, meta: PatchMeta) -> list[JsonObject]:
+    def index(items: Any) -> dict[Any, JsonObject]:
+        listed = items if isinstance(items, list) else ()
+        return {item[meta.merge_key]: item for item in listed if _has_key(item, meta.merge_key)}
+
+    before = index(original)
+    live = index(current)
+    patch = []
+    for item in modified:
+        key = item[meta.merge_key]
+        previous = before.get(key, {})
+        if meta.key.endswith(".Volume"):  # A volume has one source, so kubectl removes the others.
+            previous = {**dict.fromkeys(live.get(key, ())), **previous}
+        patch.append(build_patch(previous, item, live.get(key), meta.key))
+    return patch + [{meta.merge_key: key, DIRECTIVE: "delete"} for key in before if key not in index(modified)]

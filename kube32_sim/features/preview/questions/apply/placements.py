@@ -1,0 +1,244 @@
+"""Convert the record of a settled simulation into placements."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import replace
+from itertools import count, islice
+
+from kube32_sim.apimachinery.group_resources import NODES
+from kube32_sim.apimachinery.meta import get_labels, get_nested
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.terminal import format_names, pluralize
+from kube32_sim.apis.core.pod.state import is_active, is_finished, is_ready
+from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.preview.cluster_copy.change_log import (
+    SchedulingRecord,
+    Workload,
+    find_workload,
+    list_workload_pods,
+)
+from kube32_sim.features.preview.cluster_copy.running import MAX_FAILED_PODS, Simulator
+from kube32_sim.features.preview.results import CandidatePod, Placement, Victim
+from kube32_sim.features.preview.scheduling.placer import get_skip_reason
+from kube32_sim.features.preview.source.decoding import RESOURCE_TYPES
+from kube32_sim.scheduler.cache import get_pod_key, get_scheduled_condition
+from kube32_sim.storage.objects import StoredObject
+
+_KINDS_BY_RESOURCE = {resource_type.group_resource: kind for kind, resource_type in RESOURCE_TYPES.items()}
+_MAX_REASONS = 5
+_POD_NAME = re.compile(r'(?<=pods ")[^"]*')
+
+
+class PlacementReporter:
+    """Builder of the placements of the current experiment.
+
+    Args:
+        workloads: The manifest of each applied workload.
+        ignored_failures: UIDs of controllers that could not create pods even before. They count only if applied.
+
+    Attributes:
+        unstarted: Number of pods that got a node but would not start.
+    """
+
+    def __init__(
+        self, simulator: Simulator, workloads: Mapping[Workload, Manifest], ignored_failures: Collection[str] = ()
+    ) -> None:
+        self._simulator = simulator
+        self._store = simulator.store
+        self._log = simulator.experiment.log
+        self._workloads = workloads
+        self._ignored_failures = ignored_failures
+        self.unstarted = 0
+        self.warnings: list[str] = []
+
+    def list_placements(self) -> list[Placement]:
+        """Return a placement for each pod that needed a node, followed by those that could not be created."""
+        log = self._log
+        replacements = set(log.replacements.values())
+        placements = [self._describe(pod.get_object(), pod) for pod in self._iter_previously_pending()]
+        for uid, record in log.created.items():
+            has_failed = get_nested(record.latest.get_object(), "status.reason") is not None
+            is_transient = record.is_deleted and uid not in log.preemptors and not has_failed
+            if uid not in replacements and not record.is_outdated and not is_transient:
+                placements.append(self._describe(record.admitted, record.latest, record.workload))
+        for uid, message in log.failed_creates.items():
+            if self._simulator.experiment.failed_pods[uid] < MAX_FAILED_PODS:
+                placements += self._iter_denied(uid, message)
+        stranded = [victim.pod for placement in placements for victim in placement.victims if not victim.node]
+        if stranded:
+            self.warnings.append(f"preempted pods would get no new node: {format_names(stranded)}")
+        return placements
+
+    def _iter_previously_pending(self) -> Iterator[StoredObject]:
+        """Yield the existing pods of the applied workloads that had no node."""
+        for namespace, workload in self._workloads:
+            kind, _, name = workload.partition("/")
+            owner = self._store.get(RESOURCE_TYPES[kind].group_resource, f"{namespace}/{name}")
+            for pod in list_workload_pods(self._store, owner) if owner is not None else ():
+                was_pending = not pod.get_field_value("spec.nodeName") or pod.uid in self._log.decisions
+                if was_pending and pod.uid not in self._log.created and is_active(pod.get_object()):
+                    yield pod
+
+    def _build_candidate(self, pod: JsonObject, workload: Workload) -> CandidatePod:
+        manifest = self._workloads.get(workload)
+        return CandidatePod(
+            pod,
+            owner="" if workload[1].startswith("Pod/") else workload[1],
+            source=manifest.display_name if manifest else f"pod {get_pod_key(pod)}",
+            volume_paths=_list_volume_paths(manifest) if manifest else (),
+        )
+
+    def _describe(self, admitted: JsonObject, latest: StoredObject, workload: Workload | None = None) -> Placement:
+        pod = latest.get_object()
+        candidate = self._build_candidate(admitted, workload or find_workload(self._store, pod))
+        node = pod["spec"].get("nodeName", "")
+        record = self._log.decisions.get(latest.uid)
+        if not node:
+            record = self._log.refusals.get(latest.uid) or self._evaluate_pending(pod, latest.key)
+            return Placement(candidate, "", None, record.message, (), (), record.node_results, omitted=record.omitted)
+        if self._store.get(NODES, node) is None:
+            return Placement(candidate, "", None, f"spec.nodeName refers to unknown node {node}")
+        if record is None:
+            return Placement(
+                candidate,
+                node,
+                None,
+                get_skip_reason(pod, self._simulator.scheduler.cache.model),
+                note=self._check_startup(pod),
+            )
+
+        victims = tuple(map(self._describe_victim, record.victims))
+        message = f"Successfully assigned {latest.key} to {node}"
+        if victims and self._simulator.scheduler.algorithm.event_driven:
+            message = record.message
+        elif victims:
+            message += f" after evicting {pluralize(len(victims), 'pod')}"
+        placement = Placement(
+            candidate, node, record.score, message, record.tied, victims, record.node_results, omitted=record.omitted
+        )
+        if latest.uid in self._log.preemptors:
+            return self._describe_preempted(placement, pod)
+        return replace(placement, note=self._check_startup(pod))
+
+    def _evaluate_pending(self, pod: JsonObject, key: str) -> SchedulingRecord:
+        scheduler = self._simulator.scheduler
+        info = scheduler.cache.waiting.get(key)
+        if info is None:
+            return SchedulingRecord("", None, get_skip_reason(pod, scheduler.cache.model))
+        message = scheduler.algorithm.schedule(info).message or get_scheduled_condition(pod).get("message", "")
+        return self._log.evaluate(
+            pod, info, "", None, message or "the pod's volumes or devices would not be provisioned"
+        )
+
+    def _describe_victim(self, victim: JsonObject) -> Victim:
+        log = self._log
+        uid = original = victim["metadata"]["uid"]
+        while uid in log.replacements:  # A replacement can be preempted too.
+            uid = log.replacements[uid]
+        is_deleted = uid == original or log.created[uid].is_deleted
+        node = "" if is_deleted else log.created[uid].latest.get_field_value("spec.nodeName")
+        return Victim(get_pod_key(victim), victim["spec"].get("priority", 0), node, is_deleted)
+
+    def _describe_preempted(self, placement: Placement, pod: JsonObject) -> Placement:
+        """Update the placement of a new pod that a later one preempted, and let it stand for its replacement."""
+        victim = self._describe_victim(pod)
+        preemptor = self._log.preemptors[pod["metadata"]["uid"]]
+        note = f"evicted from {placement.node} for {preemptor}"
+        message = f"Preempted by {preemptor} on node {placement.node}"
+        if victim.node:
+            message = f"Successfully assigned {victim.pod} to {victim.node}"
+        elif not victim.deleted:
+            note += ", now pending"
+        return replace(placement, node=victim.node, score=None, message=message, tied=(), note=note)
+
+    def _check_startup(self, pod: JsonObject) -> str:
+        """Return why a bound pod is not running, or ""."""
+        uid = pod["metadata"]["uid"]
+        while uid in self._log.replacements:  # A Job may succeed on a retry.
+            uid = self._log.replacements[uid]
+        retry = self._log.created.get(uid)
+        if retry is not None and retry.latest.get_field_value("status.phase") == "Succeeded":
+            return ""
+        problem = describe_startup_problem(pod, self._log.pod_warnings.get(pod["metadata"]["uid"], ""))
+        node = pod["spec"]["nodeName"]
+        if not problem:
+            return ""
+        if node in self._simulator.loaded.down_nodes:
+            problem = "the node is not Ready"
+        self.unstarted += 1
+        return f"{node} rejects the pod: {problem}"
+
+    def _iter_denied(self, uid: str, message: str) -> Iterator[Placement]:
+        """Yield a placement for each pod that a controller still fails to create."""
+        owner = self._store.get_by_uid(uid)
+        kind = _KINDS_BY_RESOURCE.get(owner.group_resource) if owner is not None else None
+        if owner is None or kind is None:
+            return
+        obj = owner.get_object()
+        template = obj["spec"]["template"]
+        metadata: JsonObject = {"namespace": owner.namespace, "labels": get_labels(template)}
+        metadata["ownerReferences"] = [{"kind": kind, "name": owner.name, "uid": uid, "controller": True}]
+        workload = find_workload(self._store, {"metadata": metadata})
+        if uid in self._ignored_failures and workload not in self._workloads:
+            return
+        pods = [pod for pod in list_workload_pods(self._store, owner) if is_active(pod.get_object())]
+        missing = _count_desired_pods(kind, obj) - len(pods)
+        message = message.removeprefix("Error creating: ")
+        if missing <= 0 and kind in ("DaemonSet", "Deployment"):  # It may need a surge pod.
+            self.warnings.append(f"{workload[1]} could not create a pod: {message}")
+        prefix = workload[1].partition("/")[2]
+        first = get_nested(obj, "spec.ordinals.start") or 0
+        taken = {pod.name for pod in pods}
+        if kind != "StatefulSet":
+            first = self._simulator.experiment.next_numbers[owner.namespace, f"{prefix}-"]
+        names = (name for number in count(first) if (name := f"{prefix}-{number}") not in taken)
+        for name in islice(names, max(0, min(missing, self._simulator.max_pods))):
+            pod = {"metadata": {**metadata, "name": name}, "spec": template["spec"]}
+            yield Placement(self._build_candidate(pod, workload), "", None, _POD_NAME.sub(name, message, count=1))
+
+
+def list_reasons(placements: Iterable[Placement]) -> list[str]:
+    """Return why the pods of each workload would not run, for answers that do not show the placements."""
+    reasons = {item.pod.workload: item.note or item.message for item in placements if not item.node or item.note}
+    return [f"a pod of {name} would not run: {reason}" for (_, name), reason in islice(reasons.items(), _MAX_REASONS)]
+
+
+def describe_startup_problem(pod: JsonObject, warning: str = "") -> str:
+    """Return why a bound pod has neither become ready nor succeeded, or "". `warning` is its latest Warning event."""
+    status = pod["status"]
+    is_task = pod["spec"].get("restartPolicy", "Always") != "Always"
+    if status.get("phase") == "Succeeded" or is_ready(pod) or (is_task and status.get("phase") == "Running"):
+        return ""
+    if status.get("reason"):
+        return f"{status['reason']}: {status.get('message', '')}"
+    for container in (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())):
+        waiting = get_nested(container, "state.waiting") or {}
+        if waiting.get("message"):
+            return f"{waiting.get('reason')}: {waiting['message']}"
+    if status.get("phase") == "Running" and pod["spec"].get("readinessGates"):
+        return "no simulated controller sets its readiness gates"
+    return warning or ("it would fail" if is_finished(pod) else "it would not become ready")
+
+
+def _count_desired_pods(kind: str, workload: JsonObject) -> int:
+    spec = workload["spec"]
+    if kind == "DaemonSet":
+        return int(get_nested(workload, "status.desiredNumberScheduled") or 0)
+    if kind == "Job":
+        parallelism = spec.get("parallelism", 1)
+        return int(min(parallelism, spec.get("completions", parallelism)))
+    return int(spec.get("replicas", 1))
+
+
+def _list_volume_paths(manifest: Manifest) -> list[str]:
+    """Return the field path of each volume of a StatefulSet's pods, in order. Other kinds need no such list."""
+    if manifest.kind != "StatefulSet":
+        return []
+    spec = manifest.obj["spec"]
+    claims = [get_nested(claim, "metadata.name") for claim in spec.get("volumeClaimTemplates") or ()]
+    volumes = get_nested(spec, "template.spec.volumes") or ()
+    paths = [f"spec.volumeClaimTemplates[{index}]" for index in range(len(claims))]
+    indexes = [index for index, volume in enumerate(volumes) if volume.get("name") not in claims]
+    return paths + [f"spec.template.spec.volumes[{index}]" for index in indexes]

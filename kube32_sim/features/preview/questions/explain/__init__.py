@@ -1,0 +1,1 @@
+"""Answer `--explain`: which changes would let this pod run?"""

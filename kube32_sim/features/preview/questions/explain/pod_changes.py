@@ -1,0 +1,371 @@
+"""Propose changes that may make a pod fit: lower requests, fewer constraints or a higher priority."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from dataclasses import field as dataclass_field
+from functools import partial
+from typing import Any
+
+from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.requests import DEFAULT_MEMORY, get_container_requests_or_limits
+from kube32_sim.features.preview.results import ClusterState
+from kube32_sim.features.preview.scheduling.dry_run import SchedulingSimulation
+from kube32_sim.kestrel.filters import find_untolerated_taint
+from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
+from kube32_sim.scheduler.kestrel.translation.resources import NANOS_PER_UNIT
+from kube32_sim.scheduler.kestrel.translation.unsupported import REQUIRED, find_pinned_node
+
+Edit = Callable[[ClusterState, JsonObject], tuple[ClusterState, JsonObject]]
+BYTE_RESOURCES = frozenset(("memory", "ephemeral-storage", "esp32.io/psram", "esp.io/psram"))
+CHANGE_KINDS = (
+    "request",
+    "selector",
+    "affinity",
+    "port",
+    "scheduling",
+    "toleration",
+    "uncordon",
+    "ready",
+    "priority",
+    "delete",
+    "board",
+)
+"""The kinds of change, from least to most disruptive."""
+_SEARCH_LIMIT = 2**50
+_MEBIBYTE = 2**20
+_MIN_REMAINING_FRACTION = 0.1  # of a request; no application would run with less
+
+
+@dataclass(frozen=True, slots=True)
+class ProposedChange:
+    """A proposed change to a pod or the cluster that is intended to make the pod fit.
+
+    Attributes:
+        target: The changed object, such as `pod/default/web` or `node/esp32-node-04`.
+        field: The field path, or "" if the whole object is added or deleted.
+        before, after: JSON values, or None if absent.
+        text: A description for the user.
+        edit: Returns the changed state and pod without modifying its arguments.
+        reduction: The fraction of a request that is removed, from 0 to 1.
+        nodes: The nodes on which the pod then fits.
+        victims: `namespace/name` of the pods that would be preempted after the change.
+    """
+
+    kind: str
+    target: str
+    field: str
+    before: Any
+    after: Any
+    text: str
+    edit: Edit = dataclass_field(repr=False, compare=False)
+    reduction: float = 0.0
+    nodes: tuple[str, ...] = ()
+    victims: tuple[str, ...] = ()
+
+    @property
+    def sort_key(self) -> tuple[int, float, int, str]:
+        """A key that sorts by kind, then by smallest reduction, then by most nodes."""
+        return CHANGE_KINDS.index(self.kind), self.reduction, -len(self.nodes), self.text
+
+
+def wrap_pod_edit(edit: Callable[[JsonObject], JsonObject]) -> Edit:
+    return lambda state, pod: (state, edit(pod))
+
+
+def propose_pod_changes(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[ProposedChange]:
+    """Yield the single changes to a pod that let it run in the simulation."""
+    yield from propose_reductions(simulation, pod)
+    for change in propose_relaxations(simulation, pod):
+        if simulation.can_run(change.edit(_NO_STATE, pod)[1]):
+            yield change
+    if simulation.policy.preemption:
+        yield from _propose_priority(simulation, pod)
+
+
+_NO_STATE = ClusterState((), ())  # placeholder; pod edits ignore the state
+
+
+@dataclass(frozen=True, slots=True)
+class ContainerRequest:
+    """One container's request for one resource.
+
+    `amount` is in millicores for CPU and in whole units otherwise. `text` is the quantity as written, or None if the
+    request is a default.
+    """
+
+    kind: str
+    index: int
+    container: str
+    resource: str
+    amount: int
+    text: str | None
+
+    @property
+    def field(self) -> str:
+        return f"spec.{self.kind}[{self.index}].resources.requests[{self.resource}]"
+
+    def format_amount(self, amount: int) -> str:
+        return format_quantity(self.resource, amount)
+
+    def with_amount(self, pod: JsonObject, amount: int) -> JsonObject:
+        """Return a copy of the pod with this request changed. An extended resource's limit changes with it."""
+        containers = list(pod["spec"][self.kind])
+        container = containers[self.index]
+        resources = dict(container.get("resources") or {})
+        resources["requests"] = resources.get("requests") or resources.get("limits")
+        for part in ("requests", "limits"):
+            amounts = dict(resources.get(part) or {})
+            if part == "limits" and not ("/" in self.resource and self.resource in amounts):
+                continue
+            amounts[self.resource] = self.format_amount(amount)
+            if not amount and "/" in self.resource:
+                del amounts[self.resource]
+            resources[part] = amounts
+        containers[self.index] = {**container, "resources": resources}
+        return {**pod, "spec": {**pod["spec"], self.kind: containers}}
+
+
+def format_quantity(resource: str, amount: int) -> str:
+    """Format an amount (millicores for CPU, otherwise whole units) as a Kubernetes quantity."""
+    suffixes = quantity.BINARY_SI if resource in BYTE_RESOURCES else quantity.DECIMAL_SI
+    return quantity.from_nanos(amount * _get_nanos_per_unit(resource), suffixes).text
+
+
+def _get_nanos_per_unit(resource: str) -> int:
+    return NANOS_PER_UNIT["cpu"] if resource == "cpu" else quantity.NANO
+
+
+def list_container_requests(pod: JsonObject, *, defaults: bool) -> list[ContainerRequest]:
+    """Return the positive resource requests of a pod's containers and init containers.
+
+    With `defaults`, the default memory request is added for the first container if no container specifies memory.
+    """
+    requests = list[ContainerRequest]()
+    has_memory = False
+    for kind in ("containers", "initContainers"):
+        for index, container in enumerate(pod["spec"].get(kind) or ()):
+            for resource, text in get_container_requests_or_limits(container).items():
+                has_memory = has_memory or resource == "memory"
+                try:
+                    nanos = quantity.parse(str(text)).nanos
+                except quantity.QuantityError:
+                    continue
+                amount = -(-nanos // _get_nanos_per_unit(resource))
+                if amount > 0:
+                    requests.append(
+                        ContainerRequest(kind, index, str(container.get("name", "")), resource, amount, str(text))
+                    )
+    if defaults and not has_memory and pod["spec"].get("containers"):
+        first = pod["spec"]["containers"][0]
+        requests.append(ContainerRequest("containers", 0, str(first.get("name", "")), "memory", DEFAULT_MEMORY, None))
+    return requests
+
+
+def propose_reductions(simulation: SchedulingSimulation, pod: JsonObject, only: str = "") -> Iterator[ProposedChange]:
+    """Yield, per resource, the smallest reduction in one container that lets the pod run.
+
+    `only` restricts the search to one resource.
+    """
+    best: dict[str, ProposedChange] = {}
+    for request in list_container_requests(pod, defaults=bool(simulation.policy.defaults)):
+        if only and request.resource != only:
+            continue
+        maximum = _find_largest_fitting_amount(simulation, request, pod)
+        if maximum is None or (not maximum and "/" not in request.resource):  # never suggest zero memory or CPU
+            continue
+        if "/" not in request.resource and maximum < request.amount * _MIN_REMAINING_FRACTION:
+            continue
+        if request.resource in BYTE_RESOURCES and request.amount % _MEBIBYTE == 0 and maximum >= 16 * _MEBIBYTE:
+            maximum -= maximum % _MEBIBYTE  # Answer in the unit of the request.
+        change = _build_reduction(pod, request, maximum)
+        if request.resource not in best or change.reduction < best[request.resource].reduction:
+            best[request.resource] = change
+    yield from best.values()
+
+
+def _find_largest_fitting_amount(
+    simulation: SchedulingSimulation, request: ContainerRequest, pod: JsonObject
+) -> int | None:
+    """Return the largest reduced amount of a request with which the pod can run, or None if there is none.
+
+    A binary search is exact here, because lowering a request never excludes a node.
+    """
+    lowest = int(request.resource in simulation.policy.defaults)  # 0 would mean the default.
+    if not simulation.can_run(request.with_amount(pod, lowest)):
+        return None
+    return _bisect_amount(simulation, request, pod, lowest, request.amount)
+
+
+def _bisect_amount(
+    simulation: SchedulingSimulation, request: ContainerRequest, pod: JsonObject, fits: int, fails: int
+) -> int:
+    """Return the largest amount from `fits` up to, but not including, `fails` with which the pod can run."""
+    larger = range(fits + 1, min(fails, _SEARCH_LIMIT))
+    return fits + bisect_left(larger, True, key=lambda amount: not simulation.can_run(request.with_amount(pod, amount)))
+
+
+def _build_reduction(pod: JsonObject, request: ContainerRequest, amount: int) -> ProposedChange:
+    delta = request.format_amount(request.amount - amount)
+    removed = not amount and "/" in request.resource
+    multi_container = len(pod["spec"].get("containers") or ()) + len(pod["spec"].get("initContainers") or ()) > 1
+    suffix = f" in container {request.container}" if multi_container else ""
+    text = f"remove {request.resource}{suffix}" if removed else f"request {delta} less {request.resource}{suffix}"
+    return ProposedChange(
+        "request",
+        f"pod/{format_namespaced_name(pod)}",
+        request.field,
+        request.text,
+        None if removed else request.format_amount(amount),
+        text,
+        wrap_pod_edit(partial(request.with_amount, amount=amount)),
+        (request.amount - amount) / request.amount,
+    )
+
+
+def compute_request_headroom(simulation: SchedulingSimulation, pod: JsonObject) -> list[tuple[ContainerRequest, int]]:
+    """Return each resource request with the largest amount at which the pod still fits.
+
+    The requests with the least relative headroom come first. Requests that can grow without limit are omitted.
+    """
+    headroom = []
+    for request in list_container_requests(pod, defaults=bool(simulation.policy.defaults)):
+        fits = request.amount
+        while 2 * fits < _SEARCH_LIMIT and simulation.can_run(request.with_amount(pod, 2 * fits)):
+            fits *= 2
+        if 2 * fits < _SEARCH_LIMIT:
+            headroom.append((request, _bisect_amount(simulation, request, pod, fits, 2 * fits)))
+    return sorted(headroom, key=lambda item: (item[1] - item[0].amount) / item[0].amount)
+
+
+def propose_relaxations(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[ProposedChange]:
+    """Yield every change that drops a constraint or adds a toleration, whether or not it helps."""
+    target = f"pod/{format_namespaced_name(pod)}"
+    spec = pod["spec"]
+    for key, value in sorted((spec.get("nodeSelector") or {}).items()):
+        edit = wrap_pod_edit(partial(_copy_without_selector, key=key))
+        yield ProposedChange(
+            "selector", target, f"spec.nodeSelector[{key}]", value, None, f"remove selector {key}={value}", edit
+        )
+    if simulation.policy.taints or simulation.policy.affinity:
+        yield from _propose_affinity_removals(target, pod)
+        yield from _propose_tolerations(simulation, target, pod)
+    if simulation.is_upstream:
+        yield from _propose_spread_and_port_changes(target, pod)
+    if not simulation.policy.affinity:
+        yield from _propose_unblocking_changes(target, pod)
+
+
+def _propose_spread_and_port_changes(target: str, pod: JsonObject) -> Iterator[ProposedChange]:
+    constraints = pod["spec"].get("topologySpreadConstraints") or []
+    containers = pod["spec"]["containers"]
+    for index, constraint in enumerate(constraints):
+        if constraint.get("whenUnsatisfiable") == "DoNotSchedule":
+            edit = wrap_pod_edit(
+                partial(_with_spec, topologySpreadConstraints=constraints[:index] + constraints[index + 1 :])
+            )
+            text = f"remove the spread constraint on {constraint.get('topologyKey')}"
+            yield ProposedChange(
+                "affinity", target, f"spec.topologySpreadConstraints[{index}]", constraint, None, text, edit
+            )
+    for index, container in enumerate(containers):
+        if ports := [port["hostPort"] for port in container.get("ports") or () if port.get("hostPort")]:
+            changed = [{**other, "ports": []} if other is container else other for other in containers]
+            edit = wrap_pod_edit(partial(_with_spec, containers=changed))
+            text = f"remove host port {', '.join(map(str, ports))}"
+            yield ProposedChange("port", target, f"spec.containers[{index}].ports", ports, None, text, edit)
+
+
+def _with_spec(pod: JsonObject, **fields: Any) -> JsonObject:
+    """Return a copy of the pod with these spec fields set. None removes a field."""
+    spec = {**pod["spec"], **fields}
+    return {**pod, "spec": {name: value for name, value in spec.items() if value is not None}}
+
+
+def _copy_without_selector(pod: JsonObject, key: str) -> JsonObject:
+    selector = {name: value for name, value in pod["spec"]["nodeSelector"].items() if name != key}
+    return _with_spec(pod, nodeSelector=selector or None)
+
+
+def _propose_affinity_removals(target: str, pod: JsonObject) -> Iterator[ProposedChange]:
+    affinity = pod["spec"].get("affinity") or {}
+    for kind, label in (("podAffinity", "affinity"), ("podAntiAffinity", "anti-affinity")):
+        for index, term in enumerate((affinity.get(kind) or {}).get(REQUIRED) or ()):
+            edit = wrap_pod_edit(partial(_copy_without_term, kind=kind, index=index))
+            text = f"remove the {label} term for {_format_selector(term)} on {term.get('topologyKey', '')}"
+            yield ProposedChange(
+                "affinity", target, f"spec.affinity.{kind}.{REQUIRED}[{index}]", term, None, text, edit
+            )
+    if (affinity.get("nodeAffinity") or {}).get(REQUIRED):
+        node = find_pinned_node(pod["spec"])
+        text = f"remove the affinity to node {node}" if node else "remove the node affinity"
+        rest = {kind: value for kind, value in affinity.items() if kind != "nodeAffinity"}
+        edit = wrap_pod_edit(partial(_with_spec, affinity=rest or None))
+        field = "spec.affinity.nodeAffinity"
+        yield ProposedChange("affinity", target, field, affinity["nodeAffinity"], None, text, edit)
+
+
+def _format_selector(term: JsonObject) -> str:
+    selector = term.get("labelSelector") or {}
+    labels = ",".join(f"{key}={value}" for key, value in sorted((selector.get("matchLabels") or {}).items()))
+    return labels or ("the selected pods" if selector.get("matchExpressions") else "all pods")
+
+
+def _copy_without_term(pod: JsonObject, kind: str, index: int) -> JsonObject:
+    affinity = pod["spec"]["affinity"]
+    terms = [term for position, term in enumerate(affinity[kind][REQUIRED]) if position != index]
+    return _with_spec(pod, affinity={**affinity, kind: {**affinity[kind], REQUIRED: terms}})
+
+
+def _propose_tolerations(simulation: SchedulingSimulation, target: str, pod: JsonObject) -> Iterator[ProposedChange]:
+    tolerated = simulation.get_request(pod).tolerations
+    taints = {taint for node in simulation.table.nodes.values() for taint in node.taints}
+    existing = pod["spec"].get("tolerations") or []
+    for taint in sorted(taints):
+        if find_untolerated_taint((taint,), tolerated) is None:
+            continue
+        toleration = {"key": taint.key, "operator": "Exists", "effect": taint.effect}
+        if taint.value:
+            toleration |= {"operator": "Equal", "value": taint.value}
+        label = f"{taint.key}={taint.value}" if taint.value else taint.key
+        edit = wrap_pod_edit(partial(_with_spec, tolerations=[*existing, toleration]))
+        text = f"tolerate {label}:{taint.effect}"
+        yield ProposedChange("toleration", target, f"spec.tolerations[{len(existing)}]", None, toleration, text, edit)
+
+
+def _propose_unblocking_changes(target: str, pod: JsonObject) -> Iterator[ProposedChange]:
+    """Yield changes that remove `schedulingGates` or `nodeName`, which make the scheduler skip a pod."""
+    spec = pod["spec"]
+    if spec.get("schedulingGates"):
+        gates = spec["schedulingGates"]
+        edit = wrap_pod_edit(partial(_with_spec, schedulingGates=None))
+        yield ProposedChange(
+            "scheduling", target, "spec.schedulingGates", gates, None, "remove the scheduling gates", edit
+        )
+    if spec.get("nodeName"):
+        edit = wrap_pod_edit(partial(_with_spec, nodeName=None))
+        yield ProposedChange(
+            "scheduling", target, "spec.nodeName", spec["nodeName"], None, "remove spec.nodeName", edit
+        )
+
+
+def _propose_priority(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[ProposedChange]:
+    """Yield a change that raises the pod's priority just enough to run by preemption, if that is possible."""
+    spec = simulation.get_spec(pod)
+    if not spec.preempts:
+        return
+    existing_pods = (bound_pod for bound_pods in simulation.existing_pods.values() for bound_pod in bound_pods)
+    priorities = sorted(
+        {other.entry.spec.priority + 1 for other in existing_pods if other.entry.spec.priority >= spec.priority}
+    )
+    index = bisect_left(priorities, True, key=lambda priority: simulation.can_run(_with_spec(pod, priority=priority)))
+    if index == len(priorities):
+        return
+    value = priorities[index]
+    edit = wrap_pod_edit(partial(_with_spec, priority=value))
+    target = f"pod/{format_namespaced_name(pod)}"
+    before = spec.priority
+    yield ProposedChange("priority", target, "spec.priority", before, value, f"raise the priority to {value}", edit)

@@ -1,0 +1,1 @@
+"""Answer `--how-many`: how many more of these pods fit?"""

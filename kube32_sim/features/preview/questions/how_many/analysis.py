@@ -1,0 +1,257 @@
+"""Answer `--how-many`: search with the scheduler alone, and confirm the count by creating the pods in a simulation.
+
+The simulation finds the limits that the search cannot see, such as quotas, volumes and admission policies.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from copy import deepcopy
+from dataclasses import replace
+
+from kube32_sim.apimachinery.group_resources import QUOTAS
+from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.preview.cluster_copy.running import Simulator, get_scale_target
+from kube32_sim.features.preview.questions.apply.manifests import Applier, list_hook_events
+from kube32_sim.features.preview.questions.apply.prediction import count_requested_pods, is_workload, predict
+from kube32_sim.features.preview.questions.how_many.capacity import (
+    MAX_PODS,
+    CapacityEstimate,
+    CapacityPlanner,
+    StopReason,
+    Template,
+)
+from kube32_sim.features.preview.questions.how_many.failure_search import estimate_resilient_capacity
+from kube32_sim.features.preview.questions.survive import FailureAnalysis, analyze_failures
+from kube32_sim.features.preview.results import CandidatePod, Placement, Prediction, PreviewError
+from kube32_sim.features.preview.source.decoding import POD, decode_existing
+from kube32_sim.features.preview.source.kinds import DYNAMIC_ADMISSION_KINDS
+
+ALWAYS_CONFIRMED = 250  # pods; a larger count is simulated only if something besides the scheduler may limit it
+MAX_CONFIRMED = 4000  # pods
+_QUOTA_ERROR = "exceeded quota"
+
+
+class ScalingAnalysis:
+    """The analysis of how many more pods of the manifests' workloads fit. Call `prepare` first."""
+
+    def __init__(self, simulator: Simulator, progress: Callable[[int], object] = int) -> None:
+        self._simulator = simulator
+        self._progress = progress
+        self._workloads: list[Manifest] = []
+        self._templates: list[Template] = []
+        self._has_other_limits = False
+        self._state = simulator.state
+        self.warnings: list[str] = []
+
+    async def prepare(self, manifests: Sequence[Manifest], counts: Mapping[str, int]) -> None:
+        """Apply the manifests other than workloads, and create one pod of each workload to see it admitted.
+
+        `counts` overrides replicas by NAME or KIND/NAME.
+
+        Raises:
+            PreviewError: A manifest is rejected or creates no pods, or `counts` is invalid.
+        """
+        self._warn_about_autoscalers(manifests)
+        manifests = [
+            item for item in manifests if not list_hook_events(item) and item.kind != "HorizontalPodAutoscaler"
+        ]
+        self._workloads = list(filter(is_workload, manifests))
+        requested = _resolve_counts(self._workloads, counts)
+        others = await predict(self._simulator, [item for item in manifests if not is_workload(item)])
+        if others.rejections:
+            raise PreviewError("\n".join(others.rejections))
+        self.warnings += others.warnings
+        self._state = self._simulator.capture_state()
+        for manifest, count in zip(self._workloads, requested, strict=True):
+            self._templates.append(Template(_get_template_name(manifest), await self._create_sample(manifest), count))
+        self._has_other_limits |= any(self._simulator.state.objects.get(kind) for kind in DYNAMIC_ADMISSION_KINDS)
+
+    def _warn_about_autoscalers(self, manifests: Sequence[Manifest]) -> None:
+        for workload in filter(is_workload, manifests):
+            name = f"{workload.kind}/{workload.name}"
+            new = [item.obj for item in manifests if item.kind == "HorizontalPodAutoscaler"]
+            autoscalers = [item for item in new if get_scale_target(item) == name] or [
+                stored.get_object() for stored in self._simulator.list_autoscalers((workload.namespace, name))
+            ]
+            for autoscaler in autoscalers:
+                maximum = get_nested(autoscaler, "spec.maxReplicas")
+                self.warnings.append(f"the count ignores that an autoscaler limits {name} to {maximum} replicas")
+
+    async def _create_sample(self, manifest: Manifest) -> CandidatePod:
+        (sample,) = self._scale(manifest, 1)
+        async with self._simulator.trial():
+            prediction = await predict(self._simulator, [sample])
+        if any(_QUOTA_ERROR not in line for line in prediction.rejections):
+            raise PreviewError("\n".join(prediction.rejections))
+        self.warnings += [*prediction.failures, *prediction.warnings]
+        placement = next((item for item in prediction.placements if item.pod.source == sample.display_name), None)
+        if placement is not None:
+            pod = placement.pod
+        elif prediction.rejections and manifest.kind == "Pod":
+            pod = CandidatePod(decode_existing(manifest, POD)[0], source=manifest.display_name)
+        else:
+            raise PreviewError("\n".join(prediction.rejections or prediction.warnings))
+        spec = pod.obj["spec"]
+        volumes = spec.get("volumes") or []
+        # Each replica may get its own claims, so the search must leave them to the simulation.
+        others = [item for item in volumes if "persistentVolumeClaim" not in item and "ephemeral" not in item]
+        self._has_other_limits |= (
+            bool(prediction.list_problems() or prediction.rejections or spec.get("resourceClaims"))
+            or others != volumes
+            or bool(self._simulator.store.list(QUOTAS, pod.namespace))
+        )
+        spec = {**spec, "volumes": others, "resourceClaims": [], "preemptionPolicy": "Never"}
+        metadata = {**pod.obj["metadata"], "name": pod.name if pod.owner else manifest.name}
+        return replace(pod, obj={**pod.obj, "metadata": metadata, "spec": spec})
+
+    def _scale(self, manifest: Manifest, count: int) -> list[Manifest]:
+        """Return manifests that create `count` pods at once, in addition to any that the workload already has."""
+        name = manifest.name.rstrip("-")
+        if Applier(self._simulator).find_existing(manifest) is not None:
+            name = f"{name}-more"
+        obj = deepcopy(manifest.obj)
+        if manifest.kind == "Pod":
+            names = (name if not index else f"{name}-{index}" for index in range(count))
+            return [replace(manifest, obj=_rename(obj, pod_name)) for pod_name in names]
+        spec = obj.get("spec")
+        if isinstance(spec, dict):
+            spec |= {"parallelism": count, "completions": count} if manifest.kind == "Job" else {"replicas": count}
+            for field in ("paused", "suspend"):
+                spec.pop(field, None)
+            if manifest.kind == "StatefulSet":
+                spec["podManagementPolicy"] = "Parallel"
+        return [replace(manifest, obj=_rename(obj, name))]
+
+    async def _create(self, counts: Sequence[int]) -> tuple[list[int], StopReason | None]:
+        """Create pods in the current trial. Return how many of each template run, and why the first other does not."""
+        scaled = [self._scale(manifest, count) for manifest, count in zip(self._workloads, counts, strict=True)]
+        prediction = await predict(
+            self._simulator, [manifest for manifests in scaled for manifest in manifests], scripts=False
+        )
+        running = []
+        reason = None
+        for template, manifests, count in zip(self._templates, scaled, counts, strict=True):
+            sources = {manifest.display_name for manifest in manifests}
+            own = [placement for placement in prediction.placements if placement.pod.source in sources]
+            running.append(min(count, sum(map(_adds_pod, own))))
+            if running[-1] < count and reason is None:
+                reason = StopReason(template.name, _describe_limit(own, prediction), {}, {})
+        return running, reason
+
+    async def _try(self, counts: Sequence[int]) -> tuple[list[int], StopReason | None]:
+        async with self._simulator.trial():
+            return await self._create(counts)
+
+    def _create_planner(self) -> CapacityPlanner:
+        return CapacityPlanner(self._state, self._templates, self._simulator.profile, self._progress)
+
+    async def estimate(self, *, mix: bool) -> tuple[CapacityEstimate, CapacityPlanner]:
+        """Return the estimate, and a planner that holds its pods. Several workloads imply `mix`."""
+        mix = mix or len(self._templates) > 1
+        planner = self._create_planner()
+        estimate = planner.estimate(mix=mix)
+        size = sum(planner.per_round)
+        upper = MAX_PODS // size if estimate.rounds is None else estimate.rounds
+        if self._has_other_limits or upper * size <= ALWAYS_CONFIRMED:
+            rounds, reason = await self._confirm(planner.per_round, upper)
+            if reason is not None:
+                planner = self._create_planner()
+                planner.limit_rounds(rounds, reason)
+                estimate = planner.estimate(mix=mix)
+        if mix and self._has_other_limits and sum(estimate.fits) <= MAX_CONFIRMED:
+            estimate = replace(estimate, fits=tuple((await self._try(estimate.fits))[0]))
+        return estimate, planner
+
+    async def _confirm(self, per_round: Sequence[int], upper: int) -> tuple[int, StopReason | None]:
+        """Return the most rounds, up to `upper`, whose pods all run. If that is fewer, also return the reason."""
+        size = sum(per_round)
+        limit = min(upper, max(1, MAX_CONFIRMED // size))
+        works = 0
+        fails = limit + 1
+        reason = None
+        rounds = min(limit, max(1, ALWAYS_CONFIRMED // size))  # Start small, because a quota may be far lower.
+        while fails - works > 1:
+            running, problem = await self._try([rounds * count for count in per_round])
+            if problem is None:
+                works = rounds
+            elif len(per_round) == 1:
+                return running[0], problem
+            else:
+                fails = rounds
+                reason = problem
+            rounds = min(limit, 4 * works) if reason is None else (works + fails) // 2
+        if reason is None and limit < upper:
+            self.warnings.append(f"quotas, volumes and admission policies were checked only up to {limit * size} pods")
+        return works, reason
+
+    async def estimate_survival(self, planner: CapacityPlanner, domain_type: str) -> FailureAnalysis:
+        """Return how many of the planner's rounds leave room for the failure of any node or zone."""
+        found = estimate_resilient_capacity(planner, domain_type, self._progress)
+        upper = min(found.rounds or 0, max(1, MAX_CONFIRMED // sum(planner.per_round)))
+        if upper < (found.rounds or 0):
+            self.warnings.append(f"failures were simulated only with {upper * sum(planner.per_round)} more pods")
+
+        async def simulate(rounds: int) -> FailureAnalysis:
+            async with self._simulator.trial():
+                await self._create([rounds * count for count in planner.per_round])
+                analysis = await analyze_failures(self._simulator, domain_type, self._progress)
+            return replace(analysis, rounds=rounds, warnings=(*found.warnings, *analysis.warnings))
+
+        failing = await simulate(upper)
+        if failing.is_survivable:
+            worst = failing.worst if found.rounds is None else found.worst
+            return replace(failing, rounds=found.rounds or 0, unbounded=found.unbounded, worst=worst)
+        surviving = None
+        low = -1
+        while upper - low > 1:
+            middle = (low + upper) // 2
+            analysis = await simulate(middle)
+            if analysis.is_survivable:
+                low = middle
+                surviving = analysis
+            else:
+                upper = middle
+                failing = analysis
+        return replace(failing, rounds=None) if surviving is None else replace(surviving, worst=failing.worst)
+
+
+def _rename(obj: JsonObject, name: str) -> JsonObject:
+    metadata = {key: value for key, value in obj["metadata"].items() if key != "generateName"}
+    return {**obj, "metadata": {**metadata, "name": name}}
+
+
+def _get_template_name(manifest: Manifest) -> str:
+    return f"pod/{manifest.name}" if manifest.kind == "Pod" else f"{manifest.kind}/{manifest.name}"
+
+
+def _adds_pod(placement: Placement) -> bool:
+    return bool(placement.node) and not placement.note and not placement.victims
+
+
+def _describe_limit(placements: Sequence[Placement], prediction: Prediction) -> str:
+    for placement in placements:
+        if not _adds_pod(placement):
+            return (placement.note or placement.message).removesuffix(".")
+    return next(iter((*prediction.rejections, *prediction.failures)), "no more pods would be created")
+
+
+def _resolve_counts(workloads: Sequence[Manifest], counts: Mapping[str, int]) -> list[int]:
+    if not workloads:
+        raise PreviewError("--how-many: the manifests contain no Pod or workload to count")
+    unused = dict(counts)
+    requested = []
+    for manifest in workloads:
+        name = _get_template_name(manifest)
+        if manifest.kind == "DaemonSet":
+            raise PreviewError(f"--how-many: {name}: a DaemonSet runs one pod per node and cannot be scaled")
+        keys = [key for key in unused if key.lower() in (name.lower(), manifest.name)]
+        requested.append(unused.pop(keys[0]) if keys else count_requested_pods(manifest, 0))
+    if not 0 < sum(requested) <= MAX_PODS:
+        raise PreviewError(f"--count: the total must be between 1 and {MAX_PODS} pods, got {sum(requested)}")
+    if unused:
+        names = ", ".join(map(_get_template_name, workloads))
+        raise PreviewError(f"--count: {', '.join(unused)}: no such workload; the manifests contain {names}")
+    return requested

@@ -1,0 +1,299 @@
+"""Estimate how many more pods of one template, or of a mix of templates, fit in a cluster.
+
+Pods are placed one at a time until one is unschedulable or is rejected by its kubelet. Preemption is
+disabled, because replacing a pod does not add capacity. `scaling` finds the other limits by simulation.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from math import gcd
+
+from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.quantity import QuantityError
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.terminal import format_noun_and_names
+from kube32_sim.features.preview.questions.apply.board_warnings import collect_overhead_warnings
+from kube32_sim.features.preview.results import CandidatePod, ClusterState
+from kube32_sim.features.preview.scheduling.dry_run import (
+    BoundPod,
+    SchedulingSimulation,
+    compute_resource_totals,
+    count_shortages,
+)
+from kube32_sim.features.preview.scheduling.profiles import create_simulation
+from kube32_sim.scheduler.kestrel.translation.resources import get_pod_limit
+
+MAX_PODS = 50_000  # if this many pods fit, no limit is reported
+_MAX_EMPTY_ROUNDS = 2  # pods that consume nothing fit without limit, so stop early
+
+
+@dataclass(frozen=True, slots=True)
+class Template:
+    """A pod template and its requested replica count. `name` is like `Deployment/web` or `pod/web`."""
+
+    name: str
+    pod: CandidatePod
+    count: int = 1
+
+
+@dataclass(frozen=True, slots=True)
+class StopReason:
+    """The reason why no more pods fit.
+
+    Attributes:
+        template: The template of the first pod that did not fit.
+        rejection: The error of the kubelet or of admission, or "" if no node passed the filters.
+        reasons: Number of nodes by their first failing filter.
+        shortages: Number of otherwise eligible nodes by insufficient resource.
+    """
+
+    template: str
+    rejection: str
+    reasons: Mapping[str, int]
+    shortages: Mapping[str, int]
+
+    @property
+    def limiting_factor(self) -> tuple[str, int]:
+        """The most common limiting factor and the number of nodes that it affects.
+
+        For a rejection by a kubelet or by admission, this is the error message and 1.
+        """
+        if self.rejection:
+            return self.rejection, 1
+        counts = self.shortages or self.reasons
+        return max(counts.items(), key=lambda item: item[1]) if counts else ("no nodes", 0)
+
+
+@dataclass(frozen=True, slots=True)
+class ResourceUsage:
+    """The capacity of one resource and its free amount before and after placement."""
+
+    resource: str
+    capacity: int
+    free_before: int
+    free_after: int
+
+
+@dataclass(frozen=True, slots=True)
+class CapacityEstimate:
+    """A capacity estimate. Tuples of counts have one entry per template.
+
+    Attributes:
+        requested: The requested counts, or None if only the maximum was queried.
+        fits: How many of the requested pods fit.
+        per_round: The pods in one round: the requested counts divided by their greatest common divisor.
+        rounds: Number of complete rounds that fit, or None if no limit was found.
+        nodes, usage, by_node: Pods per node, total usage and usage per node. They describe the cluster with the
+            requested pods placed, or with all complete rounds placed if `requested` is None.
+        tried: Number of pods placed in complete rounds.
+    """
+
+    profile: str
+    templates: tuple[Template, ...]
+    requested: tuple[int, ...] | None
+    fits: tuple[int, ...]
+    per_round: tuple[int, ...]
+    rounds: int | None
+    stop_reason: StopReason | None
+    nodes: Mapping[str, tuple[int, ...]]
+    usage: tuple[ResourceUsage, ...]
+    by_node: Mapping[str, tuple[ResourceUsage, ...]]
+    tried: int
+    warnings: tuple[str, ...] = ()
+
+    @property
+    def additional_pods(self) -> tuple[int, ...] | None:
+        """The number of pods per template in all complete rounds, or None if no limit was found."""
+        return None if self.rounds is None else tuple(count * self.rounds for count in self.per_round)
+
+
+class CapacityPlanner:
+    """Estimator that measures spare capacity by scheduling pods in a simulation until one does not fit.
+
+    Pods are placed in rounds. A round is the smallest set of pods that has the templates' requested ratio. After
+    `fill`, `rounds` holds the pods of each complete round.
+    """
+
+    def __init__(
+        self,
+        state: ClusterState,
+        templates: Sequence[Template],
+        profile: str,
+        progress: Callable[[int], object] = int,
+    ) -> None:
+        self.state = state
+        self.templates = tuple(templates)
+        self.simulation: SchedulingSimulation = create_simulation(
+            state, profile, [template.pod for template in templates]
+        )
+        self._progress = progress
+        self.free_before = _compute_free_by_node(self.simulation)
+        divisor = gcd(*(template.count for template in templates)) or 1
+        self.per_round = tuple(template.count // divisor for template in templates)
+        self.rounds: list[list[BoundPod]] = []
+        self.stop_reason: StopReason | None = None
+        self.bounded = True
+        self._limit: tuple[int, StopReason] | None = None
+
+    def limit_rounds(self, rounds: int, reason: StopReason) -> None:
+        """Make `fill` stop after this many rounds, because of something that the scheduler does not see."""
+        self._limit = rounds, reason
+
+    def estimate(self, *, mix: bool) -> CapacityEstimate:
+        """Compute the capacity estimate, leaving all complete rounds placed in the simulation.
+
+        With `mix`, also report how many of each template's requested replicas fit.
+        """
+        fits: tuple[int, ...] = ()
+        bound_pods: list[BoundPod] = []
+        if mix:
+            with self.simulation.cache.transaction():
+                bound_pods, fits = self._place_candidates()
+                summary = self._summarize(bound_pods)
+        self.fill()
+        counted = [bound_pod for bound_pods in self.rounds for bound_pod in bound_pods]
+        if not mix:
+            summary = self._summarize(counted)
+        nodes, usage, by_node = summary
+        return CapacityEstimate(
+            self.simulation.policy.name,
+            self.templates,
+            tuple(template.count for template in self.templates) if mix else None,
+            fits,
+            self.per_round,
+            len(self.rounds) if self.bounded else None,
+            self.stop_reason,
+            nodes,
+            usage,
+            by_node,
+            sum(map(len, self.rounds)),
+            (
+                *self.simulation.warnings,
+                *self._collect_pod_limit_warnings(nodes),
+                *self._collect_overhead_warnings(counted or bound_pods),
+            ),
+        )
+
+    def _place_candidates(self) -> tuple[list[BoundPod], tuple[int, ...]]:
+        """Place each template's requested pods, moving to the next template as soon as a pod does not fit.
+
+        Return the placed pods and the number placed for each template.
+        """
+        bound_pods = list[BoundPod]()
+        fits = []
+        for template in self.templates:
+            count = 0
+            while count < min(template.count, MAX_PODS):
+                bound_pod = self.simulation.schedule(template.pod.obj)
+                if isinstance(bound_pod, str):
+                    break
+                bound_pods.append(bound_pod)
+                count += 1
+                self._progress(1)
+            fits.append(count)
+        return bound_pods, tuple(fits)
+
+    def fill(self) -> None:
+        """Schedule rounds of pods until a pod does not fit, and roll back that incomplete round.
+
+        If `MAX_PODS` is reached or the pods consume no capacity, stop and set `bounded` to False.
+        """
+        size = sum(self.per_round)
+        if not size:
+            return
+        while (len(self.rounds) + 1) * size <= MAX_PODS:
+            if self._limit is not None and len(self.rounds) == self._limit[0]:
+                self.stop_reason = self._limit[1]
+                return
+            bound_pods = self._place_round()
+            if bound_pods is None:
+                return
+            self.rounds.append(bound_pods)
+            is_unlimited = self._limit is None and len(self.rounds) == _MAX_EMPTY_ROUNDS
+            if is_unlimited and not any(map(self._consumes_capacity, self.templates)):
+                break
+        self.bounded = False
+
+    def _place_round(self) -> list[BoundPod] | None:
+        bound_pods: list[BoundPod] = []
+        for template, count in zip(self.templates, self.per_round, strict=True):
+            for _ in range(count):
+                bound_pod = self.simulation.schedule(template.pod.obj)
+                if isinstance(bound_pod, str):
+                    self.stop_reason = self._build_stop_reason(template, bound_pod)
+                    for placed in reversed(bound_pods):
+                        self.simulation.remove(placed)
+                    return None
+                bound_pods.append(bound_pod)
+                self._progress(1)
+        return bound_pods
+
+    def _consumes_capacity(self, template: Template) -> bool:
+        spec = self.simulation.get_spec(template.pod.obj)
+        return self.simulation.is_upstream or any(spec.request.amounts) or bool(spec.anti_terms)
+
+    def _build_stop_reason(self, template: Template, rejection: str) -> StopReason:
+        obj = template.pod.obj
+        if rejection:
+            return StopReason(template.name, rejection, {}, {})
+        reasons = self.simulation.algorithm.count_rejections(self.simulation.get_spec(obj))
+        return StopReason(template.name, "", dict(reasons.most_common()), count_shortages(self.simulation, obj))
+
+    def _summarize(
+        self, bound_pods: Sequence[BoundPod]
+    ) -> tuple[dict[str, tuple[int, ...]], tuple[ResourceUsage, ...], dict[str, tuple[ResourceUsage, ...]]]:
+        """Return the pod counts by node and template, the total usage, and the usage by node."""
+        indexes = {id(template.pod.obj): index for index, template in enumerate(self.templates)}
+        counts = Counter((bound_pod.node, indexes[id(bound_pod.obj)]) for bound_pod in bound_pods)
+        names = sorted({bound_pod.node for bound_pod in bound_pods})
+        nodes = {name: tuple(counts[name, index] for index in range(len(self.templates))) for name in names}
+        by_node = {name: self._compute_usage([name]) for name in sorted(self.simulation.table.nodes)}
+        return nodes, self._compute_usage(None), by_node
+
+    def _compute_usage(self, names: Sequence[str] | None) -> tuple[ResourceUsage, ...]:
+        capacity, after = compute_resource_totals(self.simulation, names)
+        chosen = self.free_before if names is None else {name: self.free_before[name] for name in names}
+        before = [sum(column) for column in zip(*chosen.values(), strict=True)] or [0] * len(capacity)
+        rows = zip(self.simulation.resources, capacity, before, after, strict=True)
+        return tuple(ResourceUsage(*row) for row in rows)
+
+    def _collect_overhead_warnings(self, bound_pods: Sequence[BoundPod]) -> list[str]:
+        admission = self.simulation.admission
+        placed = ((bound_pod.node, bound_pod.obj) for bound_pod in bound_pods)
+        return collect_overhead_warnings(placed, admission.get_node, admission.pods_on)
+
+    def _collect_pod_limit_warnings(self, nodes: Mapping[str, tuple[int, ...]]) -> list[str]:
+        """Return a warning if any node would exceed its pod limit, and an empty list otherwise.
+
+        Only the kubernetes profile enforces that limit during scheduling.
+        """
+        limits = {get_name(node): _get_pod_limit(node) for node in self.state.nodes}
+        existing = {name: len(bound_pods) for name, bound_pods in self.simulation.existing_pods.items()}
+        exceeded = [
+            name
+            for name, counts in nodes.items()
+            if (maximum := limits.get(name)) is not None and sum(counts) + existing.get(name, 0) > maximum
+        ]
+        if not exceeded:
+            return []
+        subject = f"{format_noun_and_names('node', exceeded)} would exceed {'its' if len(exceeded) == 1 else 'their'}"
+        profile = self.simulation.policy.name
+        return [f"{subject} pod limit, which the {profile} profile does not enforce"]
+
+
+def _compute_free_by_node(simulation: SchedulingSimulation) -> dict[str, tuple[int, ...]]:
+    zeros = (0,) * len(simulation.resources)
+    return {
+        name: zeros if node.unschedulable_reason else tuple(max(0, amount) for amount in node.free)
+        for name, node in simulation.table.nodes.items()
+    }
+
+
+def _get_pod_limit(node: JsonObject) -> int | None:
+    try:
+        return get_pod_limit(node)
+    except QuantityError:
+        return None

@@ -1,0 +1,200 @@
+"""Search for the number of new pods with which a cluster still survives the failure of any node or zone.
+
+The search uses only the scheduler: displaced pods are placed by priority, node and age, without preemption. `scaling`
+confirms its result by simulation.
+
+Greedy placement is not monotonic: fewer pods can fail where more succeed. The search therefore counts down from the
+largest number of pods instead of bisecting.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
+
+from kube32_sim.apimachinery.util.terminal import format_noun_and_names
+from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
+from kube32_sim.features.preview.questions.how_many.capacity import CapacityPlanner
+from kube32_sim.features.preview.questions.survive import (
+    DomainFailure,
+    FailureAnalysis,
+    find_failure_domains,
+    find_worst_failure,
+)
+from kube32_sim.features.preview.scheduling.dry_run import BoundPod, SchedulingSimulation
+from kube32_sim.kestrel.filters import passes_static_filters
+from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
+from kube32_sim.scheduler.kestrel.translation.unsupported import find_pinned_node
+
+
+def estimate_resilient_capacity(
+    planner: CapacityPlanner, domain_type: str, progress: Callable[[int], object] = int
+) -> FailureAnalysis:
+    """Return an analysis of how many new pods the cluster can hold and still survive any single failure.
+
+    `domain_type` selects node or zone failures. Call `planner.fill` first. Rounds of pods are then removed from the
+    planner until the pods of any failed domain can be rescheduled, or no rounds remain.
+    """
+    domains, warnings = find_failure_domains(planner.state, domain_type)
+    analyzer = NodeFailureAnalyzer(
+        planner.simulation, domains, [bound_pod for bound_pods in planner.rounds for bound_pod in bound_pods]
+    )
+    max_rounds = len(planner.rounds)
+    last_round = None
+    while analyzer.can_failure_strand_pods():
+        progress(1)
+        if not planner.rounds:
+            failures = analyzer.simulate_failures()
+            return FailureAnalysis(
+                domain_type,
+                failures,
+                find_worst_failure(failures),
+                warnings=(*warnings, *analyzer.iter_ignored_constraint_warnings()),
+            )
+        last_round = planner.rounds.pop()
+        analyzer.remove_pods(last_round)
+    rounds = len(planner.rounds)
+    failures = analyzer.simulate_failures()
+    worst = find_worst_failure(failures)
+    if last_round is not None:
+        analyzer.restore_pods(last_round)
+        worst = find_worst_failure(analyzer.simulate_failures())
+        analyzer.remove_pods(last_round)
+    unbounded = not planner.bounded and rounds == max_rounds
+    return FailureAnalysis(
+        domain_type,
+        failures,
+        worst,
+        rounds,
+        unbounded,
+        warnings=(*warnings, *analyzer.iter_ignored_constraint_warnings()),
+    )
+
+
+class NodeFailureAnalyzer:
+    """Analyzer that simulates the failure of each node or zone and reschedules the displaced pods.
+
+    `bound_pods` are the new pods, in placement order.
+    """
+
+    def __init__(
+        self, simulation: SchedulingSimulation, domains: Mapping[str, tuple[str, ...]], bound_pods: Sequence[BoundPod]
+    ) -> None:
+        self._simulation = simulation
+        self._domains = domains
+        self._check_order = list(domains)
+        self._new_pods: dict[str, list[BoundPod]] = {}
+        for bound_pod in bound_pods:
+            self._new_pods.setdefault(bound_pod.node, []).append(bound_pod)
+        self._capacity_check = CapacityPrecheck(simulation, bound_pods)
+
+    def remove_pods(self, bound_pods: Sequence[BoundPod]) -> None:
+        """Remove pods from the simulation. They must be the most recently placed of the new pods."""
+        for bound_pod in reversed(bound_pods):
+            self._simulation.remove(bound_pod)
+            self._new_pods[bound_pod.node].pop()
+            self._capacity_check.adjust_count(bound_pod, -1)
+
+    def restore_pods(self, bound_pods: Sequence[BoundPod]) -> None:
+        for bound_pod in bound_pods:
+            self._simulation.add(bound_pod)
+            self._new_pods.setdefault(bound_pod.node, []).append(bound_pod)
+            self._capacity_check.adjust_count(bound_pod, 1)
+
+    def can_failure_strand_pods(self) -> bool:
+        """Return whether the failure of any one node or zone would leave a pod without a node."""
+        if any(self._capacity_check.lacks_capacity(nodes) for nodes in self._domains.values()):
+            return True
+        for index, domain in enumerate(self._check_order):
+            if self._simulate_failure(domain, max_stranded=1).stranded:
+                self._check_order.insert(0, self._check_order.pop(index))
+                return True
+        return False
+
+    def simulate_failures(self) -> tuple[DomainFailure, ...]:
+        return tuple(self._simulate_failure(domain) for domain in self._domains)
+
+    def _simulate_failure(self, domain: str, max_stranded: int = 0) -> DomainFailure:
+        """Simulate the failure of one node or zone, roll it back, and return the outcome.
+
+        If `max_stranded` is nonzero, stop as soon as that many pods have failed to find a new node.
+        """
+        simulation = self._simulation
+        nodes = self._domains[domain]
+        displaced = sorted(
+            self._list_movable_pods(nodes), key=lambda bound_pod: -(bound_pod.obj["spec"].get("priority") or 0)
+        )
+        stranded = []
+        with simulation.cache.transaction():
+            for bound_pod in displaced:
+                simulation.remove(bound_pod)
+            for node in nodes:
+                simulation.cache.restrict_node(node, "node(s) were lost", simulation.table.nodes[node].taints)
+            for bound_pod in displaced:
+                if isinstance(simulation.schedule(bound_pod.obj), str):
+                    stranded.append(format_namespaced_name(bound_pod.obj))
+                    if len(stranded) == max_stranded:
+                        break
+        return DomainFailure(domain, nodes, len(displaced), tuple(stranded))
+
+    def _list_movable_pods(self, nodes: Sequence[str]) -> Iterator[BoundPod]:
+        """Yield the reschedulable pods on these nodes: existing pods by node and age, and then new pods."""
+        for node in nodes:
+            yield from filter(_is_movable, self._simulation.existing_pods.get(node, ()))
+        for node in nodes:
+            yield from filter(_is_movable, self._new_pods.get(node, ()))
+
+    def iter_ignored_constraint_warnings(self) -> Iterator[str]:
+        """Yield warnings about constraints that Kestrel ignores when it reschedules existing pods."""
+        by_problem: dict[str, list[str]] = {}
+        for bound_pod in self._list_movable_pods([node for nodes in self._domains.values() for node in nodes]):
+            for problem in map(str, bound_pod.ignored):
+                by_problem.setdefault(problem, []).append(format_namespaced_name(bound_pod.obj))
+        for problem, names in by_problem.items():
+            yield f"rescheduling {format_noun_and_names('pod', names)} ignores {problem}"
+
+
+class CapacityPrecheck:
+    """A fast check for failures whose displaced new pods exceed the capacity of the remaining nodes.
+
+    Passing the check does not prove that the pods can be rescheduled.
+    """
+
+    def __init__(self, simulation: SchedulingSimulation, bound_pods: Sequence[BoundPod]) -> None:
+        self._simulation = simulation
+        self._counts: dict[int, Counter[str]] = {}
+        self._eligible: dict[int, frozenset[str]] = {}
+        self._amounts: dict[int, tuple[int, ...]] = {}
+        for bound_pod in filter(_is_movable, bound_pods):
+            key = id(bound_pod.obj)
+            if key not in self._counts:
+                request = simulation.get_request(bound_pod.obj)
+                nodes = simulation.table.nodes.values()
+                eligible = frozenset(
+                    node.name for node in nodes if passes_static_filters(simulation.policy, request, node)
+                )
+                self._counts[key] = Counter()
+                self._eligible[key] = eligible
+                self._amounts[key] = request.amounts
+            self.adjust_count(bound_pod, 1)
+
+    def adjust_count(self, bound_pod: BoundPod, delta: int) -> None:
+        if id(bound_pod.obj) in self._counts:
+            self._counts[id(bound_pod.obj)][bound_pod.node] += delta
+
+    def lacks_capacity(self, lost: Sequence[str]) -> bool:
+        nodes = self._simulation.table.nodes
+        for key, counts in self._counts.items():
+            displaced = sum(counts[name] for name in lost)
+            if not displaced:
+                continue
+            remaining = [nodes[name].free for name in self._eligible[key].difference(lost)]
+            for index, amount in enumerate(self._amounts[key]):
+                if amount > 0 and sum(free[index] // amount for free in remaining if free[index] > 0) < displaced:
+                    return True
+        return False
+
+
+def _is_movable(bound_pod: BoundPod) -> bool:
+    pod = bound_pod.obj
+    return not (is_tied_to_node(pod) or "deletionTimestamp" in pod["metadata"] or find_pinned_node(pod["spec"]))

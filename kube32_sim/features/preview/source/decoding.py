@@ -1,0 +1,185 @@
+"""Decode and default objects as the API server would.
+
+The kinds that the scheduler and pod admission read have their own types here, because importing `apis.builtin` would
+double the time that the preview of a single pod takes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from copy import deepcopy
+from typing import Any
+
+from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.errors import collect_field_errors
+from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.serializer import field_validation
+from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
+from kube32_sim.apimachinery.serializer.decode.scalars import InvalidScalarError, normalize_quantity
+from kube32_sim.apimachinery.strategy import Strategy
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.validation.meta import validate_metadata
+from kube32_sim.apis import scheduling
+from kube32_sim.apis.apps import strategy as workloads
+from kube32_sim.apis.batch import strategy as batch
+from kube32_sim.apis.core import config_strategy
+from kube32_sim.apis.core import strategy as core
+from kube32_sim.apis.core.pod import strategy as pods
+from kube32_sim.apis.core.pod.prepare import unmerge_label_keys
+from kube32_sim.apis.kube32_strategies import KUBE32_STRATEGIES
+from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.preview.results import PreviewError
+from kube32_sim.features.preview.source.kinds import CLUSTER_SCOPED_KINDS, SCHEDULING_KINDS, is_custom_group
+
+_STRATEGIES: Mapping[tuple[str, str], Strategy] = {
+    **pods.STRATEGIES,
+    **workloads.STRATEGIES,
+    **batch.STRATEGIES,
+    **config_strategy.STRATEGIES,
+    **core.STRATEGIES,
+    **scheduling.STRATEGIES,
+}
+_SERVER_FIELDS = ("resourceVersion", "uid", "creationTimestamp", "generation", "managedFields", "selfLink")
+_DELETION_FIELDS = ("deletionTimestamp", "deletionGracePeriodSeconds")
+_QUANTITY_ERRORS = (quantity.INVALID_FORMAT_MSG, quantity.INVALID_SUFFIX_MSG, quantity.INVALID_NUMBER_MSG)
+
+
+def _build_resource_type(kind: str, group: str, plural: str) -> ResourceType:
+    namespaced = kind not in CLUSTER_SCOPED_KINDS
+    key = f"io.k8s.api.{group.partition('.')[0] or 'core'}.v1.{kind}"
+    strategy = _STRATEGIES.get((group, kind)) or Strategy()
+    group_resource = (group, plural)
+    return ResourceType(
+        group, "v1", kind, plural, kind.lower(), namespaced, key, group_resource=group_resource, strategy=strategy
+    )
+
+
+POD = _build_resource_type("Pod", "", "pods")
+NODE = _build_resource_type("Node", "", "nodes")
+RESOURCE_TYPES: Mapping[str, ResourceType] = {
+    "Pod": POD,
+    "Node": NODE,
+    **{kind: _build_resource_type(kind, *group_resource) for kind, group_resource in SCHEDULING_KINDS.items()},
+}
+"""The types that can be decoded without the resource table, by kind."""
+
+
+def describe_unknown_kind(manifest: Manifest) -> str:
+    """Return kubectl's message for a kind that is not served, with a suggestion if it resembles a common kind."""
+    from difflib import get_close_matches  # rarely needed
+
+    message = f'no matches for kind "{manifest.kind}" in version "{manifest.api_version}"'
+    by_singular = {resource_type.singular: resource_type for resource_type in RESOURCE_TYPES.values()}
+    matches = get_close_matches(manifest.kind.lower(), by_singular, n=1, cutoff=0.8)
+    if not matches or is_custom_group(manifest.group):
+        return message
+    resource_type = by_singular[matches[0]]
+    return f"{message}; did you mean {resource_type.kind} in {resource_type.api_version}?"
+
+
+def strip_server_fields(manifest: Manifest) -> JsonObject:
+    """Return a copy of a manifest's object without what a server adds, so that `kubectl get` output can be applied."""
+    obj = deepcopy(manifest.obj)
+    metadata = obj["metadata"]
+    was_stored = "uid" in metadata
+    for name in (*_SERVER_FIELDS, *_DELETION_FIELDS):
+        metadata.pop(name, None)
+    if manifest.kind != "Node":  # A Node is created with its status.
+        obj.pop("status", None)
+    if manifest.kind == "Pod" and isinstance(obj.get("spec"), dict):
+        obj["spec"].pop("ephemeralContainers", None)
+        if was_stored:
+            unmerge_label_keys(obj)
+    return obj
+
+
+def decode_strictly(
+    manifest: Manifest, resource_type: ResourceType, warnings: list[str], *, lenient: bool
+) -> JsonObject:
+    """Decode a manifest of a built-in type, and add to `warnings`.
+
+    Raises:
+        PreviewError: A value has the wrong type, or a field is unknown, which kubectl rejects by default.
+    """
+    obj, unknown = _decode(manifest, resource_type, warnings, lenient=lenient)
+    if unknown:
+        messages = dict.fromkeys(map(field_validation.format_unknown_field, unknown))
+        raise _build_preview_error(manifest.display_name, messages)
+    return obj
+
+
+def select_pod_strategy(lenient: bool) -> Strategy:
+    """Return the Pod strategy: kube32's if `lenient` is set, and the upstream strategy otherwise."""
+    return KUBE32_STRATEGIES[POD.group_resource] if lenient else POD.strategy
+
+
+def decode_existing(manifest: Manifest, resource_type: ResourceType) -> tuple[JsonObject, list[str]]:
+    """Decode and default an existing object, and return it with warnings about unknown fields.
+
+    Raises:
+        PreviewError: The object cannot be decoded or has an invalid name.
+    """
+    warnings: list[str] = []
+    obj, unknown = _decode(manifest, resource_type, warnings, lenient=True)
+    metadata = obj["metadata"]
+    if resource_type.namespaced:
+        metadata["namespace"] = manifest.namespace
+    else:
+        metadata.pop("namespace", None)
+    identity = {key: metadata[key] for key in ("name", "namespace") if key in metadata}
+    field_errors = collect_field_errors(lambda: validate_metadata(identity, resource_type))
+    if field_errors:
+        raise _build_preview_error(manifest.display_name, map(str, field_errors))
+    # A stored pod already has the requests that its server copied from limits.
+    (select_pod_strategy(lenient=True) if resource_type is POD else resource_type.strategy).set_defaults(obj)
+    return obj, warnings + [
+        f"{manifest.display_name}: {field_validation.format_unknown_field(field)}" for field in unknown
+    ]
+
+
+def _build_preview_error(title: str, messages: Iterable[str]) -> PreviewError:
+    return PreviewError("\n".join(f"{title}: {text}" for text in messages))
+
+
+def _decode(
+    manifest: Manifest, resource_type: ResourceType, warnings: list[str], *, lenient: bool
+) -> tuple[JsonObject, Sequence[str]]:
+    """Return the decoded object and the paths of its unknown fields, and add to `warnings`."""
+    messages: list[str] = []
+    try:
+        result = decode_value(manifest.obj, resource_type.schema, lenient=lenient, warnings=messages)
+    except DecodeError as error:
+        raise _build_preview_error(manifest.display_name, _describe_decode_error(str(error), manifest.obj)) from None
+    warnings += [f"{manifest.display_name}: {message}" for message in messages]
+    return result
+
+
+def _describe_decode_error(error: str, obj: JsonObject) -> dict[str, None]:
+    """Return the messages for a decode error, adding the field paths that Go's quantity errors omit."""
+    messages = dict.fromkeys(_find_invalid_quantities(obj))
+    return messages if messages and error in _QUANTITY_ERRORS else {error: None}
+
+
+def _find_invalid_quantities(obj: JsonObject) -> Iterator[str]:
+    """Yield an error with the field path for each invalid resource quantity in a pod spec."""
+    path = "spec" if obj["kind"] == "Pod" else "spec.template.spec"
+    spec = get_nested(obj, path)
+    for kind in ("containers", "initContainers"):
+        containers = get_nested(spec, kind)
+        for index, container in enumerate(containers if isinstance(containers, list) else ()):
+            field = f"{path}.{kind}[{index}].resources"
+            yield from _find_invalid_amounts(get_nested(container, "resources"), field)
+    yield from _find_invalid_amounts({"overhead": get_nested(spec, "overhead")}, path)
+    yield from _find_invalid_amounts(get_nested(spec, "resources"), f"{path}.resources")
+
+
+def _find_invalid_amounts(resources: Any, path: str) -> Iterator[str]:
+    for kind in ("requests", "limits", "overhead"):
+        amounts = get_nested(resources, kind)
+        for name, amount in amounts.items() if isinstance(amounts, dict) else ():
+            try:
+                if amount is not None:
+                    normalize_quantity(amount)
+            except InvalidScalarError as error:
+                yield f"{path}.{kind}.{name}: {error}"

@@ -1,0 +1,228 @@
+"""Build preview state from the server's store, decoding only the objects that a request needs."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from itertools import islice
+from typing import overload
+
+from kube32_sim.apimachinery.group_resources import NODES, PODS
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apis.core.pod.state import is_finished
+from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.client import BLOBS
+from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.preview.results import ClusterState
+from kube32_sim.features.preview.scheduling.boards import (
+    KubeletAdmission,
+    copy_nodes_without_pods,
+)
+from kube32_sim.features.preview.scheduling.dry_run import SchedulingSimulation
+from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, collect_kube32_warnings
+from kube32_sim.features.preview.source.kinds import CLUSTER_WIDE_KINDS
+from kube32_sim.features.preview.source.reading import (
+    ListRequest,
+    StateBuilder,
+    iter_cluster_wide_lists,
+    plan_extra_lists,
+)
+from kube32_sim.features.preview.source.references import find_pod_spec, iter_references
+from kube32_sim.kestrel.models import Node
+from kube32_sim.scheduler.cache import SchedulerCache
+from kube32_sim.scheduler.interface import SchedulingAlgorithm
+from kube32_sim.scheduler.kestrel.translation.objects import PodTranslation, Translator, translate_node, translate_pod
+from kube32_sim.scheduler.kestrel.translation.unsupported import FieldProblem
+from kube32_sim.storage.interface import Store
+from kube32_sim.storage.objects import StoredObject
+
+MayList = Callable[[ResourceType, str], bool]
+"""Returns whether the caller may see a kind that only some previews read, such as Secrets, in a namespace."""
+
+
+class StoredObjects(Sequence[JsonObject]):
+    """A sequence of a resource's stored objects in key order, decoded on access."""
+
+    def __init__(self, store: Store, group_resource: GroupResource) -> None:
+        self._store = store
+        self._group_resource = group_resource
+
+    @overload
+    def __getitem__(self, index: int) -> JsonObject: ...
+    @overload
+    def __getitem__(self, index: slice) -> Sequence[JsonObject]: ...
+    def __getitem__(self, index: int | slice) -> JsonObject | Sequence[JsonObject]:
+        selected = self._store.list(self._group_resource)[index]
+        return [stored.get_object() for stored in selected] if isinstance(selected, Sequence) else selected.get_object()
+
+    def __len__(self) -> int:
+        return self._store.count(self._group_resource)
+
+    def __iter__(self) -> Iterator[JsonObject]:
+        return (stored.get_object() for stored in self._store.list(self._group_resource))
+
+
+class CapturedState:
+    """The stored objects that a request needs, at one revision. A worker thread can decode them without the store.
+
+    `blobs` includes the modules and files, which strict kubelets load.
+    """
+
+    def __init__(self, registry: Registry, manifests: Sequence[Manifest], may_list: MayList, *, blobs: bool) -> None:
+        store = registry.store
+        self.nodes = store.list(NODES)
+        self.pods = store.list(PODS)
+        self._lists: dict[ListRequest, Sequence[StoredObject]] = {}
+        self._denied: dict[str, None] = {}
+        policies: list[JsonObject] = []
+        for request, resource in iter_cluster_wide_lists():
+            if resource_type := registry.table.get_by_path(resource.group, resource.version, resource.plural):
+                self._capture(registry, resource_type, "")
+                if request.kind.endswith("AdmissionPolicy"):
+                    policies += StoredObjects(store, resource_type.group_resource)
+        if blobs:
+            self._capture(registry, registry.table.get_by_group_resource(BLOBS.group_resource), "")
+        for request in plan_extra_lists(manifests, policies):
+            group, _, version = request.api_version.rpartition("/")
+            resource_type = registry.table.get_by_kind(group, version, request.kind)
+            if resource_type is not None and resource_type.is_stored:
+                namespace = request.namespace if resource_type.namespaced else ""
+                if may_list(resource_type, namespace):
+                    self._capture(registry, resource_type, namespace)
+                else:
+                    self._denied[resource_type.plural] = None
+
+    def _capture(self, registry: Registry, resource_type: ResourceType, namespace: str) -> None:
+        stored_type = registry.table.get_by_group_resource(resource_type.group_resource)
+        request = ListRequest(stored_type.api_version, stored_type.kind, namespace)
+        self._lists[request] = registry.store.list(stored_type.group_resource, namespace)
+
+    def decode(self, translations: TranslationCache | None = None) -> ClusterState:
+        """Decode the objects into a `ClusterState`, reusing the decoded nodes and pods of `translations` if given."""
+        builder = StateBuilder()
+        builder.listed.add(("Pod", ""))
+        for request, items in self._lists.items():
+            builder.add_list(request, (stored.copy() for stored in items))
+        for plural in self._denied:
+            builder.add_failure(plural, "you may not list them")
+        if translations is not None:
+            return builder.build(translations.nodes, translations.pods)
+        return builder.build([stored.copy() for stored in self.nodes], [stored.copy() for stored in self.pods])
+
+
+def read_related_state(
+    registry: Registry, manifest: Manifest, cache: SchedulerCache, may_list: MayList
+) -> ClusterState:
+    """Return the state that `direct.admit_pods` needs for one pod. Objects are decoded on access."""
+    store = registry.store
+    key = f"{manifest.namespace}/{manifest.name}"
+    if manifest.obj["metadata"].get("name"):
+        related = [store.get(PODS, key)]
+    else:
+        related = [stored for stored in store.list(PODS, manifest.namespace) if stored.key.startswith(key)]
+    related += (store.get(PODS, pending) for pending in islice(cache.waiting, 1))
+    objects: dict[str, Sequence[JsonObject]] = {
+        kind: StoredObjects(store, resource.group_resource)
+        for kind, resource in CLUSTER_WIDE_KINDS.items()
+        if registry.table.serves(resource.group_resource)
+    }
+    for reference in iter_references(find_pod_spec(manifest.obj)):
+        if reference.kind in ("ConfigMap", "Secret"):
+            resource_type = registry.table.get_by_group_resource(("", f"{reference.kind.lower()}s"))
+            source = store.get(resource_type.group_resource, f"{manifest.namespace}/{reference.name}")
+            if source is not None and may_list(resource_type, manifest.namespace):
+                objects[reference.kind] = [*objects.get(reference.kind, ()), source.get_object()]
+    pods = [stored.get_object() for stored in related if stored is not None]
+    return ClusterState(StoredObjects(store, NODES), pods, objects=objects, is_complete=True)
+
+
+@contextmanager
+def simulate_live(algorithm: SchedulingAlgorithm, store: Store, state: ClusterState) -> Iterator[SchedulingSimulation]:
+    """Yield a simulation that runs on the live scheduler cache, and roll back all changes on exit."""
+
+    def get_node(name: str) -> JsonObject | None:
+        stored = store.get(NODES, name)
+        return None if stored is None else stored.get_object()
+
+    def iter_pods_on_node(name: str) -> Iterator[JsonObject]:
+        return (stored.get_object() for stored in store.list_by_field(PODS, "spec.nodeName", name))
+
+    warnings = collect_kube32_warnings(state.nodes) if algorithm.name == DEFAULT_PROFILE else ()
+    with algorithm.cache.transaction():
+        yield SchedulingSimulation(algorithm, KubeletAdmission(get_node, iter_pods_on_node), warnings)
+
+
+class TranslationCache(Translator):
+    """A translator that caches Kestrel translations of stored nodes and pods between previews.
+
+    In `nodes`, boards report their resources as if no pods were running.
+    """
+
+    releases_pods = True
+
+    def __init__(self) -> None:
+        self._pods: dict[str, tuple[int, JsonObject]] = {}
+        self._nodes: dict[str, tuple[int, JsonObject]] = {}
+        self._empty_nodes: dict[str, tuple[tuple[int, ...], JsonObject]] = {}
+        self._pod_translations: dict[int, PodTranslation] = {}
+        self._node_translations: dict[int, tuple[Node, list[FieldProblem]]] = {}
+        self.pods: list[JsonObject] = []
+        self.nodes: list[JsonObject] = []
+
+    def refresh(self, captured: CapturedState) -> None:
+        """Reload the pods and nodes and drop stale translations."""
+        self._pods = _decode_changed(captured.pods, self._pods)
+        self._nodes = _decode_changed(captured.nodes, self._nodes)
+        self.pods = [obj for _, obj in self._pods.values()]
+        self.nodes = self._release_pods([obj for _, obj in self._nodes.values()])
+        live_ids = {id(obj) for obj in (*self.pods, *self.nodes)}
+        self._pod_translations = {key: value for key, value in self._pod_translations.items() if key in live_ids}
+        self._node_translations = {key: value for key, value in self._node_translations.items() if key in live_ids}
+
+    def _release_pods(self, nodes: list[JsonObject]) -> list[JsonObject]:
+        pods_by_node: dict[str, list[JsonObject]] = {}
+        for pod in self.pods:
+            if not is_finished(pod):
+                pods_by_node.setdefault(pod["spec"].get("nodeName", ""), []).append(pod)
+        empty_nodes: dict[str, tuple[tuple[int, ...], JsonObject]] = {}
+        for node in nodes:
+            name = node["metadata"]["name"]
+            pods = pods_by_node.get(name, [])
+            input_ids = (id(node), *map(id, pods))
+            cached = self._empty_nodes.get(name)
+            if cached is None or cached[0] != input_ids:
+                cached = input_ids, copy_nodes_without_pods([node], pods)[0]
+            empty_nodes[name] = cached
+        self._empty_nodes = empty_nodes
+        return [node for _, node in empty_nodes.values()]
+
+    def translate_node(self, obj: JsonObject) -> tuple[Node, list[FieldProblem]]:
+        translation = self._node_translations.get(id(obj))
+        if translation is None:
+            translation = translate_node(obj)
+            if obj is self._empty_nodes.get(obj["metadata"]["name"], ((), None))[1]:
+                self._node_translations[id(obj)] = translation
+        return translation
+
+    def translate_pod(self, obj: JsonObject) -> PodTranslation:
+        translation = self._pod_translations.get(id(obj))
+        if translation is None:
+            translation = translate_pod(obj)
+            metadata = obj["metadata"]
+            if obj is self._pods.get(f"{metadata['namespace']}/{metadata['name']}", (0, None))[1]:
+                self._pod_translations[id(obj)] = translation
+        return translation
+
+
+def _decode_changed(
+    stored: Iterable[StoredObject], previous: dict[str, tuple[int, JsonObject]]
+) -> dict[str, tuple[int, JsonObject]]:
+    """Map each object's key to its revision and decoded form, reusing the unchanged entries of `previous`."""
+    decoded = {}
+    for entry in stored:
+        cached = previous.get(entry.key)
+        decoded[entry.key] = (
+            cached if cached is not None and cached[0] == entry.revision else (entry.revision, entry.copy())
+        )
+    return decoded

@@ -1,0 +1,294 @@
+"""Load the initial state of a preview from a running cluster or a file. A cluster only receives GET requests."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import TYPE_CHECKING, NamedTuple
+
+import orjson
+
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.meta import get_labels, get_nested
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.terminal import format_noun_and_names
+from kube32_sim.apis import sim
+from kube32_sim.apis.core.node_state import reports_free_resources
+from kube32_sim.client import BLOBS, CLOCKS, NODES, PODS, Resource, UnreachableError
+from kube32_sim.client.manifests import Manifest, decode_manifests, parse_manifests
+from kube32_sim.features.preview.results import ClusterState, PreviewError
+from kube32_sim.features.preview.source.decoding import RESOURCE_TYPES, decode_existing, describe_unknown_kind
+from kube32_sim.features.preview.source.kinds import CLUSTER_WIDE_KINDS, CRD_KIND, get_kind_key, is_custom_group
+from kube32_sim.features.preview.source.references import find_pod_spec, iter_references
+from kube32_sim.features.preview.source.server_options import read_options
+from kube32_sim.features.snapshot.files import STDIO
+from kube32_sim.features.snapshot.files import read_file as read_bytes
+from kube32_sim.features.snapshot.reader import split_json_lines
+from kube32_sim.storage.gc_pause import pause_gc
+
+if TYPE_CHECKING:
+    from kube32_sim.client.http import HttpClient
+    from kube32_sim.client.kubeconfig import Access
+
+# Kinds that can make a change fail although no manifest refers to them.
+_RESTRICTING_KINDS = (
+    "ResourceQuota",
+    "LimitRange",
+    "PodDisruptionBudget",
+    "HorizontalPodAutoscaler",
+    "ValidatingAdmissionPolicy",
+    "ValidatingWebhookConfiguration",
+    "MutatingWebhookConfiguration",
+)
+LARGE_EXPORT_BYTES = 1 << 20
+_IRRELEVANT_KINDS = frozenset(("Event", "Lease"))
+
+
+class ListRequest(NamedTuple):
+    """A kind to list in one namespace, or in all if `namespace` is ""."""
+
+    api_version: str
+    kind: str
+    namespace: str
+
+
+def plan_extra_lists(manifests: Sequence[Manifest], policies: Iterable[JsonObject]) -> list[ListRequest]:
+    """Return what must be listed in addition to `CLUSTER_WIDE_KINDS`.
+
+    These are the kinds of the manifests, the kinds that their pods refer to and the parameters of admission policies.
+    """
+    requests = []
+    for manifest in manifests:
+        requests.append(ListRequest(manifest.api_version, manifest.kind, manifest.namespace))
+        for reference in iter_references(find_pod_spec(manifest.obj)):
+            requests.append(ListRequest(reference.api_version, reference.kind, manifest.namespace))
+    for policy in policies:
+        if parameters := policy.get("spec", {}).get("paramKind"):
+            requests.append(ListRequest(parameters.get("apiVersion", ""), parameters.get("kind", ""), ""))
+    if any(is_custom_group(request.api_version.rpartition("/")[0]) for request in requests):
+        requests.append(ListRequest("apiextensions.k8s.io/v1", CRD_KIND, ""))
+    covered = {"Pod", "Node", *CLUSTER_WIDE_KINDS}
+    return [item for item in dict.fromkeys(requests) if get_kind_key(item.api_version, item.kind) not in covered]
+
+
+class StateBuilder:
+    """Collector of the lists that a state is made of."""
+
+    def __init__(self) -> None:
+        self.objects: dict[str, list[JsonObject]] = defaultdict(list)
+        self.listed: set[tuple[str, str]] = set()
+        self.warnings: list[str] = []
+
+    def add_list(self, request: ListRequest, items: Iterable[JsonObject]) -> None:
+        key = get_kind_key(request.api_version, request.kind)
+        self.objects[key] += ({**item, "apiVersion": request.api_version, "kind": request.kind} for item in items)
+        self.listed.add((key, request.namespace))
+
+    def add_failure(self, plural: str, message: str) -> None:
+        self.warnings.append(f"{plural} cannot be read and are ignored: {message}")
+
+    def list_policies(self) -> list[JsonObject]:
+        return [*self.objects["ValidatingAdmissionPolicy"], *self.objects["MutatingAdmissionPolicy"]]
+
+    def build(self, nodes: Sequence[JsonObject], pods: Sequence[JsonObject]) -> ClusterState:
+        for kind in ("PriorityClass", "RuntimeClass"):
+            if (kind, "") not in self.listed:
+                self.objects[kind] = _infer_classes(kind, pods)
+        return ClusterState(nodes, pods, warnings=self.warnings, objects=dict(self.objects), listed=self.listed)
+
+
+def iter_cluster_wide_lists() -> Iterator[tuple[ListRequest, Resource]]:
+    for kind, resource in CLUSTER_WIDE_KINDS.items():
+        api_version = f"{resource.group}/{resource.version}".removeprefix("/")
+        yield ListRequest(api_version, kind, ""), resource
+
+
+async def read_cluster(access: Access, manifests: Sequence[Manifest] = ()) -> ClusterState:
+    """Read what previewing `manifests` needs from an API server. Nodes and pods have the same resourceVersion."""
+    from kube32_sim.client.http import HttpClient  # slow to import, and a file does not need it
+
+    builder = StateBuilder()
+    async with HttpClient(access) as client:
+        try:
+            nodes = await client.list(NODES)
+            pods = await client.list(PODS, at=nodes.resource_version)
+            await asyncio.gather(*(_list_if_allowed(client, builder, *entry) for entry in iter_cluster_wide_lists()))
+            for request in plan_extra_lists(manifests, builder.list_policies()):
+                await _discover_and_list(client, builder, request)
+            clock: JsonObject = {"metadata": {}}
+            with suppress(ApiError):  # Only a simulator has a Clock.
+                clock = await client.get(CLOCKS, "", "cluster")
+            options = read_options(clock)
+            if options.get("strict"):  # Strict kubelets load the pods' modules.
+                await _list_if_allowed(client, builder, ListRequest(sim.API_VERSION, "Blob", ""), BLOBS)
+        except ApiError as error:
+            raise PreviewError(f"cannot read the cluster at {access.server}: {error.message}") from error
+        except UnreachableError as error:
+            raise PreviewError(f"cannot reach the cluster: {error}; to preview without one, pass --nodes") from error
+    builder.listed.add(("Pod", ""))
+    settings = get_labels(clock)
+    builder.warnings.sort()  # The responses arrive in any order.
+    return replace(
+        builder.build(nodes.items, pods.items),
+        server_profile=settings.get(sim.PROFILE_LABEL, ""),
+        server_scheduler=settings.get(sim.SCHEDULER_LABEL, ""),
+        server_options=options,
+    )
+
+
+async def _list_if_allowed(client: HttpClient, builder: StateBuilder, request: ListRequest, resource: Resource) -> None:
+    try:
+        builder.add_list(request, (await client.list(resource, request.namespace)).items)
+    except ApiError as error:
+        if error.code != 404:
+            builder.add_failure(resource.plural, error.message)
+
+
+async def _discover_and_list(client: HttpClient, builder: StateBuilder, request: ListRequest) -> None:
+    group, _, version = request.api_version.rpartition("/")
+    if not all(part.replace(".", "").replace("-", "").isalnum() for part in request.api_version.split("/")):
+        return  # It cannot be part of a path. Applying the manifest reports the error.
+    try:
+        discovery = await client.request("GET", f"/apis/{group}/{version}" if group else f"/api/{version}")
+    except ApiError as error:
+        if error.code != 404:
+            builder.add_failure(f"the resources of {request.api_version}", error.message)
+        return
+    for entry in discovery.get("resources") or ():
+        if entry["kind"] == request.kind and "/" not in entry["name"] and "list" in entry.get("verbs", ()):
+            scoped = request if entry.get("namespaced") else request._replace(namespace="")
+            if (get_kind_key(request.api_version, request.kind), scoped.namespace) not in builder.listed:
+                await _list_if_allowed(client, builder, scoped, Resource(group, version, entry["name"]))
+
+
+def read_file(path: str) -> ClusterState:
+    """Read the state from the output of `snapshot save` or `kubectl get`, or from handwritten objects.
+
+    Raises CommandError with one line per problem. Unknown fields, and invalid objects other than Nodes, produce
+    warnings.
+    """
+    collector = _FileCollector()
+    with pause_gc():
+        header, manifests = _parse_file(path)
+        for manifest in manifests:
+            collector.add(manifest)
+    if collector.problems:
+        raise PreviewError("\n".join(collector.problems))
+    nodes = collector.objects.pop("Node", [])
+    if not nodes:
+        raise PreviewError(f"{path}: the file contains no Node objects")
+    is_complete = bool(get_nested(header, "spec.complete"))
+    # Handwritten objects describe the whole cluster, whereas an export may have left out any kind.
+    if not is_complete and "uid" in nodes[0]["metadata"]:
+        absent = [kind for kind in ("Pod", *_RESTRICTING_KINDS) if (kind, "") not in collector.listed]
+        if absent:
+            collector.warnings.append(
+                f"{path} has no {', '.join(absent)} objects, so any that the cluster has are ignored; "
+                "export the cluster with kube32-sim snapshot save"
+            )
+    pods = collector.objects.pop("Pod", [])
+    return replace(
+        collector.build(nodes, pods),
+        is_complete=is_complete,
+        server_profile=str(get_nested(header, "spec.profile") or ""),
+        server_options=read_options(header),
+    )
+
+
+def _parse_file(path: str) -> tuple[JsonObject, list[Manifest]]:
+    """Return the file's snapshot header, or `{}` if it has none, and its objects."""
+    name = "standard input" if path == STDIO else path
+    data = read_bytes(path)
+    lines = split_json_lines(data)
+    if lines is not None:
+        with suppress(orjson.JSONDecodeError):  # The general parser describes the error.
+            values = [(orjson.loads(line), f"{name}, line {number}") for number, line in enumerate(lines, 1) if line]
+            if len(values) > 1:
+                header = values.pop(0)[0] if _is_header(values[0][0]) else {}
+                return header, parse_manifests(values)
+    if len(data) > LARGE_EXPORT_BYTES:  # The parser for manifests limits the size of a document.
+        with suppress(orjson.JSONDecodeError):
+            return {}, parse_manifests([(orjson.loads(data), f"{name}, document 1")])
+    first, separator, rest = data.removeprefix(b"---\n").partition(b"\n---\n")
+    if separator and b"\nkind: Snapshot\n" in first:
+        import yaml  # slow to import
+
+        with suppress(yaml.YAMLError):  # The general parser describes the error.
+            if _is_header(header := yaml.safe_load(first)):
+                return header, decode_manifests(name, b"---\n" + rest)
+    return {}, decode_manifests(name, data)
+
+
+def _is_header(value: object) -> bool:
+    return isinstance(value, dict) and (value.get("apiVersion"), value.get("kind")) == (sim.API_VERSION, "Snapshot")
+
+
+def _infer_classes(kind: str, pods: Iterable[JsonObject]) -> list[JsonObject]:
+    """Reconstruct the PriorityClasses or RuntimeClasses that admission resolved for existing pods."""
+    classes = {}
+    for pod in pods:
+        spec = pod.get("spec") or {}
+        if kind == "PriorityClass" and spec.get("priorityClassName") and "priority" in spec:
+            policy = spec.get("preemptionPolicy", "PreemptLowerPriority")
+            classes[spec["priorityClassName"]] = {"value": spec["priority"], "preemptionPolicy": policy}
+        elif kind == "RuntimeClass" and spec.get("runtimeClassName") and spec.get("overhead"):
+            classes[spec["runtimeClassName"]] = {"handler": "unknown", "overhead": {"podFixed": spec["overhead"]}}
+    type_meta = {"apiVersion": RESOURCE_TYPES[kind].api_version, "kind": kind}
+    return [{**type_meta, "metadata": {"name": name}, **fields} for name, fields in classes.items()]
+
+
+def assume_pod_limits(state: ClusterState) -> ClusterState:
+    """Return the state with a limit of 110 pods on nodes whose `allocatable` omits `pods`, except boards.
+
+    Handwritten Nodes often omit the limit, which kube-scheduler would treat as 0. A warning lists the affected nodes.
+    """
+    nodes = list(state.nodes)
+    names = []
+    for index, node in enumerate(nodes):
+        allocatable = get_nested(node, "status.allocatable")
+        if allocatable and "pods" not in allocatable and not reports_free_resources(node):
+            nodes[index] = {**node, "status": {**node["status"], "allocatable": {**allocatable, "pods": "110"}}}
+            names.append(node["metadata"]["name"])
+    warning = f"no status.allocatable.pods on {format_noun_and_names('node', names)}: assuming 110 pods"
+    return replace(state, nodes=nodes, warnings=[*state.warnings, warning]) if names else state
+
+
+class _FileCollector(StateBuilder):
+    """The objects of a state file. Those that affect scheduling are decoded and defaulted."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.problems: list[str] = []
+        self._seen: dict[tuple[str, str, str], Manifest] = {}
+
+    def add(self, manifest: Manifest) -> None:
+        try:
+            self._add(manifest)
+        except PreviewError as error:
+            if manifest.kind == "Node":
+                self.problems.append(str(error))
+            else:
+                self.warnings += [f"{line}; the object is ignored" for line in str(error).splitlines()]
+
+    def _add(self, manifest: Manifest) -> None:
+        kind = get_kind_key(manifest.api_version, manifest.kind)
+        if kind in _IRRELEVANT_KINDS:
+            return
+        obj = manifest.obj
+        if resource_type := RESOURCE_TYPES.get(kind):
+            if manifest.api_version != resource_type.api_version:
+                raise PreviewError(f"{manifest.display_name}: {describe_unknown_kind(manifest)}")
+            obj, warnings = decode_existing(manifest, resource_type)
+            obj |= {"apiVersion": manifest.api_version, "kind": manifest.kind}
+            self.warnings += warnings
+        first = self._seen.setdefault((kind, obj["metadata"].get("namespace", ""), manifest.name), manifest)
+        if first is not manifest:
+            uid = obj["metadata"].get("uid")
+            if uid and uid == first.obj["metadata"].get("uid"):
+                return  # Overlapping queries, such as `kubectl get all,pods`, repeat objects.
+            raise PreviewError(f"{manifest.display_name}: duplicate of the object in {first.source}")
+        self.objects[kind].append(obj)
+        self.listed.add((kind, ""))

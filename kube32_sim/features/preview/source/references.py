@@ -1,0 +1,80 @@
+"""Find the objects that a pod needs. Manifests are inspected before validation, so any field may have any type."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any, NamedTuple
+
+from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.features.preview.source.kinds import WORKLOAD_KINDS
+
+_KINDS_BY_FIELD = {
+    "configMap": "ConfigMap",
+    "configMapRef": "ConfigMap",
+    "configMapKeyRef": "ConfigMap",
+    "secret": "Secret",
+    "secretRef": "Secret",
+    "secretKeyRef": "Secret",
+    "persistentVolumeClaim": "PersistentVolumeClaim",
+}
+
+
+class Reference(NamedTuple):
+    """An object without which a pod cannot be created or started, and the `keys` that it must have."""
+
+    kind: str
+    name: str
+    api_version: str = "v1"
+    keys: tuple[str, ...] = ()
+
+
+def find_pod_spec(obj: JsonObject) -> JsonObject:
+    """Return the spec of a Pod or of a workload's pod template, or `{}` for other objects."""
+    spec: Any = obj.get("spec")
+    if obj["kind"] in WORKLOAD_KINDS:
+        spec = get_nested(spec, "template.spec")
+    elif obj["kind"] != "Pod":
+        return {}
+    return spec if isinstance(spec, dict) else {}
+
+
+def iter_references(spec: JsonObject) -> Iterator[Reference]:
+    """Yield what a pod spec refers to, except optional sources and the default ServiceAccount."""
+    named = (
+        Reference("ServiceAccount", spec.get("serviceAccountName") or spec.get("serviceAccount") or ""),
+        Reference("PriorityClass", spec.get("priorityClassName", ""), "scheduling.k8s.io/v1"),
+        Reference("RuntimeClass", spec.get("runtimeClassName", ""), "node.k8s.io/v1"),
+    )
+    for reference in named:
+        if reference.name and isinstance(reference.name, str) and reference[:2] != ("ServiceAccount", "default"):
+            yield reference
+    for claim in _list(spec.get("resourceClaims")):
+        for kind, field in (
+            ("ResourceClaim", "resourceClaimName"),
+            ("ResourceClaimTemplate", "resourceClaimTemplateName"),
+        ):
+            if isinstance(name := get_nested(claim, field), str):
+                yield Reference(kind, name, "resource.k8s.io/v1")
+    for volume in _list(spec.get("volumes")):
+        yield from _iter_sources(volume)
+        for source in _list(get_nested(volume, "projected.sources")):
+            yield from _iter_sources(source)
+    for container in (*_list(spec.get("initContainers")), *_list(spec.get("containers"))):
+        for source in _list(get_nested(container, "envFrom")):
+            yield from _iter_sources(source)
+        for variable in _list(get_nested(container, "env")):
+            yield from _iter_sources(get_nested(variable, "valueFrom"))
+
+
+def _iter_sources(parent: Any) -> Iterator[Reference]:
+    for field, kind in _KINDS_BY_FIELD.items():
+        source = get_nested(parent, field)
+        name = get_nested(source, "name") or get_nested(source, "secretName") or get_nested(source, "claimName")
+        if isinstance(name, str) and not source.get("optional"):
+            keys = [get_nested(item, "key") for item in (source, *_list(source.get("items")))]
+            yield Reference(kind, name, keys=tuple(key for key in keys if isinstance(key, str)))
+
+
+def _list(value: Any) -> list[Any]:
+    return value if isinstance(value, list) else []
