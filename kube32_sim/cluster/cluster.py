@@ -71,7 +71,7 @@ if TYPE_CHECKING:
     from kube32_sim.cluster.sync import BlockingCluster
     from kube32_sim.features.fork.fork import Fork, ForkState
     from kube32_sim.features.fork.resource import ForkQuota
-    from kube32_sim.features.preview.cluster_copy.control_plane import Sandbox, SandboxSpec
+    from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlane, ControlPlaneSpec
     from kube32_sim.features.replay.request_log import RequestLog
 
 log = logging.getLogger(__name__)
@@ -224,7 +224,7 @@ class Cluster:
         self.faults = load_faults(self.options, self.clock)
         return register_virtual_resources(
             SimApiDependencies(
-                sandbox_factory=self._create_sandbox,
+                control_plane_factory=self._create_preview_control_plane,
                 options=self.options,
                 registry=self.registry,
                 scheduler=scheduler,
@@ -237,10 +237,10 @@ class Cluster:
             )
         )
 
-    def _create_sandbox(self, spec: SandboxSpec) -> Sandbox:
-        from kube32_sim.cluster.sandbox import PreviewSandbox  # Most clusters never simulate a preview.
+    def _create_preview_control_plane(self, spec: ControlPlaneSpec) -> ControlPlane:
+        from kube32_sim.cluster.preview import PreviewControlPlane  # Most clusters never simulate a preview.
 
-        return PreviewSandbox(spec, self.options)
+        return PreviewControlPlane(spec, self.options)
 
     async def _bootstrap(self) -> None:
         await self._ensure_default_objects()

@@ -40,7 +40,7 @@ from kube32_sim.options import SERVE_OPTIONS, OptionError, ServeOptions
 if TYPE_CHECKING:
     from kube32_sim.features.fork.fork import Fork
     from kube32_sim.features.fork.resource import ForkQuota, ForkResource
-    from kube32_sim.features.preview.cluster_copy.control_plane import SandboxFactory
+    from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneFactory
     from kube32_sim.features.preview.resource import PreviewResource
     from kube32_sim.features.snapshot.importer.resource import SnapshotResource
 
@@ -72,7 +72,7 @@ class SimApiDependencies:
     forks: LazyForkResource
     faults: FaultScenarioResource
     journal: Journal
-    sandbox_factory: SandboxFactory
+    control_plane_factory: ControlPlaneFactory
     runtime: ContainerRuntime
 
 
@@ -319,6 +319,6 @@ class _LazyPreviewResource:
                 scheduler_config=deps.options.scheduler_config,
                 strict=deps.options.strict,
                 admission=build_admission_config(deps.options),
-                sandbox_factory=deps.sandbox_factory,
+                control_plane_factory=deps.control_plane_factory,
             )
         return await self._previews.preview(request, obj)

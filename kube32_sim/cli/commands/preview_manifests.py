@@ -14,10 +14,11 @@ from kube32_sim.cli.progress import show_progress_bar
 from kube32_sim.client.manifests import Manifest, read_manifests
 from kube32_sim.features.preview.output.placements import render
 from kube32_sim.features.preview.questions.kestrel import admit_pods, place_pods
-from kube32_sim.features.preview.results import ClusterState, Prediction, PreviewError
+from kube32_sim.features.preview.results import Prediction, PreviewError
 from kube32_sim.features.preview.scheduling import placer
 from kube32_sim.features.preview.scheduling.profiles import detect_profile
 from kube32_sim.features.preview.source.reading import assume_pod_limits, read_cluster, read_file
+from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.options import ServeOptions
 from kube32_sim.options.nodes import LINUX
 

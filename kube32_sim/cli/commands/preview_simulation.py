@@ -14,19 +14,20 @@ from kube32_sim.cli.commands.output import write_stdout
 from kube32_sim.cli.commands.preview_manifests import check_output_size, print_prediction, print_warnings, wants_details
 from kube32_sim.cli.progress import show_progress_bar
 from kube32_sim.client.manifests import Manifest
-from kube32_sim.cluster.sandbox import PreviewSandbox
-from kube32_sim.features.preview.cluster_copy.running import MAX_PODS, Simulator, open_simulator
+from kube32_sim.cluster.preview import PreviewControlPlane
+from kube32_sim.features.preview.cluster_copy.running import MAX_PODS, ClusterCopy, open_copy
 from kube32_sim.features.preview.output import capacity as capacity_printer
 from kube32_sim.features.preview.output import explanation as changes_printer
 from kube32_sim.features.preview.questions.apply.prediction import check_manifests, count_requested_pods, predict
 from kube32_sim.features.preview.questions.drain import drain_nodes, select_nodes
 from kube32_sim.features.preview.questions.explain.explanation import Explanation, build_explanation
 from kube32_sim.features.preview.questions.explain.trials import SuggestionTrials
-from kube32_sim.features.preview.questions.how_many.analysis import ScalingAnalysis
+from kube32_sim.features.preview.questions.how_many.analysis import CapacityAnalysis
 from kube32_sim.features.preview.questions.nodes_needed import count_needed_nodes
 from kube32_sim.features.preview.questions.survive import analyze_failures
-from kube32_sim.features.preview.results import CandidatePod, ClusterState, Placement, Prediction, PreviewError
+from kube32_sim.features.preview.results import CandidatePod, Placement, Prediction, PreviewError
 from kube32_sim.features.preview.scheduling.boards import release_pods
+from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.options import ServeOptions
 from kube32_sim.scheduler.cache import get_pod_key
 
@@ -51,17 +52,17 @@ async def simulate(
     if details:
         check_output_size(parsed, total, len(state.nodes))
     parent = ServeOptions(profile=state.server_profile, **state.server_options) if state.server_options else None
-    async with open_simulator(state, parsed.profile, partial(PreviewSandbox, parent=parent), manifests) as simulator:
+    async with open_copy(state, parsed.profile, partial(PreviewControlPlane, parent=parent), manifests) as cluster:
         if parsed.how_many:
-            return _print_answer(await _count_pods(parsed, simulator, manifests))
-        with show_progress_bar(total, "pods") as simulator.on_pod_created:
-            prediction = await predict(simulator, manifests, details=details, limit=parsed.limit)
-        simulator.on_pod_created = int
+            return _print_answer(await _count_pods(parsed, cluster, manifests))
+        with show_progress_bar(total, "pods") as cluster.on_pod_created:
+            prediction = await predict(cluster, manifests, details=details, limit=parsed.limit)
+        cluster.on_pod_created = int
         if not has_question:
             return print_prediction(parsed, prediction)
         if prediction.rejections:
             raise PreviewError("\n".join(prediction.rejections))
-        answer = await _answer(parsed, simulator, manifests, prediction)
+        answer = await _answer(parsed, cluster, manifests, prediction)
         print_warnings(prediction.warnings)
         return _print_answer(answer)
 
@@ -73,56 +74,56 @@ def _print_answer(answer: Answer) -> int:
 
 
 async def _answer(
-    parsed: argparse.Namespace, simulator: Simulator, manifests: Sequence[Manifest], prediction: Prediction
+    parsed: argparse.Namespace, cluster: ClusterCopy, manifests: Sequence[Manifest], prediction: Prediction
 ) -> Answer:
     """Answer a question about the cluster as it is after the manifests have been applied."""
     if parsed.explain is not None:
-        explanation = await _explain(parsed, simulator, prediction)
+        explanation = await _explain(parsed, cluster, prediction)
         return Answer(changes_printer.render(explanation, parsed.output), [*prediction.failures, *explanation.warnings])
     if parsed.nodes_needed:
-        return await _count_nodes(parsed, simulator, manifests, prediction)
+        return await _count_nodes(parsed, cluster, manifests, prediction)
     if parsed.drain is not None:
-        return await _check_drain(parsed, simulator, prediction)
-    return await _check_survival(parsed, simulator, prediction)
+        return await _check_drain(parsed, cluster, prediction)
+    return await _check_survival(parsed, cluster, prediction)
 
 
 async def _count_nodes(
-    parsed: argparse.Namespace, simulator: Simulator, manifests: Sequence[Manifest], prediction: Prediction
+    parsed: argparse.Namespace, cluster: ClusterCopy, manifests: Sequence[Manifest], prediction: Prediction
 ) -> Answer:
     with show_progress_bar(_EXPECTED_TRIALS, "trials") as progress:
-        needed = await count_needed_nodes(simulator, manifests, prediction, progress)
+        needed = await count_needed_nodes(cluster, manifests, prediction, progress)
     return Answer(capacity_printer.render_nodes_needed(parsed.profile, needed, parsed.output), needed.warnings)
 
 
-async def _check_drain(parsed: argparse.Namespace, simulator: Simulator, prediction: Prediction) -> Answer:
-    nodes = select_nodes(simulator, parsed.drain)
+async def _check_drain(parsed: argparse.Namespace, cluster: ClusterCopy, prediction: Prediction) -> Answer:
+    nodes = select_nodes(cluster, parsed.drain)
     with show_progress_bar(len(nodes), "nodes") as progress:
-        drain = await drain_nodes(simulator, nodes, progress)
+        drain = await drain_nodes(cluster, nodes, progress)
     problems = prediction.list_problems()
     text = capacity_printer.render_drain(parsed.profile, drain, parsed.output)
     return Answer(text, [*problems, *drain.warnings], is_failure=bool(problems or drain.blocked or drain.stranded))
 
 
-async def _check_survival(parsed: argparse.Namespace, simulator: Simulator, prediction: Prediction) -> Answer:
+async def _check_survival(parsed: argparse.Namespace, cluster: ClusterCopy, prediction: Prediction) -> Answer:
     failing = prediction.list_failing_pods()
-    with show_progress_bar(len(simulator.state.nodes), "nodes") as progress:
-        analysis = await analyze_failures(simulator, parsed.survive, progress)
+    with show_progress_bar(len(cluster.state.nodes), "nodes") as progress:
+        analysis = await analyze_failures(cluster, parsed.survive, progress)
     analysis = replace(analysis, unplaced=tuple(failing))
     problems = replace(prediction, placements=(), unstarted=0).list_problems()
     warnings = [*problems, *analysis.warnings]
-    if pending := set(simulator.scheduler.cache.waiting).difference(failing):
+    if pending := set(cluster.scheduler.cache.waiting).difference(failing):
         warnings.append(f"pods that are pending even without a failure: {format_names(sorted(pending))}")
     text = capacity_printer.render(parsed.profile, None, analysis, parsed.output)
     # Scripts rely on status 0 for either answer, and read it from the JSON output.
     return Answer(text, warnings, is_failure=bool(problems))
 
 
-async def _count_pods(parsed: argparse.Namespace, simulator: Simulator, manifests: Sequence[Manifest]) -> Answer:
+async def _count_pods(parsed: argparse.Namespace, cluster: ClusterCopy, manifests: Sequence[Manifest]) -> Answer:
     survival = None
     with show_progress_bar(MAX_PODS, "pods") as progress:
-        analysis = ScalingAnalysis(simulator, progress)
+        analysis = CapacityAnalysis(cluster, progress)
         await analysis.prepare(manifests, dict(parsed.count))
-        simulator.on_pod_created = progress
+        cluster.on_pod_created = progress
         estimate, planner = await analysis.estimate(mix=bool(parsed.count))
         if parsed.survive:
             survival = await analysis.estimate_survival(planner, parsed.survive)
@@ -130,15 +131,15 @@ async def _count_pods(parsed: argparse.Namespace, simulator: Simulator, manifest
     return Answer(capacity_printer.render(parsed.profile, estimate, survival, parsed.output), warnings)
 
 
-async def _explain(parsed: argparse.Namespace, simulator: Simulator, prediction: Prediction) -> Explanation:
+async def _explain(parsed: argparse.Namespace, cluster: ClusterCopy, prediction: Prediction) -> Explanation:
     if parsed.filename:
         placement = _find_placement(parsed.explain, prediction.placements, parsed.namespace)
         candidate = placement.pod
     else:
         placement = None
-        candidate = _find_pending_pod(parsed.explain, simulator.state, parsed.namespace)
+        candidate = _find_pending_pod(parsed.explain, cluster.state, parsed.namespace)
     key = get_pod_key(candidate.obj)
-    state = simulator.capture_state()
+    state = cluster.capture_state()
     own = [pod for pod in state.pods if get_pod_key(pod) == key]
     state = replace(state, pods=[pod for pod in state.pods if get_pod_key(pod) != key])
     if placement is not None and not own:  # It would not be created, or it is a hook that has been deleted.
@@ -148,7 +149,7 @@ async def _explain(parsed: argparse.Namespace, simulator: Simulator, prediction:
         # The scheduler finds the claims that were generated for a pod through its status.
         candidate = replace(candidate, obj={**candidate.obj, "status": {"resourceClaimStatuses": claims}})
     state = release_pods(state, own)  # A board's report includes the pod if it is running.
-    trials = SuggestionTrials(simulator, state, candidate.obj)
+    trials = SuggestionTrials(cluster, state, candidate.obj)
     explanation = await build_explanation(state, candidate, parsed.profile, trials.confirm)
     if placement is not None and (placement.node or explanation.fits):
         # The simulation has seen more than the scheduler, such as the pod's victims or a missing ConfigMap.

@@ -27,12 +27,12 @@ from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.virtual_resources import authorize_read
 from kube32_sim.client.manifests import Manifest, ManifestError, parse_manifests
-from kube32_sim.features.preview.cluster_copy.control_plane import SandboxFactory
-from kube32_sim.features.preview.cluster_copy.running import open_simulator
+from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneFactory
+from kube32_sim.features.preview.cluster_copy.running import open_copy
 from kube32_sim.features.preview.output.placements import build_document
 from kube32_sim.features.preview.questions.apply.prediction import check_manifests, predict
 from kube32_sim.features.preview.questions.kestrel import admit_pods, are_standalone_pods, place_pods
-from kube32_sim.features.preview.results import ClusterState, Prediction, PreviewError
+from kube32_sim.features.preview.results import Prediction, PreviewError
 from kube32_sim.features.preview.scheduling.placer import MAX_NODE_RESULTS, PodPlacer, create_placer
 from kube32_sim.features.preview.scheduling.profiles import PROFILES
 from kube32_sim.features.preview.source.live import (
@@ -42,6 +42,7 @@ from kube32_sim.features.preview.source.live import (
     read_related_state,
     simulate_live,
 )
+from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.options.values import ConfigDocument
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.storage.gc_pause import pause_gc
@@ -79,7 +80,7 @@ class PreviewResource:
         scheduler_config: ConfigDocument | None,
         strict: bool,
         admission: AdmissionConfig,
-        sandbox_factory: SandboxFactory,
+        control_plane_factory: ControlPlaneFactory,
     ) -> None:
         self._registry = registry
         self._scheduler = scheduler
@@ -88,7 +89,7 @@ class PreviewResource:
         self._scheduler_config = scheduler_config
         self._strict = strict
         self._admission = admission
-        self._sandbox_factory = sandbox_factory
+        self._control_plane_factory = control_plane_factory
         self._translations: TranslationCache | None = None
         self._real_clock = RealClock()
         self._cancel_expiry: Callable[[], object] = lambda: None
@@ -150,8 +151,8 @@ class PreviewResource:
             if prediction is not None:
                 return prediction
         state = self._add_settings(await offload(captured.decode), request)
-        async with open_simulator(
-            state, request.profile, self._sandbox_factory, request.manifests, max_pods
+        async with open_copy(
+            state, request.profile, self._control_plane_factory, request.manifests, max_pods
         ) as simulator:
             return await predict(simulator, request.manifests, details=True, limit=request.limit)
 

@@ -1,18 +1,14 @@
-"""Define the inputs and results of a scheduling preview."""
+"""Define the results of a preview."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
 from heapq import nsmallest
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.options import CommandError
-
-if TYPE_CHECKING:
-    from kube32_sim.kubelet.node_types import NodeType
-    from kube32_sim.options.values import ConfigDocument
 
 
 class PreviewError(CommandError):
@@ -65,46 +61,6 @@ class WorkloadOutcome:
     deleted: Sequence[JsonObject]
     placed: int
     stuck: bool
-
-
-@dataclass(frozen=True, slots=True)
-class ClusterState:
-    """The API objects that a preview starts from.
-
-    Attributes:
-        replaced: Pods that were removed from `pods`, but that the reports of boards still include.
-        board_types: The user-defined types from `--board-file`.
-        objects: The other objects, by the key that `kinds.get_kind_key` returns.
-        listed: The (kind key, namespace) pairs of which every object is present. "" means all namespaces.
-        is_complete: Every kind is listed.
-        server_profile, server_scheduler: The settings of the simulator that the state was read from, if any.
-        server_options: Its other settings as `ServeOptions` keywords.
-    """
-
-    nodes: Sequence[JsonObject]
-    pods: Sequence[JsonObject]
-    warnings: Sequence[str] = ()
-    replaced: Sequence[JsonObject] = ()
-    board_types: Sequence[NodeType] = ()
-    objects: Mapping[str, Sequence[JsonObject]] = field(default_factory=dict)
-    listed: Collection[tuple[str, str]] = ()
-    is_complete: bool = False
-    server_profile: str = ""
-    server_scheduler: str = ""
-    server_options: JsonObject = field(default_factory=dict)
-    scheduler_config: ConfigDocument | None = None
-
-    def index_objects(self, kind: str) -> dict[tuple[str, str], JsonObject]:
-        """Return the `objects` of a kind by namespace and name."""
-        return {get_object_key(obj): obj for obj in self.objects.get(kind, ())}
-
-    def has_listed(self, kind: str, namespace: str = "") -> bool:
-        """Return whether an object of this kind that the state lacks is known not to exist."""
-        return self.is_complete or (kind, "") in self.listed or (kind, namespace) in self.listed
-
-
-def get_object_key(obj: JsonObject) -> tuple[str, str]:
-    return obj["metadata"].get("namespace", ""), obj["metadata"]["name"]
 
 
 @dataclass(frozen=True, slots=True)

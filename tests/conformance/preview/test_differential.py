@@ -20,8 +20,8 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import read_access
-from kube32_sim.features.preview.results import ClusterState
 from kube32_sim.features.preview.source.reading import read_cluster
+from kube32_sim.features.preview.source.state import ClusterState
 from tests.integration.features.preview.helpers import HOSTNAME, simulate, to_manifests
 from tests.support.programs import DEFAULT_KUBECTL
 from tests.support.real_control_plane import NEED_CONTROLLERS, RealControlPlane, running_control_plane

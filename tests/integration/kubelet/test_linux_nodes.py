@@ -11,9 +11,10 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.features.preview.results import CandidatePod, ClusterState
+from kube32_sim.features.preview.results import CandidatePod
 from kube32_sim.features.preview.scheduling.placer import create_placer
-from kube32_sim.features.preview.scheduling.profiles import create_simulation
+from kube32_sim.features.preview.scheduling.profiles import create_dry_run
+from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kubelet import addresses
 from kube32_sim.kubelet.admission import Rejection, ResourceGrant, create_ledger
 from kube32_sim.kubelet.cached_pod import CachedPod
@@ -54,7 +55,7 @@ async def pod_placements(cluster: Cluster) -> list[tuple[str, str]]:
 async def memory_left(cluster: Cluster, node: str = "linux-0") -> int:
     """Return the free memory of a node as the scheduler counts it."""
     state = ClusterState((await cluster.client.list(NODES)).items, (await cluster.client.list(PODS)).items)
-    cache = create_simulation(state, "kube32", ()).cache
+    cache = create_dry_run(state, "kube32", ()).cache
     return cache.table.nodes[node].free[0]
 
 

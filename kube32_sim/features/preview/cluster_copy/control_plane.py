@@ -1,4 +1,4 @@
-"""Define the temporary control plane that a preview runs. `cluster.sandbox` implements it."""
+"""Define the temporary control plane that a preview runs. `cluster.preview` implements it."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ from kube32_sim.storage.objects import StoredObject
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class SandboxSpec:
-    """The settings of a sandbox.
+class ControlPlaneSpec:
+    """The settings of a control plane.
 
     Attributes:
         profile: The value of `serve --profile`.
@@ -65,7 +65,7 @@ class RunScope:
     errors: dict[str, dict[str, str]]
 
 
-class Sandbox(Protocol):
+class ControlPlane(Protocol):
     """A control plane on a virtual clock that has no server and opens no connections."""
 
     registry: Registry
@@ -89,4 +89,4 @@ class Sandbox(Protocol):
     async def close(self) -> None: ...
 
 
-SandboxFactory = Callable[[SandboxSpec], Sandbox]
+ControlPlaneFactory = Callable[[ControlPlaneSpec], ControlPlane]

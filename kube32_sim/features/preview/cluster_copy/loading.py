@@ -22,13 +22,14 @@ from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.apis.core.quota_usage import find_group_resource
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client.manifests import Manifest
-from kube32_sim.features.preview.cluster_copy.control_plane import Sandbox
+from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlane
 from kube32_sim.features.preview.cluster_copy.owners import Objects, WorkloadKey, adopt_pods
-from kube32_sim.features.preview.results import ClusterState, PreviewError, get_object_key
+from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.scheduling.boards import get_revision
 from kube32_sim.features.preview.source.decoding import NODE, POD, RESOURCE_TYPES, decode_existing
 from kube32_sim.features.preview.source.kinds import CRD_KIND, WORKLOAD_KINDS, get_kind_key
 from kube32_sim.features.preview.source.references import Reference, find_pod_spec, iter_references
+from kube32_sim.features.preview.source.state import ClusterState, get_object_key
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.kestrel.translation.objects import get_binding_sort_key
 from kube32_sim.storage.memory import MemoryStore
@@ -102,12 +103,12 @@ def assume_ready(node: JsonObject) -> JsonObject:
 class StateLoader:
     """Loader of one state. It bypasses admission, because the objects already exist, and does not modify them."""
 
-    def __init__(self, sandbox: Sandbox, state: ClusterState, *, upstream: bool) -> None:
-        self._sandbox = sandbox
-        self._registry = sandbox.registry
+    def __init__(self, control_plane: ControlPlane, state: ClusterState, *, upstream: bool) -> None:
+        self._control_plane = control_plane
+        self._registry = control_plane.registry
         self._state = state
         self._upstream = upstream
-        self._long_ago = format_rfc3339(sandbox.registry.clock.now() - 86400)
+        self._long_ago = format_rfc3339(control_plane.registry.clock.now() - 86400)
         self._objects: Objects = defaultdict(dict)
         self._uids: set[str] = set()
         self._result = LoadedState()
@@ -117,7 +118,7 @@ class StateLoader:
         for crd in self._state.objects.get(CRD_KIND, ()):
             self._collect(without_conversion_webhook(crd))
         await self._store_kinds([CRD_KIND])
-        await self._sandbox.serve_custom_types()
+        await self._control_plane.serve_custom_types()
         for kind, objects in self._state.objects.items():
             for obj in objects if kind != CRD_KIND else ():
                 self._collect(obj)
@@ -141,7 +142,7 @@ class StateLoader:
         for kind, namespace, name in planned:  # Its controller must record the current revision before the update.
             self._result.active[RESOURCE_TYPES[kind].group_resource][f"{namespace}/{name}"] = None
         self._result.unknown_owners = {uid for uid in self._result.unknown_owners if store.get_by_uid(uid) is None}
-        await self._sandbox.bootstrap()
+        await self._control_plane.bootstrap()
         return self._result
 
     def _find_type(self, obj: JsonObject) -> ResourceType | None:

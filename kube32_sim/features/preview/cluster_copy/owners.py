@@ -20,7 +20,7 @@ from kube32_controllers.upstream.deployment.replica_sets import HASH_LABEL, comp
 from kube32_sim.apimachinery.meta import get_labels, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_active
-from kube32_sim.features.preview.results import get_object_key
+from kube32_sim.features.preview.source.state import get_object_key
 
 REVISION_LABEL = "controller-revision-hash"
 OUTDATED = "outdated"  # the hash of pods whose template is unknown

@@ -34,11 +34,11 @@ from kube32_sim.features.preview.cluster_copy.change_log import (
     find_workload,
     has_old_template,
 )
-from kube32_sim.features.preview.cluster_copy.control_plane import RunScope, SandboxFactory, SandboxSpec
+from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneFactory, ControlPlaneSpec, RunScope
 from kube32_sim.features.preview.cluster_copy.loading import LoadedState, StateLoader, find_start_time, is_indexed_pod
-from kube32_sim.features.preview.results import ClusterState
 from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, select_cluster_profile
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
+from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.scheduler.algorithms import create_algorithm
 from kube32_sim.scheduler.cache import PodInfo, get_pod_key
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
@@ -93,8 +93,8 @@ class Experiment:
 class _PodLimits(KindHook):
     """Rejects new pods before they can keep a simulation busy forever."""
 
-    def __init__(self, simulator: Simulator) -> None:
-        self._simulator = simulator
+    def __init__(self, cluster: ClusterCopy) -> None:
+        self._cluster = cluster
 
     def applies_to(self, resource_type: ResourceType) -> bool:
         return resource_type.group_resource == PODS
@@ -102,15 +102,15 @@ class _PodLimits(KindHook):
     def prepare(self, write: Write) -> None:
         if write.old is not None:
             return
-        experiment = self._simulator.experiment
-        if len(experiment.log.created) >= self._simulator.max_pods:
-            raise errors.bad_request(f"a preview is limited to {self._simulator.max_pods} pods")
+        experiment = self._cluster.experiment
+        if len(experiment.log.created) >= self._cluster.max_pods:
+            raise errors.bad_request(f"a preview is limited to {self._cluster.max_pods} pods")
         owner = get_controller_ref(write.obj) if "metadata" in write.obj else None
         if owner is not None and experiment.failed_pods[owner.get("uid", "")] >= MAX_FAILED_PODS:
             raise errors.bad_request(f"the preview stopped replacing pods after {MAX_FAILED_PODS} had failed")
 
 
-class Simulator:
+class ClusterCopy:
     """A temporary cluster. Except in a trial that watches them, containers run no scripts, and only hooks finish.
 
     Attributes:
@@ -119,7 +119,9 @@ class Simulator:
         on_pod_created: Called with 1 for each new pod.
     """
 
-    def __init__(self, state: ClusterState, profile: str, factory: SandboxFactory, max_pods: int = MAX_PODS) -> None:
+    def __init__(
+        self, state: ClusterState, profile: str, factory: ControlPlaneFactory, max_pods: int = MAX_PODS
+    ) -> None:
         self.state = state
         self.profile = profile
         self.max_pods = max_pods
@@ -128,7 +130,7 @@ class Simulator:
         self.reserved_names: set[tuple[str, str]] = set()
         self.on_pod_created: Callable[[int], object] = int
         self.scheduler = ObservedScheduler(create_algorithm(profile, state.scheduler_config), self._observe_attempt)
-        spec = SandboxSpec(
+        spec = ControlPlaneSpec(
             profile=self.cluster_profile,
             scheduler=self.scheduler,
             binds_daemon_pods=profile == state.server_scheduler and not self.scheduler.algorithm.event_driven,
@@ -137,9 +139,9 @@ class Simulator:
             pod_hook=_PodLimits(self),
             on_webhook=self._note_webhook,
         )
-        self._sandbox = factory(spec)
-        self.registry = self._sandbox.registry
-        self.client = self._sandbox.client
+        self._control_plane = factory(spec)
+        self.registry = self._control_plane.registry
+        self.client = self._control_plane.client
         self.store = self.registry.store
         self.clock = self.registry.clock
         self.loaded = LoadedState()
@@ -174,7 +176,9 @@ class Simulator:
         related = cache.model.related_kinds
         self.store.subscribe(cache.observe, related)
         with pause_gc():
-            self.loaded = await StateLoader(self._sandbox, self.state, upstream=self.is_upstream).load(manifests, cache)
+            self.loaded = await StateLoader(self._control_plane, self.state, upstream=self.is_upstream).load(
+                manifests, cache
+            )
         self.store.subscribe(cache.observe, [NODES, PODS], [NODES])
         self.store.subscribe(self._observe)
         self.registry.ids.name_override = self._generate_name
@@ -186,7 +190,7 @@ class Simulator:
 
     async def close(self) -> None:
         await self._stop()
-        await self._sandbox.close()
+        await self._control_plane.close()
 
     def start_experiment(self, *, details: bool = False, limit: int = 0) -> Experiment:
         """Start new bookkeeping for the changes that follow. Unlike those of a trial, they are not undone."""
@@ -297,7 +301,7 @@ class Simulator:
                 events=self,
                 errors=self._errors,
             )
-            self._sandbox.start(scope)
+            self._control_plane.start(scope)
             self._nodes_to_start = dict.fromkeys(self._changing_pods.values())
             self._helper = self.clock.spawn(self._run_helper(), "preview helper")
         await self.clock.settle()
@@ -329,7 +333,7 @@ class Simulator:
             self._helper.cancel()
             await asyncio.gather(self._helper, return_exceptions=True)
             self._helper = None
-            await self._sandbox.stop()
+            await self._control_plane.stop()
 
     async def _run_helper(self) -> None:
         """Start kubelets when they are needed, and stand in for controllers that are not simulated."""
@@ -338,7 +342,7 @@ class Simulator:
                 name = next(iter(self._nodes_to_start))
                 del self._nodes_to_start[name]
                 if self._has_kubelet(name):
-                    await self._sandbox.start_kubelet(name)
+                    await self._control_plane.start_kubelet(name)
             while self._autoscalers_to_wake:
                 key = self._autoscalers_to_wake.popitem()[0]
                 if (autoscaler := self.store.get(AUTOSCALERS, key)) is not None:
@@ -515,17 +519,17 @@ def _keeps_failing(pod: JsonObject) -> bool:
 
 
 @asynccontextmanager
-async def open_simulator(
+async def open_copy(
     state: ClusterState,
     profile: str,
-    factory: SandboxFactory,
+    factory: ControlPlaneFactory,
     manifests: Sequence[Manifest] = (),
     max_pods: int = MAX_PODS,
-) -> AsyncIterator[Simulator]:
+) -> AsyncIterator[ClusterCopy]:
     """Yield a settled copy of a cluster that is ready for applying `manifests`."""
-    simulator = Simulator(state, profile, factory, max_pods)
+    cluster = ClusterCopy(state, profile, factory, max_pods)
     try:
-        await simulator.load(manifests)
-        yield simulator
+        await cluster.load(manifests)
+        yield cluster
     finally:
-        await simulator.close()
+        await cluster.close()

@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.selectors import compile_label_selector, parse_labe
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.client import NODES, PODS
-from kube32_sim.features.preview.cluster_copy.running import UNSETTLED_MESSAGE, Simulator
+from kube32_sim.features.preview.cluster_copy.running import UNSETTLED_MESSAGE, ClusterCopy
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, list_reasons
 from kube32_sim.features.preview.questions.survive import find_stranded_pods, list_movable_pods
 from kube32_sim.features.preview.results import PreviewError
@@ -48,16 +48,16 @@ class DrainResult:
         return not self.blocked
 
 
-def select_nodes(simulator: Simulator, text: str) -> list[str]:
+def select_nodes(cluster: ClusterCopy, text: str) -> list[str]:
     """Return the node named `text`, or the nodes that match it as a label selector. Raise PreviewError if none do."""
     name = text.removeprefix("node/")
-    if simulator.store.get(NODES.group_resource, name) is not None:
+    if cluster.store.get(NODES.group_resource, name) is not None:
         return [name]
     try:
         selector = parse_label_selector(text)
     except (ApiError, ValueError) as error:
         raise PreviewError(f'--drain: "{text}" is neither a node nor a valid label selector: {error}') from None
-    nodes = simulator.store.list(NODES.group_resource)
+    nodes = cluster.store.list(NODES.group_resource)
     selected = [node.name for node in nodes if selector.matches(node.labels)]
     if not selected:
         known = format_names([node.name for node in nodes])
@@ -66,18 +66,18 @@ def select_nodes(simulator: Simulator, text: str) -> list[str]:
 
 
 async def drain_nodes(
-    simulator: Simulator, nodes: Sequence[str], progress: Callable[[int], object] = int
+    cluster: ClusterCopy, nodes: Sequence[str], progress: Callable[[int], object] = int
 ) -> DrainResult:
     """Cordon all nodes, and then evict the pods of each in turn. `progress` is called with 1 after each node."""
-    experiment = simulator.start_experiment()
+    experiment = cluster.start_experiment()
     for node in nodes:
-        await simulator.client.patch(NODES, "", node, {"spec": {"unschedulable": True}})
-    await simulator.settle()
+        await cluster.client.patch(NODES, "", node, {"spec": {"unschedulable": True}})
+    await cluster.settle()
     evicted: list[JsonObject] = []
     blocked: list[BlockedPod] = []
     for node in nodes:
-        pods = list_movable_pods(simulator, [node])
-        blocked += await _evict_all(simulator, node, pods)
+        pods = list_movable_pods(cluster, [node])
+        blocked += await _evict_all(cluster, node, pods)
         remaining = {item.pod for item in blocked}
         evicted += (pod for pod in pods if get_pod_key(pod) not in remaining)
         progress(1)
@@ -86,26 +86,26 @@ async def drain_nodes(
         warnings.append(f"kubectl drain requires --delete-emptydir-data for {format_names(local)}")
     if not experiment.is_settled:
         warnings.append(UNSETTLED_MESSAGE)
-    stranded = find_stranded_pods(simulator, evicted, nodes)
+    stranded = find_stranded_pods(cluster, evicted, nodes)
     if stranded:
-        warnings += list_reasons(PlacementReporter(simulator, {}).list_placements())
+        warnings += list_reasons(PlacementReporter(cluster, {}).list_placements())
     return DrainResult(nodes, list(map(get_pod_key, evicted)), blocked, stranded, warnings)
 
 
-async def _evict_all(simulator: Simulator, node: str, pods: Sequence[JsonObject]) -> list[BlockedPod]:
+async def _evict_all(cluster: ClusterCopy, node: str, pods: Sequence[JsonObject]) -> list[BlockedPod]:
     """Evict pods, and retry the denied ones for as long as others succeed. Return those that remain."""
     blocked = [BlockedPod(get_pod_key(pod), node, "", _NO_CONTROLLER) for pod in pods if not get_controller_ref(pod)]
     managed = [pod for pod in pods if get_controller_ref(pod)]
     waiting = managed
     while True:
-        denials = [(pod, denial) for pod in waiting if (denial := await _evict(simulator, node, pod))]
+        denials = [(pod, denial) for pod in waiting if (denial := await _evict(cluster, node, pod))]
         if len(denials) == len(waiting):
             break
         waiting = [pod for pod, _ in denials]
-        await simulator.settle()
+        await cluster.settle()
     blocked += (denial for _, denial in denials)
     for pod in managed:
-        stored = simulator.store.get_by_uid(pod["metadata"]["uid"])
+        stored = cluster.store.get_by_uid(pod["metadata"]["uid"])
         if stored is not None and stored.deleting:
             finalizers = stored.get_object()["metadata"].get("finalizers")
             reason = f"it has the finalizers {', '.join(finalizers)}" if finalizers else "its node is not Ready"
@@ -113,7 +113,7 @@ async def _evict_all(simulator: Simulator, node: str, pods: Sequence[JsonObject]
     return blocked
 
 
-async def _evict(simulator: Simulator, node: str, pod: JsonObject) -> BlockedPod | None:
+async def _evict(cluster: ClusterCopy, node: str, pod: JsonObject) -> BlockedPod | None:
     namespace = pod["metadata"]["namespace"]
     eviction = {
         "apiVersion": "policy/v1",
@@ -121,23 +121,23 @@ async def _evict(simulator: Simulator, node: str, pod: JsonObject) -> BlockedPod
         "metadata": {"name": get_name(pod), "namespace": namespace},
     }
     try:
-        await simulator.client.create(PODS, namespace, eviction, subresource="eviction", name=get_name(pod))
+        await cluster.client.create(PODS, namespace, eviction, subresource="eviction", name=get_name(pod))
     except ApiError as error:
         if error.code == 404:
             return None
         causes = [cause["message"] for cause in (error.details or {}).get("causes") or ()]
         message = "; ".join(causes) or error.message
-        budgets = _find_budgets(simulator, pod) if error.code == 429 or "PodDisruptionBudget" in message else ""
+        budgets = _find_budgets(cluster, pod) if error.code == 429 or "PodDisruptionBudget" in message else ""
         return BlockedPod(
             get_pod_key(pod), node, budgets, f"PodDisruptionBudget {budgets}: {message}" if budgets else message
         )
     return None
 
 
-def _find_budgets(simulator: Simulator, pod: JsonObject) -> str:
+def _find_budgets(cluster: ClusterCopy, pod: JsonObject) -> str:
     return ", ".join(
         budget.key
-        for budget in simulator.store.list(BUDGETS, pod["metadata"]["namespace"])
+        for budget in cluster.store.list(BUDGETS, pod["metadata"]["namespace"])
         if compile_label_selector(budget.get_object().get("spec", {}).get("selector")).matches(get_labels(pod))
     )
 

@@ -23,13 +23,14 @@ from kube32_sim.apis.sim.annotations import EXIT_CODE, READY_AFTER_SECONDS, RUN_
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig, build_chain
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.questions.apply.board_warnings import collect_board_warnings
-from kube32_sim.features.preview.results import CandidatePod, ClusterState, Prediction, PreviewError, get_object_key
+from kube32_sim.features.preview.results import CandidatePod, Prediction, PreviewError
 from kube32_sim.features.preview.scheduling.placer import PodPlacer, place_all
 from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, select_cluster_profile
 from kube32_sim.features.preview.source.decoding import POD, decode_strictly, select_pod_strategy, strip_server_fields
 from kube32_sim.features.preview.source.kinds import CLUSTER_SCOPED_KINDS, DYNAMIC_ADMISSION_KINDS, SCHEDULING_KINDS
 from kube32_sim.features.preview.source.references import iter_references
-from kube32_sim.features.preview.source.server_options import SANDBOX_OPTIONS
+from kube32_sim.features.preview.source.server_options import INHERITED_OPTIONS
+from kube32_sim.features.preview.source.state import ClusterState, get_object_key
 from kube32_sim.kubelet.images import check_image_name
 from kube32_sim.scheduler.cache import needs_scheduling
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
@@ -70,7 +71,7 @@ def admit_pods(
     """
     if not are_standalone_pods(manifests, profile):
         return None
-    if not state.server_options.keys().isdisjoint(SANDBOX_OPTIONS):
+    if not state.server_options.keys().isdisjoint(INHERITED_OPTIONS):
         return None
     if any(state.objects.get(kind) for kind in (*DYNAMIC_ADMISSION_KINDS, "ContainerBehavior")):
         return None
@@ -182,12 +183,12 @@ def place_pods(
 
     The exception is a pod that names a controller, which a simulation would delete as one replica too many.
     """
-    simulation = placer.simulation
-    preempts = simulation.is_upstream and simulation.algorithm.decide(simulation.get_spec(pods[0].obj)).victims
+    scheduler = placer.scheduler
+    preempts = scheduler.is_upstream and scheduler.algorithm.decide(scheduler.get_spec(pods[0].obj)).victims
     if preempts and get_controller_ref(pods[0].obj) is None:
         return None
     placements = place_all(placer, pods, details=details, limit=limit, progress=progress)
-    admission = simulation.admission
+    admission = scheduler.admission
     warnings = [*state.warnings, *placer.warnings]
     warnings += collect_board_warnings(state, placements, admission.get_node, admission.pods_on)
     if preempts:

@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.client.manifests import Manifest
-from kube32_sim.features.preview.cluster_copy.running import UNSETTLED_MESSAGE, Simulator
+from kube32_sim.features.preview.cluster_copy.running import UNSETTLED_MESSAGE, ClusterCopy
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, list_reasons
 from kube32_sim.features.preview.questions.apply.prediction import predict
 from kube32_sim.features.preview.results import Placement, Prediction
@@ -52,27 +52,27 @@ class _Gain(NamedTuple):
 
 
 async def count_needed_nodes(
-    simulator: Simulator, manifests: Sequence[Manifest], prediction: Prediction, progress: Callable[[int], object] = int
+    cluster: ClusterCopy, manifests: Sequence[Manifest], prediction: Prediction, progress: Callable[[int], object] = int
 ) -> NodesNeeded:
     """Add nodes until all pods fit, after `manifests` have been applied. `progress` gets 1 for each trial."""
     counts: Counter[str] = Counter()
     daemon_pods: Counter[str] = Counter()
     warnings: list[str] = []
     # Without `ignored_failures`, this includes the pods that existing workloads cannot create.
-    denied = [item for item in PlacementReporter(simulator, {}).list_placements() if _is_absent(simulator, item)]
+    denied = [item for item in PlacementReporter(cluster, {}).list_placements() if _is_absent(cluster, item)]
     for _ in range(len(manifests) + 1):
         # No node helps a pod that is not even created.
-        hopeless = [key for key in prediction.list_failing_pods() if key not in simulator.scheduler.cache.waiting]
-        additions = await _add_nodes(simulator, warnings, progress)
+        hopeless = [key for key in prediction.list_failing_pods() if key not in cluster.scheduler.cache.waiting]
+        additions = await _add_nodes(cluster, warnings, progress)
         for addition in additions:
             counts[addition.like] += addition.count
             daemon_pods[addition.like] += addition.daemon_pods
         if not additions or not prediction.is_interrupted:
             break
         # A hook was waiting for a node, so the rest of the release is still to come.
-        prediction = await predict(simulator, manifests)
+        prediction = await predict(cluster, manifests)
         warnings += [*prediction.rejections, *prediction.warnings]
-    unplaced = [*_list_pending(simulator, daemon_pods=True), *hopeless, *(item.pod.key for item in denied)]
+    unplaced = [*_list_pending(cluster, daemon_pods=True), *hopeless, *(item.pod.key for item in denied)]
     warnings += list_reasons(item for item in (*prediction.placements, *denied) if item.pod.key in unplaced)
     return NodesNeeded(
         additions=[NodeAddition(like, number, daemon_pods[like]) for like, number in counts.items()],
@@ -82,20 +82,20 @@ async def count_needed_nodes(
 
 
 async def _add_nodes(
-    simulator: Simulator, warnings: list[str], progress: Callable[[int], object]
+    cluster: ClusterCopy, warnings: list[str], progress: Callable[[int], object]
 ) -> list[NodeAddition]:
     """Add the type of node that helps most, until all pods fit or no type helps. Add to `warnings`."""
     additions = []
-    templates = list(_iter_node_types(simulator))
-    while templates and _list_pending(simulator, daemon_pods=False):
-        options = [(await _search(simulator, template, progress), template) for template in templates]
+    templates = list(_iter_node_types(cluster))
+    while templates and _list_pending(cluster, daemon_pods=False):
+        options = [(await _search(cluster, template, progress), template) for template in templates]
         (gain, number), template = max(options, key=lambda option: (option[0][0], -option[0][1]))
         if not gain.scheduled:
             break
         templates.remove(template)
-        experiment = simulator.start_experiment()
-        names = await _add_copies(simulator, template, number)
-        pods = (pod for name in names for pod in simulator.store.list_by_field(PODS, "spec.nodeName", name))
+        experiment = cluster.start_experiment()
+        names = await _add_copies(cluster, template, number)
+        pods = (pod for name in names for pod in cluster.store.list_by_field(PODS, "spec.nodeName", name))
         additions.append(NodeAddition(get_name(template), number, sum(is_daemon_pod(pod.get_object()) for pod in pods)))
         warnings += experiment.list_warnings()
         if not experiment.is_settled:
@@ -103,24 +103,24 @@ async def _add_nodes(
     return additions
 
 
-def _is_absent(simulator: Simulator, placement: Placement) -> bool:
-    return not placement.node and simulator.store.get(PODS, placement.pod.key) is None
+def _is_absent(cluster: ClusterCopy, placement: Placement) -> bool:
+    return not placement.node and cluster.store.get(PODS, placement.pod.key) is None
 
 
-def _list_pending(simulator: Simulator, *, daemon_pods: bool) -> list[str]:
-    pods = (simulator.store.get(PODS, key) for key in sorted(simulator.scheduler.cache.waiting))
+def _list_pending(cluster: ClusterCopy, *, daemon_pods: bool) -> list[str]:
+    pods = (cluster.store.get(PODS, key) for key in sorted(cluster.scheduler.cache.waiting))
     return [pod.key for pod in pods if pod is not None and (daemon_pods or not is_daemon_pod(pod.get_object()))]
 
 
-async def _search(simulator: Simulator, template: JsonObject, progress: Callable[[int], object]) -> tuple[_Gain, int]:
+async def _search(cluster: ClusterCopy, template: JsonObject, progress: Callable[[int], object]) -> tuple[_Gain, int]:
     """Return the most that copies of a node achieve, and the smallest number of copies that achieves it."""
 
     async def try_adding(number: int) -> _Gain:
-        async with simulator.trial() as experiment:
-            await _add_copies(simulator, template, number)
-            pods = (simulator.store.get_by_uid(uid) for uid in experiment.log.decisions)
+        async with cluster.trial() as experiment:
+            await _add_copies(cluster, template, number)
+            pods = (cluster.store.get_by_uid(uid) for uid in experiment.log.decisions)
             scheduled = sum(pod is not None and not is_daemon_pod(pod.get_object()) for pod in pods)
-            gain = _Gain(not _list_pending(simulator, daemon_pods=False), scheduled)
+            gain = _Gain(not _list_pending(cluster, daemon_pods=False), scheduled)
         progress(1)
         return gain
 
@@ -144,10 +144,10 @@ async def _search(simulator: Simulator, template: JsonObject, progress: Callable
     return best, enough
 
 
-def _iter_node_types(simulator: Simulator) -> Iterator[JsonObject]:
+def _iter_node_types(cluster: ClusterCopy) -> Iterator[JsonObject]:
     """Yield an empty, healthy version of one node of each kind that the pending pods could tell apart."""
-    store = simulator.store
-    pending = (store.get(PODS, key) for key in simulator.scheduler.cache.waiting)
+    store = cluster.store
+    pending = (store.get(PODS, key) for key in cluster.scheduler.cache.waiting)
     text = b"".join(
         orjson.dumps(stored.get_object()["spec"]) for stored in (*pending, *store.list(DAEMONSETS)) if stored
     )
@@ -187,27 +187,27 @@ def _reset_node(node: JsonObject) -> JsonObject:
     }
 
 
-async def _add_copies(simulator: Simulator, template: JsonObject, number: int) -> list[str]:
+async def _add_copies(cluster: ClusterCopy, template: JsonObject, number: int) -> list[str]:
     original = get_name(template)
     candidates = (f"{original}-new-{index}" for index in count(1))
-    names = list(islice((name for name in candidates if simulator.store.get(NODES, name) is None), number))
-    csi_node = simulator.store.get(CSI_NODES, original)
-    slices = _list_slices(simulator, original)
+    names = list(islice((name for name in candidates if cluster.store.get(NODES, name) is None), number))
+    csi_node = cluster.store.get(CSI_NODES, original)
+    slices = _list_slices(cluster, original)
     nodes = []
     for name in names:
         labels = {key: name if value == original else value for key, value in get_labels(template).items()}
         metadata = {**template["metadata"], "name": name, "labels": {**labels, HOSTNAME_LABEL: name}}
         nodes.append({**template, "metadata": metadata})
         if csi_node is not None:
-            await simulator.create_unchecked(CSI_NODES, {**csi_node.copy(), "metadata": {"name": name}})
+            await cluster.create_unchecked(CSI_NODES, {**csi_node.copy(), "metadata": {"name": name}})
         for resource_slice in slices:
-            await simulator.create_unchecked(RESOURCE_SLICES, _copy_slice(resource_slice, name))
-    await simulator.add_nodes(nodes)
+            await cluster.create_unchecked(RESOURCE_SLICES, _copy_slice(resource_slice, name))
+    await cluster.add_nodes(nodes)
     return names
 
 
-def _list_slices(simulator: Simulator, node: str) -> list[JsonObject]:
-    slices = (stored.get_object() for stored in simulator.store.list(RESOURCE_SLICES))
+def _list_slices(cluster: ClusterCopy, node: str) -> list[JsonObject]:
+    slices = (stored.get_object() for stored in cluster.store.list(RESOURCE_SLICES))
     return [item for item in slices if item["spec"].get("nodeName") == node]
 
 

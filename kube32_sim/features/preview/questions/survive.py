@@ -19,13 +19,14 @@ from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
-from kube32_sim.features.preview.cluster_copy.running import RETRY_PERIOD, UNSETTLED_MESSAGE, Simulator
+from kube32_sim.features.preview.cluster_copy.running import RETRY_PERIOD, UNSETTLED_MESSAGE, ClusterCopy
 from kube32_sim.features.preview.questions.apply.placements import (
     PlacementReporter,
     describe_startup_problem,
     list_reasons,
 )
-from kube32_sim.features.preview.results import ClusterState, PreviewError
+from kube32_sim.features.preview.results import PreviewError
+from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.scheduler.cache import ZONE_LABEL, get_pod_key
 from kube32_sim.storage.objects import StoredObject
 
@@ -103,15 +104,15 @@ def find_worst_failure(failures: Sequence[DomainFailure]) -> DomainFailure | Non
 
 
 async def analyze_failures(
-    simulator: Simulator, domain_type: str, progress: Callable[[int], object] = int
+    cluster: ClusterCopy, domain_type: str, progress: Callable[[int], object] = int
 ) -> FailureAnalysis:
     """Fail each node or zone in turn. `progress` is called with the number of nodes after each failure."""
-    domains, warnings = find_failure_domains(simulator.capture_state(), domain_type)
+    domains, warnings = find_failure_domains(cluster.capture_state(), domain_type)
     notes = _Notes()
     failures = []
     for domain, nodes in domains.items():
-        pods = list_movable_pods(simulator, nodes)
-        stranded = await _fail_nodes(simulator, nodes, pods, notes) if pods else []
+        pods = list_movable_pods(cluster, nodes)
+        stranded = await _fail_nodes(cluster, nodes, pods, notes) if pods else []
         failures.append(DomainFailure(domain, nodes, len(pods), tuple(stranded)))
         progress(len(nodes))
     warnings += notes.list_warnings()
@@ -139,49 +140,49 @@ class _Notes:
         return warnings
 
 
-def list_movable_pods(simulator: Simulator, nodes: Iterable[str]) -> list[JsonObject]:
-    pods = (pod.get_object() for node in nodes for pod in simulator.store.list_by_field(PODS, "spec.nodeName", node))
+def list_movable_pods(cluster: ClusterCopy, nodes: Iterable[str]) -> list[JsonObject]:
+    pods = (pod.get_object() for node in nodes for pod in cluster.store.list_by_field(PODS, "spec.nodeName", node))
     return [pod for pod in pods if is_active(pod) and not is_tied_to_node(pod)]
 
 
 async def _fail_nodes(
-    simulator: Simulator, nodes: Collection[str], pods: Sequence[JsonObject], notes: _Notes
+    cluster: ClusterCopy, nodes: Collection[str], pods: Sequence[JsonObject], notes: _Notes
 ) -> list[str]:
     tolerated = (item.get("tolerationSeconds") or 0 for pod in pods for item in pod["spec"].get("tolerations") or ())
     longest = min(max(tolerated, default=0), MAX_TOLERATION)
-    async with simulator.trial(frozenset(nodes)) as experiment:
-        await simulator.settle(DETECTION_PERIOD + longest, until=lambda: not list_movable_pods(simulator, nodes))
+    async with cluster.trial(frozenset(nodes)) as experiment:
+        await cluster.settle(DETECTION_PERIOD + longest, until=lambda: not list_movable_pods(cluster, nodes))
         # Without a kubelet, an evicted pod terminates forever. Most controllers do not wait for it.
         for pod in pods:
-            stored = simulator.store.get_by_uid(pod["metadata"]["uid"])
-            if stored is not None and stored.deleting and _waits_for_deletion(simulator, pod):
-                await simulator.store.delete(PODS, stored.key, lambda current: None)
+            stored = cluster.store.get_by_uid(pod["metadata"]["uid"])
+            if stored is not None and stored.deleting and _waits_for_deletion(cluster, pod):
+                await cluster.store.delete(PODS, stored.key, lambda current: None)
                 if (get_controller_ref(pod) or {}).get("kind") not in (None, "ReplicaSet"):
                     notes.fenced[stored.key] = None
         if any("exceeded quota" in message for message in experiment.log.failed_creates.values()):
             # A quota stops charging for a terminating pod when its grace period ends.
             grace_periods = (pod["spec"].get("terminationGracePeriodSeconds", 30) for pod in pods)
-            await simulator.settle(min(max(grace_periods), MAX_TOLERATION) + RETRY_PERIOD)
+            await cluster.settle(min(max(grace_periods), MAX_TOLERATION) + RETRY_PERIOD)
             notes.others[_QUOTA_DELAY_WARNING] = None
-        await simulator.settle()
-        stranded = find_stranded_pods(simulator, pods, nodes)
+        await cluster.settle()
+        stranded = find_stranded_pods(cluster, pods, nodes)
         if stranded and not notes.reasons:  # One failure is enough to show the cause.
-            notes.reasons = list_reasons(PlacementReporter(simulator, {}).list_placements())
+            notes.reasons = list_reasons(PlacementReporter(cluster, {}).list_placements())
         notes.others |= dict.fromkeys(experiment.list_warnings())
         if not experiment.is_settled:
             notes.others[UNSETTLED_MESSAGE] = None
-    for pod in pods if simulator.is_upstream else ():
+    for pod in pods if cluster.is_upstream else ():
         if get_controller_ref(pod) is None and get_pod_key(pod) in stranded:
             notes.standalone[get_pod_key(pod)] = None
     return stranded
 
 
-def _waits_for_deletion(simulator: Simulator, pod: JsonObject) -> bool:
+def _waits_for_deletion(cluster: ClusterCopy, pod: JsonObject) -> bool:
     """Return whether a pod's controller replaces it only after it is gone."""
     reference = get_controller_ref(pod)
     if reference is None:
-        return simulator.requeues_standalone_pods
-    owner = simulator.store.get_by_uid(reference["uid"])
+        return cluster.requeues_standalone_pods
+    owner = cluster.store.get_by_uid(reference["uid"])
     return (
         owner is None
         or reference["kind"] == "StatefulSet"
@@ -189,10 +190,10 @@ def _waits_for_deletion(simulator: Simulator, pod: JsonObject) -> bool:
     )
 
 
-def find_stranded_pods(simulator: Simulator, displaced: Sequence[JsonObject], nodes: Collection[str]) -> list[str]:
+def find_stranded_pods(cluster: ClusterCopy, displaced: Sequence[JsonObject], nodes: Collection[str]) -> list[str]:
     """Return the pods that left `nodes`, or were preempted, in the current experiment and that nothing replaces."""
-    store = simulator.store
-    log = simulator.experiment.log
+    store = cluster.store
+    log = cluster.experiment.log
 
     def is_running_elsewhere(stored: StoredObject | None) -> bool:
         if stored is None or stored.deleting or stored.get_field_value("spec.nodeName") in ("", *nodes):

@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.integers import parse_clamped
 from kube32_sim.apis.core.node_state import get_node_type_name, get_simulated_node_type, reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished, is_pending_or_waiting
-from kube32_sim.features.preview.results import ClusterState
+from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel.policies import KUBE32
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kube32.model import read_node

@@ -36,7 +36,7 @@ class BoundPod(NamedTuple):
     unsupported_terms: Sequence[ParsedTerm] = ()
 
 
-class SchedulingSimulation:
+class DryRunScheduler:
     """A simulation that adds and removes hypothetical pods in a scheduling algorithm's cache.
 
     A `cache.transaction()` rolls back `add` and `remove`, including their effect on kubelet admission.
@@ -143,25 +143,25 @@ class SchedulingSimulation:
         return not self.admission.find_rejection_reason(obj, best[1].name) or any(self.iter_feasible_nodes(obj))
 
 
-def count_shortages(simulation: SchedulingSimulation, obj: JsonObject) -> dict[str, int]:
+def count_shortages(scheduler: DryRunScheduler, obj: JsonObject) -> dict[str, int]:
     """Count, per resource, the otherwise eligible nodes that have too little of it for a pod."""
-    request = simulation.get_request(obj)
+    request = scheduler.get_request(obj)
     shortages = Counter[str]()
-    if simulation.is_upstream:
-        for reasons in simulation.algorithm.run_filters(
-            simulation.get_spec(obj), simulation.table.nodes.values()
+    if scheduler.is_upstream:
+        for reasons in scheduler.algorithm.run_filters(
+            scheduler.get_spec(obj), scheduler.table.nodes.values()
         ).values():
             shortages.update(re.findall(r"(?:Insufficient|Too many) ([^,]+)", reasons))
         return dict(shortages.most_common())
-    for node in simulation.table.nodes.values():
-        if not find_static_rejection_reason(simulation.policy, request, node):
+    for node in scheduler.table.nodes.values():
+        if not find_static_rejection_reason(scheduler.policy, request, node):
             insufficient = {index for index, minimum, _ in request.checks if minimum > node.free[index]}
-            shortages.update(simulation.resources[index] for index in insufficient)
+            shortages.update(scheduler.resources[index] for index in insufficient)
     return dict(shortages.most_common())
 
 
 def compute_resource_totals(
-    simulation: SchedulingSimulation, names: Collection[str] | None = None
+    scheduler: DryRunScheduler, names: Collection[str] | None = None
 ) -> tuple[Amounts, Amounts]:
     """Return the total capacity and the total free amount of each resource on schedulable nodes.
 
@@ -169,10 +169,10 @@ def compute_resource_totals(
     """
     nodes = [
         node
-        for node in simulation.table.nodes.values()
+        for node in scheduler.table.nodes.values()
         if not node.unschedulable_reason and (names is None or node.name in names)
     ]
-    indexes = range(len(simulation.resources))
+    indexes = range(len(scheduler.resources))
     capacity = tuple(sum(node.capacity[index] for node in nodes) for index in indexes)
     free = tuple(sum(max(0, node.free[index]) for node in nodes) for index in indexes)
     return capacity, free

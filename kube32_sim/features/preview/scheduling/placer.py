@@ -11,16 +11,10 @@ from kube32_controllers.common.util.pod_control import get_controller_ref
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import pluralize
-from kube32_sim.features.preview.results import (
-    CandidatePod,
-    ClusterState,
-    NodeResult,
-    Placement,
-    Victim,
-    limit_results,
-)
-from kube32_sim.features.preview.scheduling.dry_run import BoundPod, SchedulingSimulation
-from kube32_sim.features.preview.scheduling.profiles import create_simulation
+from kube32_sim.features.preview.results import CandidatePod, NodeResult, Placement, Victim, limit_results
+from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler
+from kube32_sim.features.preview.scheduling.profiles import create_dry_run
+from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel.bindings import Pod, get_reschedule_sort_key
 from kube32_sim.kestrel.filters import (
     REASON_NODE_SELECTOR,
@@ -43,27 +37,27 @@ MAX_NODE_RESULTS = 250_000  # per response; one result takes a few hundred bytes
 class PodPlacer:
     """Scheduler for previewed pods. Each placed pod uses up resources in the simulation for later pods."""
 
-    def __init__(self, simulation: SchedulingSimulation) -> None:
-        self.profile = simulation.algorithm.name
-        self.warnings = simulation.warnings
+    def __init__(self, scheduler: DryRunScheduler) -> None:
+        self.profile = scheduler.algorithm.name
+        self.warnings = scheduler.warnings
         self.rejected = 0  # pods that their kubelet would not start
-        self.simulation = simulation
-        self._algorithm = simulation.algorithm
-        self._cache = simulation.cache
-        self._evaluator = (PluginEvaluator if simulation.is_upstream else NodeEvaluator)(self._algorithm)
+        self.scheduler = scheduler
+        self._algorithm = scheduler.algorithm
+        self._cache = scheduler.cache
+        self._evaluator = (PluginEvaluator if scheduler.is_upstream else NodeEvaluator)(self._algorithm)
         self._placed: list[Pod] = []
         self._names: dict[Pod, str] = {}
         self._objects: dict[Pod, JsonObject] = {}
         self._used_names: set[str] = set()
         self._preemptors: dict[Pod, str] = {}
         # Existing pods matter only as potential victims.
-        self._existing = {pod.entry: pod for pod in simulation.list_existing()} if simulation.policy.preemption else {}
+        self._existing = {pod.entry: pod for pod in scheduler.list_existing()} if scheduler.policy.preemption else {}
         for entry, pod in self._existing.items():
             self._used_names.add(self._register(entry, pod.obj))
 
     def place(self, pod: CandidatePod, *, details: bool) -> Placement:
         """Place one pod. With `details`, include every node's result from before the placement."""
-        spec = self.simulation.get_spec(pod.obj)
+        spec = self.scheduler.get_spec(pod.obj)
         entry = self._cache.new_pod(spec)
         self._placed.append(entry)
         name = self._register(entry, pod.obj)
@@ -86,7 +80,7 @@ class PodPlacer:
         evicted = [self._cache.bindings.get_pods_on_node(node)[key] for key in decision.victims]
         for victim in evicted:
             self._cache.forget(victim)
-            self.simulation.admission.remove(self._objects[victim], node)
+            self.scheduler.admission.remove(self._objects[victim], node)
         note = self._bind(pod, entry, node)
         for victim in sorted(evicted, key=get_reschedule_sort_key):
             if self._is_recreated(victim) and (selected := self._algorithm.select_node(victim.spec)):
@@ -94,7 +88,7 @@ class PodPlacer:
         victims = tuple(self._record_victim(victim, name) for victim in evicted)
         self._warn_about_pod_limits({node, *(victim.node for victim in victims)})
         message = f"Successfully assigned {name} to {node}"
-        if victims and self.simulation.is_upstream:
+        if victims and self.scheduler.is_upstream:
             message = decision.message
         elif victims:
             message += f" after evicting {pluralize(len(victims), 'pod')}"
@@ -103,7 +97,7 @@ class PodPlacer:
 
     def _is_recreated(self, victim: Pod) -> bool:
         """Return whether a victim needs a new node. Kestrel requeues victims, whereas kube-scheduler deletes them."""
-        return not self.simulation.is_upstream or get_controller_ref(self._objects[victim]) is not None
+        return not self.scheduler.is_upstream or get_controller_ref(self._objects[victim]) is not None
 
     def finalize(self, placements: Sequence[Placement]) -> Sequence[Placement]:
         """Return the placements, updated for the pods that a later pod preempted.
@@ -128,7 +122,7 @@ class PodPlacer:
     def _register(self, entry: Pod, obj: JsonObject) -> str:
         self._objects[entry] = obj
         name = self._names[entry] = format_namespaced_name(obj)
-        if name in self._used_names and self.simulation.policy.preemption:  # Victims are reported by name.
+        if name in self._used_names and self.scheduler.policy.preemption:  # Victims are reported by name.
             self._warn(f"multiple pods are named {name}; all of them are counted")
         return name
 
@@ -136,7 +130,7 @@ class PodPlacer:
         """Bind a pod to a node in the simulation. Return the kubelet's rejection message, or "" if admitted."""
         self._used_names.add(self._names[entry])
         self._cache.assume(entry, node)
-        rejection = self.simulation.admission.admit(pod.obj, node)
+        rejection = self.scheduler.admission.admit(pod.obj, node)
         self.rejected += bool(rejection)
         return rejection
 
@@ -146,7 +140,7 @@ class PodPlacer:
 
     def _record_victim(self, pod: Pod, preemptor: str) -> Victim:
         self._preemptors[pod] = preemptor
-        if pod in self._existing and not self.simulation.is_upstream:
+        if pod in self._existing and not self.scheduler.is_upstream:
             self._warn("pods would be preempted, and Kestrel ignores PodDisruptionBudgets")
             for constraint in self._find_ignored_constraints(self._existing[pod]):
                 self._warn(f"pod {self._names[pod]} is evicted, and rescheduling it ignores {constraint}")
@@ -166,7 +160,7 @@ class PodPlacer:
 
     def _warn_about_pod_limits(self, nodes: Iterable[str]) -> None:
         for name in sorted(nodes):
-            limit = self.simulation.pod_limits.get(name)
+            limit = self.scheduler.pod_limits.get(name)
             if limit is not None and len(self._cache.bindings.get_pods_on_node(name)) > limit:
                 self._warn(f"node {name} would exceed its pod limit of {limit}, which Kestrel does not enforce")
 
@@ -295,7 +289,7 @@ def create_placer(
     profile: str, state: ClusterState, candidates: Sequence[CandidatePod] = (), translator: Translator | None = None
 ) -> PodPlacer:
     """Create a placer on a new simulation. See `create_simulation` for the arguments and errors."""
-    return PodPlacer(create_simulation(state, profile, candidates, translator))
+    return PodPlacer(create_dry_run(state, profile, candidates, translator))
 
 
 def place_all(

@@ -11,9 +11,10 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names, format_noun_and_names
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished
-from kube32_sim.features.preview.results import CandidatePod, ClusterState, PreviewError
+from kube32_sim.features.preview.results import CandidatePod, PreviewError
 from kube32_sim.features.preview.scheduling.boards import KubeletAdmission, get_revision, release_pods
-from kube32_sim.features.preview.scheduling.dry_run import BoundPod, SchedulingSimulation
+from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler
+from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel.models import NODE, ZONE, Node
 from kube32_sim.scheduler.algorithms import create_algorithm
 from kube32_sim.scheduler.cache import (
@@ -63,13 +64,13 @@ class PreviewProfile:
         models_boards: Follow kube32's node reports and kubelet admission instead of upstream's behavior.
     """
 
-    load: Callable[[ClusterState, Sequence[CandidatePod], Translator], SchedulingSimulation]
+    load: Callable[[ClusterState, Sequence[CandidatePod], Translator], DryRunScheduler]
     models_boards: bool
 
 
-def create_simulation(
+def create_dry_run(
     state: ClusterState, profile: str, candidates: Sequence[CandidatePod], translator: Translator | None = None
-) -> SchedulingSimulation:
+) -> DryRunScheduler:
     """Load a state for placing the `candidates` pods. Pass `translator` to reuse translations between similar states.
 
     Raises:
@@ -78,21 +79,19 @@ def create_simulation(
     return PROFILES[profile].load(state, candidates, translator or Translator())
 
 
-def _load_kube32(
-    state: ClusterState, candidates: Sequence[CandidatePod], translator: Translator
-) -> SchedulingSimulation:
+def _load_kube32(state: ClusterState, candidates: Sequence[CandidatePod], translator: Translator) -> DryRunScheduler:
     return _load_cache(Kube32Algorithm(), state, collect_kube32_warnings(state.nodes))
 
 
 def _load_kubernetes(
     state: ClusterState, candidates: Sequence[CandidatePod], translator: Translator
-) -> SchedulingSimulation:
+) -> DryRunScheduler:
     algorithm = create_algorithm(KubernetesAlgorithm.name, state.scheduler_config)
     pods = [_with_priority(pod, state) for pod in state.pods]
     return _load_cache(algorithm, replace(state, pods=pods), ())
 
 
-def _load_cache(algorithm: SchedulingAlgorithm, state: ClusterState, warnings: Iterable[str]) -> SchedulingSimulation:
+def _load_cache(algorithm: SchedulingAlgorithm, state: ClusterState, warnings: Iterable[str]) -> DryRunScheduler:
     """Load the state as the live scheduler does."""
     state = release_pods(state, state.replaced)
     cache = algorithm.cache
@@ -109,12 +108,10 @@ def _load_cache(algorithm: SchedulingAlgorithm, state: ClusterState, warnings: I
             if _is_bound(pod) and (entry := cache.get_assigned_pod(get_pod_key(pod))):
                 yield BoundPod(pod, pod["spec"]["nodeName"], entry)
 
-    return SchedulingSimulation(algorithm, KubeletAdmission.from_state(state), warnings, list_existing)
+    return DryRunScheduler(algorithm, KubeletAdmission.from_state(state), warnings, list_existing)
 
 
-def _load_kestrel(
-    state: ClusterState, candidates: Sequence[CandidatePod], translator: Translator
-) -> SchedulingSimulation:
+def _load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod], translator: Translator) -> DryRunScheduler:
     # Such an amount was decoded as 0, and Kestrel must not count what it cannot read.
     if unreadable := [text for text in state.warnings if text.endswith(UNKNOWN_SUFFIX_MSG) and " (Node " in text]:
         raise PreviewError("\n".join(unreadable))
@@ -155,7 +152,7 @@ def _load_kestrel(
     existing = list(_assume_bound_pods(algorithm.cache, bound, state.nodes))
     limits = {node["metadata"]["name"]: get_pod_limit(node) for node in state.nodes}
     admit_all = KubeletAdmission.from_state(ClusterState((), ()))
-    return SchedulingSimulation(algorithm, admit_all, dict.fromkeys(warnings), lambda: existing, limits)
+    return DryRunScheduler(algorithm, admit_all, dict.fromkeys(warnings), lambda: existing, limits)
 
 
 PROFILES = {

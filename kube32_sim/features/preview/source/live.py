@@ -14,12 +14,11 @@ from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.client import BLOBS
 from kube32_sim.client.manifests import Manifest
-from kube32_sim.features.preview.results import ClusterState
 from kube32_sim.features.preview.scheduling.boards import (
     KubeletAdmission,
     copy_nodes_without_pods,
 )
-from kube32_sim.features.preview.scheduling.dry_run import SchedulingSimulation
+from kube32_sim.features.preview.scheduling.dry_run import DryRunScheduler
 from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, collect_kube32_warnings
 from kube32_sim.features.preview.source.kinds import CLUSTER_WIDE_KINDS
 from kube32_sim.features.preview.source.reading import (
@@ -29,6 +28,7 @@ from kube32_sim.features.preview.source.reading import (
     plan_extra_lists,
 )
 from kube32_sim.features.preview.source.references import find_pod_spec, iter_references
+from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel.models import Node
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
@@ -138,7 +138,7 @@ def read_related_state(
 
 
 @contextmanager
-def simulate_live(algorithm: SchedulingAlgorithm, store: Store, state: ClusterState) -> Iterator[SchedulingSimulation]:
+def simulate_live(algorithm: SchedulingAlgorithm, store: Store, state: ClusterState) -> Iterator[DryRunScheduler]:
     """Yield a simulation that runs on the live scheduler cache, and roll back all changes on exit."""
 
     def get_node(name: str) -> JsonObject | None:
@@ -150,7 +150,7 @@ def simulate_live(algorithm: SchedulingAlgorithm, store: Store, state: ClusterSt
 
     warnings = collect_kube32_warnings(state.nodes) if algorithm.name == DEFAULT_PROFILE else ()
     with algorithm.cache.transaction():
-        yield SchedulingSimulation(algorithm, KubeletAdmission(get_node, iter_pods_on_node), warnings)
+        yield DryRunScheduler(algorithm, KubeletAdmission(get_node, iter_pods_on_node), warnings)
 
 
 class TranslationCache(Translator):

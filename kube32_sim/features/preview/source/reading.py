@@ -19,11 +19,12 @@ from kube32_sim.apis import sim
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.client import BLOBS, CLOCKS, NODES, PODS, Resource, UnreachableError
 from kube32_sim.client.manifests import Manifest, decode_manifests, parse_manifests
-from kube32_sim.features.preview.results import ClusterState, PreviewError
+from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.decoding import RESOURCE_TYPES, decode_existing, describe_unknown_kind
 from kube32_sim.features.preview.source.kinds import CLUSTER_WIDE_KINDS, CRD_KIND, get_kind_key, is_custom_group
 from kube32_sim.features.preview.source.references import find_pod_spec, iter_references
 from kube32_sim.features.preview.source.server_options import read_options
+from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.snapshot.files import STDIO
 from kube32_sim.features.snapshot.files import read_file as read_bytes
 from kube32_sim.features.snapshot.reader import split_json_lines

@@ -13,15 +13,15 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim import PREVIEW_OPTIONS_ANNOTATION
 from kube32_sim.options import CommandError, ServeOptions
 
-SANDBOX_OPTIONS = (
+INHERITED_OPTIONS = (
     "default_toleration_seconds",
     "disable_admission_plugins",
     "enable_admission_plugins",
     "storage_provisioners",
     "strict",
 )
-"""The options that a preview's sandbox takes from the simulator that it copies."""
-_PLAIN_OPTIONS = (*SANDBOX_OPTIONS, "controllers")
+"""The options that the copy of a cluster takes from the simulator that it copies."""
+_PLAIN_OPTIONS = (*INHERITED_OPTIONS, "controllers")
 
 
 def publish_options(options: ServeOptions) -> dict[str, str]:

@@ -7,10 +7,11 @@ from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Resource
 from kube32_sim.client.manifests import Manifest, parse_manifests
-from kube32_sim.cluster.sandbox import PreviewSandbox
-from kube32_sim.features.preview.cluster_copy.running import open_simulator
+from kube32_sim.cluster.preview import PreviewControlPlane
+from kube32_sim.features.preview.cluster_copy.running import open_copy
 from kube32_sim.features.preview.questions.apply.prediction import predict
-from kube32_sim.features.preview.results import ClusterState, Prediction
+from kube32_sim.features.preview.results import Prediction
+from kube32_sim.features.preview.source.state import ClusterState
 from tests.support import objects
 from tests.support.objects import with_kind
 
@@ -52,7 +53,7 @@ async def simulate(
     state: ClusterState, manifests: Sequence[Manifest], profile: str = "kube32", *, details: bool = False
 ) -> Prediction:
     """Preview manifests by simulation, even if they are standalone pods."""
-    async with open_simulator(state, profile, PreviewSandbox, manifests) as simulator:
+    async with open_copy(state, profile, PreviewControlPlane, manifests) as simulator:
         return await predict(simulator, manifests, details=details)
 
 

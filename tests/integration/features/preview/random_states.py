@@ -6,7 +6,8 @@ import random
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.questions.how_many.capacity import Template
-from kube32_sim.features.preview.results import CandidatePod, ClusterState
+from kube32_sim.features.preview.results import CandidatePod
+from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"

@@ -3,9 +3,10 @@
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.features.preview.results import CandidatePod, ClusterState
+from kube32_sim.features.preview.results import CandidatePod
 from kube32_sim.features.preview.scheduling.boards import release_pods
 from kube32_sim.features.preview.scheduling.placer import create_placer
+from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kubelet.node_object import build_node_labels, format_amounts
 from kube32_sim.kubelet.node_types import get_builtin_node_types
 from tests.integration.features.preview.helpers import simulate, to_manifests

@@ -11,8 +11,9 @@ from kube32_sim.features.preview.questions.how_many.capacity import (
     CapacityPlanner,
     Template,
 )
-from kube32_sim.features.preview.results import CandidatePod, ClusterState
+from kube32_sim.features.preview.results import CandidatePod
 from kube32_sim.features.preview.scheduling.placer import create_placer
+from kube32_sim.features.preview.source.state import ClusterState
 from tests.integration.features.preview.random_states import StateGenerator, template
 
 PROFILES = ("kube32", "kestrel")

@@ -9,8 +9,8 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.client import PODS, Resource
 from kube32_sim.client.manifests import read_manifests
-from kube32_sim.features.preview.results import ClusterState
 from kube32_sim.features.preview.source.reading import read_cluster
+from kube32_sim.features.preview.source.state import ClusterState
 from tests.integration.features.preview.helpers import simulate
 from tests.support.snapshots import load_files
 

@@ -11,8 +11,9 @@ from kube32_sim.apimachinery import quantity
 from kube32_sim.features.preview.questions.explain import explanation as explain
 from kube32_sim.features.preview.questions.explain.explanation import Explanation, apply_changes, would_run
 from kube32_sim.features.preview.questions.explain.pod_changes import CHANGE_KINDS
-from kube32_sim.features.preview.results import CandidatePod, ClusterState, PreviewError
+from kube32_sim.features.preview.results import CandidatePod, PreviewError
 from kube32_sim.features.preview.scheduling.placer import create_placer
+from kube32_sim.features.preview.source.state import ClusterState
 from tests.integration.features.preview.random_states import StateGenerator
 
 PROFILES = ("kube32", "kestrel")

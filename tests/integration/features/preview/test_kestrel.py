@@ -5,8 +5,9 @@ from dataclasses import replace
 
 import pytest
 
-from kube32_sim.features.preview.results import CandidatePod, ClusterState, NodeResult, PreviewError, Victim
+from kube32_sim.features.preview.results import CandidatePod, NodeResult, PreviewError, Victim
 from kube32_sim.features.preview.scheduling.placer import create_placer
+from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel import run
 from kube32_sim.kestrel.cluster import Cluster
 from kube32_sim.kestrel.specs import InvalidSpecError, parse_node, parse_pod

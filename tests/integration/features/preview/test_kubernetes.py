@@ -2,8 +2,9 @@
 
 import pytest
 
-from kube32_sim.features.preview.results import CandidatePod, ClusterState, PreviewError
+from kube32_sim.features.preview.results import CandidatePod, PreviewError
 from kube32_sim.features.preview.scheduling.placer import create_placer
+from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel.models import NODE, ZONE, Taint, Term, Toleration
 from kube32_sim.scheduler.kestrel.translation.affinity import NAMESPACE
 from kube32_sim.scheduler.kestrel.translation.objects import translate_node, translate_pod

@@ -10,8 +10,9 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES, PODS, Resource
-from kube32_sim.features.preview.results import CandidatePod, ClusterState, Placement
+from kube32_sim.features.preview.results import CandidatePod, Placement
 from kube32_sim.features.preview.scheduling.placer import create_placer
+from kube32_sim.features.preview.source.state import ClusterState
 from tests.integration.features.preview.translated import node_object, pod_object
 from tests.support.seeds import seeds
 from tests.unit.kestrel.sequences import PRESETS, SequenceGenerator

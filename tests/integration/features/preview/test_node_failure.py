@@ -14,9 +14,10 @@ from kube32_sim.features.preview.questions.how_many.failure_search import (
     estimate_resilient_capacity,
 )
 from kube32_sim.features.preview.questions.survive import find_failure_domains
-from kube32_sim.features.preview.results import CandidatePod, ClusterState, PreviewError
+from kube32_sim.features.preview.results import CandidatePod, PreviewError
 from kube32_sim.features.preview.scheduling.placer import create_placer
-from kube32_sim.features.preview.scheduling.profiles import create_simulation
+from kube32_sim.features.preview.scheduling.profiles import create_dry_run
+from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kestrel.translation.objects import get_binding_sort_key
 from tests.integration.features.preview.random_states import StateGenerator, template
@@ -124,9 +125,7 @@ def test_stranded_pods_match_brute_force(profile: str) -> None:
     stranding_failures = 0
     for seed in range(60):
         _, state = random_state(seed, profile, 14)
-        analyzer = NodeFailureAnalyzer(
-            create_simulation(state, profile, []), find_failure_domains(state, "node")[0], []
-        )
+        analyzer = NodeFailureAnalyzer(create_dry_run(state, profile, []), find_failure_domains(state, "node")[0], [])
         for loss in analyzer.simulate_failures():
             assert list(loss.stranded) == find_stranded(state, [], loss.nodes, profile), seed
             stranding_failures += bool(loss.stranded)

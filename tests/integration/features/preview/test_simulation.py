@@ -9,12 +9,12 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.cli import main
 from kube32_sim.client import DEPLOYMENTS, JOBS, Resource
-from kube32_sim.cluster.sandbox import PreviewSandbox
+from kube32_sim.cluster.preview import PreviewControlPlane
 from kube32_sim.features.preview import resource
 from kube32_sim.features.preview.cluster_copy import running as simulator
 from kube32_sim.features.preview.questions.apply.manifests import LAST_APPLIED
 from kube32_sim.features.preview.questions.apply.prediction import predict
-from kube32_sim.features.preview.results import ClusterState
+from kube32_sim.features.preview.source.state import ClusterState
 from tests.integration.features.preview.helpers import (
     autoscaler,
     machine,
@@ -210,7 +210,7 @@ def test_rollout_whose_old_pods_compete_for_the_quota_fails(preview_files):
 
 async def predict_last(*changes):
     """Apply changes in turn to two machines with four CPUs each, and return the problems of the last."""
-    async with simulator.open_simulator(ClusterState(MACHINES, []), "kubernetes", PreviewSandbox) as running:
+    async with simulator.open_copy(ClusterState(MACHINES, []), "kubernetes", PreviewControlPlane) as running:
         for change in changes:
             prediction = await predict(running, to_manifests(change))
     return "; ".join(prediction.list_problems())
@@ -268,7 +268,7 @@ def test_pod_with_an_invalid_image_name_does_not_start(preview_files):
 
 @pytest.mark.parametrize(("key", "is_simulated"), [("present", False), ("absent", True)])
 async def test_pod_whose_references_exist_needs_no_simulation(monkeypatch, key, is_simulated):
-    opened = Mock(wraps=simulator.open_simulator)
+    opened = Mock(wraps=simulator.open_copy)
     monkeypatch.setattr(resource, "open_simulator", opened)
     variable = {"name": "V", "valueFrom": {"configMapKeyRef": {"name": "settings", "key": key}}}
     async with Cluster(profile="kubernetes", nodes=1, clock="virtual") as cluster:

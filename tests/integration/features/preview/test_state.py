@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES, PODS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.features.preview.results import PreviewError
-from kube32_sim.features.preview.scheduling.profiles import create_simulation
+from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.reading import read_cluster, read_file
 from tests.support import objects
 
@@ -41,7 +41,7 @@ def test_unknown_suffix_in_state_is_an_error_only_upstream(tmp_path: Path) -> No
     state = read_file(write_state(tmp_path, node(status={"allocatable": {"memory": "1Mb"}})))
     assert state.nodes[0]["status"]["allocatable"] == {"memory": "0"}
     with pytest.raises(PreviewError, match=r'document 1 .*status\.allocatable\.memory: quantity "1Mb"'):
-        create_simulation(state, "kestrel", [])
+        create_dry_run(state, "kestrel", [])
 
 
 @pytest.mark.parametrize(

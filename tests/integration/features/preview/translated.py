@@ -7,8 +7,9 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.features.preview.results import CandidatePod, ClusterState, Placement, PreviewError
+from kube32_sim.features.preview.results import CandidatePod, Placement, PreviewError
 from kube32_sim.features.preview.scheduling.placer import create_placer
+from kube32_sim.features.preview.source.state import ClusterState
 from tests.support import objects
 
 TOPOLOGY_KEYS = {"node": "kubernetes.io/hostname", "zone": "topology.kubernetes.io/zone"}

@@ -8,8 +8,9 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod.state import is_active, is_pending_or_waiting
 from kube32_sim.features.boards.hints import collect_hints
-from kube32_sim.features.preview.results import ClusterState, Placement, get_object_key
+from kube32_sim.features.preview.results import Placement
 from kube32_sim.features.preview.scheduling.boards import find_node_type
+from kube32_sim.features.preview.source.state import ClusterState, get_object_key
 from kube32_sim.kubelet.admission import RUNTIME_OVERHEAD, BoardLedger
 from kube32_sim.kubelet.node_types import KIB
 

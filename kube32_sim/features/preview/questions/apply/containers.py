@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.apis.sim.annotations import is_job_or_hook_pod
 from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload
-from kube32_sim.features.preview.cluster_copy.running import MAX_RESTARTS, STARTUP_PERIOD, Simulator
+from kube32_sim.features.preview.cluster_copy.running import MAX_RESTARTS, STARTUP_PERIOD, ClusterCopy
 from kube32_sim.features.preview.questions.apply.placements import describe_startup_problem
 from kube32_sim.features.preview.questions.kestrel import may_fail_at_runtime
 from kube32_sim.scheduler.cache import get_pod_key
@@ -32,21 +32,21 @@ class ContainerProblem(NamedTuple):
         return f"{self.workload[1]}: {self.text}"
 
 
-async def find_container_problems(simulator: Simulator, pods: Iterable[JsonObject]) -> list[ContainerProblem]:
+async def find_container_problems(cluster: ClusterCopy, pods: Iterable[JsonObject]) -> list[ContainerProblem]:
     """Start one bound pod of each workload again, with its scripts, and watch it for `STARTUP_PERIOD`."""
-    store = simulator.store
+    store = cluster.store
     has_behaviors = bool(store.count(CONTAINER_BEHAVIORS))
     samples: dict[Workload, str] = {}
     for pod in pods:
-        is_hook = find_workload(store, pod) in simulator.hooks  # It must not even sleep for long.
+        is_hook = find_workload(store, pod) in cluster.hooks  # It must not even sleep for long.
         if (has_behaviors or is_hook or may_fail_at_runtime(pod)) and store.get(PODS, get_pod_key(pod)) is not None:
             samples.setdefault(find_workload(store, pod), get_pod_key(pod))
     if not samples:
         return []
 
     problems: list[ContainerProblem] = []
-    async with simulator.trial(watched_pods=frozenset(samples.values())) as experiment:
-        await simulator.clock.advance(STARTUP_PERIOD)
+    async with cluster.trial(watched_pods=frozenset(samples.values())) as experiment:
+        await cluster.clock.advance(STARTUP_PERIOD)
         for workload, key in samples.items():
             stored = store.get(PODS, key)
             assert stored is not None  # No controller runs in this trial.
@@ -54,7 +54,7 @@ async def find_container_problems(simulator: Simulator, pods: Iterable[JsonObjec
             pod = stored.get_object()
             problems += _iter_problems(workload, pod, warning)
             # Other pods run until they are stopped, unless a script says otherwise.
-            if workload in simulator.hooks and is_job_or_hook_pod(pod["metadata"]) and is_ready(pod):
+            if workload in cluster.hooks and is_job_or_hook_pod(pod["metadata"]) and is_ready(pod):
                 text = f"the hook would still be running after {format_duration(STARTUP_PERIOD)}"
                 problems.append(ContainerProblem(workload, text, is_fatal=True))
     return problems

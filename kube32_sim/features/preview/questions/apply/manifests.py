@@ -19,7 +19,7 @@ from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 from kube32_sim.client import Resource
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.loading import assume_ready, without_conversion_webhook
-from kube32_sim.features.preview.cluster_copy.running import Simulator
+from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.decoding import decode_strictly, describe_unknown_kind, strip_server_fields
 from kube32_sim.features.preview.source.kinds import CRD_KIND, WORKLOAD_KINDS, is_custom_group
@@ -86,15 +86,15 @@ class Applier:
         rejections: One line per problem.
     """
 
-    def __init__(self, simulator: Simulator) -> None:
-        self._simulator = simulator
-        self._client = simulator.client.with_identity("kubectl-client-side-apply")
+    def __init__(self, cluster: ClusterCopy) -> None:
+        self._cluster = cluster
+        self._client = cluster.client.with_identity("kubectl-client-side-apply")
         self.applied: list[tuple[Manifest, JsonObject]] = []
         self.rejections: list[str] = []
         self.warnings: list[str] = []
 
     def find_type(self, manifest: Manifest) -> ResourceType | None:
-        resource_type = self._simulator.registry.table.get_by_kind(manifest.group, manifest.version, manifest.kind)
+        resource_type = self._cluster.registry.table.get_by_kind(manifest.group, manifest.version, manifest.kind)
         return resource_type if resource_type is not None and resource_type.is_stored else None
 
     def find_existing(self, manifest: Manifest) -> StoredObject | None:
@@ -102,7 +102,7 @@ class Applier:
         if resource_type is None or not manifest.obj["metadata"].get("name"):
             return None
         key = get_object_key(resource_type, manifest.namespace, manifest.name)
-        return self._simulator.store.get(resource_type.group_resource, key)
+        return self._cluster.store.get(resource_type.group_resource, key)
 
     async def delete_existing(self, manifest: Manifest) -> None:
         """Delete the object that an earlier run of a hook left behind."""
@@ -113,7 +113,7 @@ class Applier:
                 await self._client.delete(
                     _to_resource(resource_type), manifest.namespace, manifest.name, options=options
                 )
-            await self._simulator.settle()
+            await self._cluster.settle()
 
     async def apply(self, manifests: Iterable[Manifest]) -> None:
         for manifest in manifests:
@@ -125,13 +125,13 @@ class Applier:
             except ApiError as error:
                 self.rejections += [f"{manifest.display_name}: {text}" for text in _describe_error(error)]
             if manifest.kind in _PREPARED_KINDS:
-                await self._simulator.catch_up()
+                await self._cluster.catch_up()
 
     async def _apply(self, manifest: Manifest) -> None:
         resource_type = self.find_type(manifest)
         self.warnings += self._iter_custom_resource_warnings(manifest, resource_type)
         if resource_type is None:
-            if is_custom_group(manifest.group) and not self._simulator.state.has_listed(CRD_KIND):
+            if is_custom_group(manifest.group) and not self._cluster.state.has_listed(CRD_KIND):
                 return
             raise PreviewError(f"{manifest.display_name}: {describe_unknown_kind(manifest)}")
         obj = self._decode(manifest, resource_type)
@@ -152,7 +152,7 @@ class Applier:
         """Return the object to send. Raise PreviewError or ApiError for the fields that strict validation rejects."""
         obj = strip_server_fields(manifest)
         if resource_type.schema:
-            lenient = not self._simulator.is_upstream
+            lenient = not self._cluster.is_upstream
             decode_strictly(replace(manifest, obj=obj), resource_type, self.warnings, lenient=lenient)
         else:
             content = {name: value for name, value in obj.items() if name not in ("apiVersion", "kind")}
@@ -176,7 +176,7 @@ class Applier:
         # Helm keeps its manifests elsewhere, and a handwritten object is its own manifest.
         is_handwritten = any(
             "uid" not in obj["metadata"] and obj["metadata"]["name"] == manifest.name
-            for obj in self._simulator.state.objects.get(manifest.kind, ())
+            for obj in self._cluster.state.objects.get(manifest.kind, ())
         )
         is_assumed = current["metadata"]["uid"].startswith("assumed-")
         if manifest.kind in WORKLOAD_KINDS and (_HELM_RELEASE in annotations or is_handwritten or is_assumed):
@@ -187,7 +187,7 @@ class Applier:
     def _iter_custom_resource_warnings(self, manifest: Manifest, resource_type: ResourceType | None) -> Iterator[str]:
         if not is_custom_group(manifest.group):
             return
-        state = self._simulator.state
+        state = self._cluster.state
         if resource_type is None and not state.has_listed(CRD_KIND):
             yield f"{manifest.display_name}: not checked, because its {CRD_KIND} was not exported or read"
         if _has_any_key(manifest.obj.get("spec"), _POD_FIELDS):

@@ -19,7 +19,7 @@ from kube32_sim.features.preview.cluster_copy.change_log import (
     find_workload,
     list_workload_pods,
 )
-from kube32_sim.features.preview.cluster_copy.running import MAX_FAILED_PODS, Simulator
+from kube32_sim.features.preview.cluster_copy.running import MAX_FAILED_PODS, ClusterCopy
 from kube32_sim.features.preview.results import CandidatePod, Placement, Victim
 from kube32_sim.features.preview.scheduling.placer import get_skip_reason
 from kube32_sim.features.preview.source.decoding import RESOURCE_TYPES
@@ -43,11 +43,11 @@ class PlacementReporter:
     """
 
     def __init__(
-        self, simulator: Simulator, workloads: Mapping[Workload, Manifest], ignored_failures: Collection[str] = ()
+        self, cluster: ClusterCopy, workloads: Mapping[Workload, Manifest], ignored_failures: Collection[str] = ()
     ) -> None:
-        self._simulator = simulator
-        self._store = simulator.store
-        self._log = simulator.experiment.log
+        self._cluster = cluster
+        self._store = cluster.store
+        self._log = cluster.experiment.log
         self._workloads = workloads
         self._ignored_failures = ignored_failures
         self.unstarted = 0
@@ -64,7 +64,7 @@ class PlacementReporter:
             if uid not in replacements and not record.is_outdated and not is_transient:
                 placements.append(self._describe(record.admitted, record.latest, record.workload))
         for uid, message in log.failed_creates.items():
-            if self._simulator.experiment.failed_pods[uid] < MAX_FAILED_PODS:
+            if self._cluster.experiment.failed_pods[uid] < MAX_FAILED_PODS:
                 placements += self._iter_denied(uid, message)
         stranded = [victim.pod for placement in placements for victim in placement.victims if not victim.node]
         if stranded:
@@ -105,13 +105,13 @@ class PlacementReporter:
                 candidate,
                 node,
                 None,
-                get_skip_reason(pod, self._simulator.scheduler.cache.model),
+                get_skip_reason(pod, self._cluster.scheduler.cache.model),
                 note=self._check_startup(pod),
             )
 
         victims = tuple(map(self._describe_victim, record.victims))
         message = f"Successfully assigned {latest.key} to {node}"
-        if victims and self._simulator.scheduler.algorithm.event_driven:
+        if victims and self._cluster.scheduler.algorithm.event_driven:
             message = record.message
         elif victims:
             message += f" after evicting {pluralize(len(victims), 'pod')}"
@@ -123,7 +123,7 @@ class PlacementReporter:
         return replace(placement, note=self._check_startup(pod))
 
     def _evaluate_pending(self, pod: JsonObject, key: str) -> SchedulingRecord:
-        scheduler = self._simulator.scheduler
+        scheduler = self._cluster.scheduler
         info = scheduler.cache.waiting.get(key)
         if info is None:
             return SchedulingRecord("", None, get_skip_reason(pod, scheduler.cache.model))
@@ -165,7 +165,7 @@ class PlacementReporter:
         node = pod["spec"]["nodeName"]
         if not problem:
             return ""
-        if node in self._simulator.loaded.down_nodes:
+        if node in self._cluster.loaded.down_nodes:
             problem = "the node is not Ready"
         self.unstarted += 1
         return f"{node} rejects the pod: {problem}"
@@ -192,9 +192,9 @@ class PlacementReporter:
         first = get_nested(obj, "spec.ordinals.start") or 0
         taken = {pod.name for pod in pods}
         if kind != "StatefulSet":
-            first = self._simulator.experiment.next_numbers[owner.namespace, f"{prefix}-"]
+            first = self._cluster.experiment.next_numbers[owner.namespace, f"{prefix}-"]
         names = (name for number in count(first) if (name := f"{prefix}-{number}") not in taken)
-        for name in islice(names, max(0, min(missing, self._simulator.max_pods))):
+        for name in islice(names, max(0, min(missing, self._cluster.max_pods))):
             pod = {"metadata": {**metadata, "name": name}, "spec": template["spec"]}
             yield Placement(self._build_candidate(pod, workload), "", None, _POD_NAME.sub(name, message, count=1))
 

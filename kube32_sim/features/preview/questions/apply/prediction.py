@@ -17,13 +17,13 @@ from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.change_log import Workload, list_workload_pods
 from kube32_sim.features.preview.cluster_copy.loading import remove_deadline
-from kube32_sim.features.preview.cluster_copy.running import UNSETTLED_MESSAGE, Simulator
+from kube32_sim.features.preview.cluster_copy.running import UNSETTLED_MESSAGE, ClusterCopy
 from kube32_sim.features.preview.questions.apply.board_warnings import collect_board_warnings
 from kube32_sim.features.preview.questions.apply.containers import ContainerProblem, find_container_problems
 from kube32_sim.features.preview.questions.apply.manifests import Applier, Release, list_hook_events, plan_release
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, describe_startup_problem
 from kube32_sim.features.preview.results import Placement, Prediction, PreviewError, WorkloadOutcome
-from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, collect_kube32_warnings, create_simulation
+from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, collect_kube32_warnings, create_dry_run
 from kube32_sim.features.preview.source.kinds import CRD_KIND, WORKLOAD_KINDS, get_kind_key
 from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
@@ -80,7 +80,7 @@ def check_manifests(manifests: Sequence[Manifest], nodes: int, max_pods: int) ->
 
 
 async def predict(
-    simulator: Simulator, manifests: Sequence[Manifest], *, details: bool = False, limit: int = 0, scripts: bool = True
+    cluster: ClusterCopy, manifests: Sequence[Manifest], *, details: bool = False, limit: int = 0, scripts: bool = True
 ) -> Prediction:
     """Apply manifests to a simulation, which keeps the result, and describe what happened.
 
@@ -90,41 +90,41 @@ async def predict(
     Raises:
         PreviewError: The scheduling algorithm does not support a node or pod.
     """
-    warnings = list(_iter_initial_warnings(simulator))
-    applier = Applier(simulator)
-    existing = _find_existing_workloads(simulator, applier, manifests)
+    warnings = list(_iter_initial_warnings(cluster))
+    applier = Applier(cluster)
+    existing = _find_existing_workloads(cluster, applier, manifests)
     is_upgrade = any(applier.find_existing(item) for item in manifests if item.kind not in ("Namespace", CRD_KIND))
     release = plan_release(manifests, is_upgrade=is_upgrade)
-    simulator.reserved_names.update(_iter_fixed_pod_names(manifests))
-    blocked_before = dict(simulator.experiment.log.failed_creates)
-    earlier_errors = set(simulator.list_controller_errors())
-    experiment = simulator.start_experiment(details=details, limit=limit)
+    cluster.reserved_names.update(_iter_fixed_pod_names(manifests))
+    blocked_before = dict(cluster.experiment.log.failed_creates)
+    earlier_errors = set(cluster.list_controller_errors())
+    experiment = cluster.start_experiment(details=details, limit=limit)
 
-    failures = await _run_release(simulator, applier, release, blocked_before)
+    failures = await _run_release(cluster, applier, release, blocked_before)
     is_interrupted = bool(failures)
     if not experiment.is_settled:
         failures.append(UNSETTLED_MESSAGE)
 
     workloads = {_identify(obj): manifest for manifest, obj in applier.applied if is_workload(manifest)}
-    reporter = PlacementReporter(simulator, workloads, ignored_failures=blocked_before)
+    reporter = PlacementReporter(cluster, workloads, ignored_failures=blocked_before)
     placements = reporter.list_placements()
     accepted = [item for item in existing if item.manifest in workloads.values()]
-    warnings += await _check_scheduler_support(simulator, placements)
+    warnings += await _check_scheduler_support(cluster, placements)
     warnings += applier.warnings
-    warnings += _iter_manifest_warnings(simulator, applier.applied, placements, accepted)
-    warnings += _collect_board_warnings(simulator, placements)
+    warnings += _iter_manifest_warnings(cluster, applier.applied, placements, accepted)
+    warnings += _collect_board_warnings(cluster, placements)
     warnings += reporter.warnings
     warnings += experiment.list_warnings()
     # An error can hide pods that would be needed. If pods are missing anyway, their messages explain it.
     if all(placement.node for placement in placements):
-        failures += _iter_controller_errors(simulator, workloads.values(), earlier_errors)
-    failures += _iter_missing_controllers(simulator, workloads.values())
-    outcomes = [_summarize_update(simulator, item, placements) for item in accepted]
+        failures += _iter_controller_errors(cluster, workloads.values(), earlier_errors)
+    failures += _iter_missing_controllers(cluster, workloads.values())
+    outcomes = [_summarize_update(cluster, item, placements) for item in accepted]
     warnings += _iter_unready_warnings(outcomes)
-    if simulator.is_upstream and not any(outcome.stuck for outcome in outcomes):
-        failures += _iter_rollout_races(simulator)
+    if cluster.is_upstream and not any(outcome.stuck for outcome in outcomes):
+        failures += _iter_rollout_races(cluster)
     if scripts:
-        for problem in await _check_containers(simulator, placements):
+        for problem in await _check_containers(cluster, placements):
             (failures if problem.is_fatal else warnings).append(str(problem))
     return Prediction(
         placements,
@@ -138,35 +138,33 @@ async def predict(
 
 
 def _iter_controller_errors(
-    simulator: Simulator, workloads: Iterable[Manifest], earlier: Collection[tuple[str, str]]
+    cluster: ClusterCopy, workloads: Iterable[Manifest], earlier: Collection[tuple[str, str]]
 ) -> Iterator[str]:
     """Describe the errors that are new or that concern the applied workloads."""
     names = tuple(f"{manifest.namespace}/{manifest.name}" for manifest in workloads)
-    for (controller, key), message in simulator.list_controller_errors().items():
+    for (controller, key), message in cluster.list_controller_errors().items():
         if (controller, key) not in earlier or key.startswith(names):
             yield f"the {controller} controller would keep failing on {key}: {message}"
 
 
-async def _check_containers(simulator: Simulator, placements: Iterable[Placement]) -> list[ContainerProblem]:
+async def _check_containers(cluster: ClusterCopy, placements: Iterable[Placement]) -> list[ContainerProblem]:
     started = [item.pod for item in placements if item.node and not item.note]
-    problems = await find_container_problems(
-        simulator, (pod.obj for pod in started if pod.workload not in simulator.hooks)
-    )
+    problems = await find_container_problems(cluster, (pod.obj for pod in started if pod.workload not in cluster.hooks))
     # Neither kubectl nor Helm waits for a task that is not a hook.
     tasks = {pod.workload for pod in started if pod.obj["spec"].get("restartPolicy", "Always") != "Always"}
     return [problem._replace(is_fatal=False) if problem.workload in tasks else problem for problem in problems]
 
 
-def _collect_board_warnings(simulator: Simulator, placements: Sequence[Placement]) -> list[str]:
-    store = simulator.store
+def _collect_board_warnings(cluster: ClusterCopy, placements: Sequence[Placement]) -> list[str]:
+    store = cluster.store
 
     def pods_on(node: str) -> Iterator[JsonObject]:
         return (stored.get_object() for stored in store.list_by_field(PODS, "spec.nodeName", node))
 
     def get_node(name: str) -> JsonObject | None:
-        return simulator.registry.lookup.get(NODES, "", name)
+        return cluster.registry.lookup.get(NODES, "", name)
 
-    return collect_board_warnings(simulator.state, placements, get_node, pods_on)
+    return collect_board_warnings(cluster.state, placements, get_node, pods_on)
 
 
 def _identify(obj: JsonObject) -> Workload:
@@ -174,12 +172,12 @@ def _identify(obj: JsonObject) -> Workload:
 
 
 def _find_existing_workloads(
-    simulator: Simulator, applier: Applier, manifests: Iterable[Manifest]
+    cluster: ClusterCopy, applier: Applier, manifests: Iterable[Manifest]
 ) -> list[_ExistingWorkload]:
     existing = []
     for manifest in manifests:
         if is_workload(manifest) and not list_hook_events(manifest) and (owner := applier.find_existing(manifest)):
-            pods = [pod for pod in list_workload_pods(simulator.store, owner) if is_active(pod.get_object())]
+            pods = [pod for pod in list_workload_pods(cluster.store, owner) if is_active(pod.get_object())]
             existing.append(_ExistingWorkload(manifest, owner, pods))
     return existing
 
@@ -195,28 +193,28 @@ def _iter_fixed_pod_names(manifests: Iterable[Manifest]) -> Iterator[tuple[str, 
                 yield manifest.namespace, f"{manifest.name}-{ordinal}"
 
 
-async def _run_release(simulator: Simulator, applier: Applier, release: Release, blocked: dict[str, str]) -> list[str]:
+async def _run_release(cluster: ClusterCopy, applier: Applier, release: Release, blocked: dict[str, str]) -> list[str]:
     """Apply the phases of a release, and return why a hook stops it. `blocked` holds the earlier failed creations."""
-    if failures := await _run_hooks(simulator, applier, release.before):
+    if failures := await _run_hooks(cluster, applier, release.before):
         return failures
-    await simulator.catch_up()
+    await cluster.catch_up()
     await applier.apply(release.main)
-    await _remove_job_deadlines(simulator, applier, release.main)
+    await _remove_job_deadlines(cluster, applier, release.main)
     # A controller that was already being denied may not retry for a while.
-    simulator.experiment.log.failed_creates |= blocked
-    await simulator.settle()
-    return await _run_hooks(simulator, applier, release.after)
+    cluster.experiment.log.failed_creates |= blocked
+    await cluster.settle()
+    return await _run_hooks(cluster, applier, release.after)
 
 
-async def _remove_job_deadlines(simulator: Simulator, applier: Applier, manifests: Iterable[Manifest]) -> None:
+async def _remove_job_deadlines(cluster: ClusterCopy, applier: Applier, manifests: Iterable[Manifest]) -> None:
     for manifest in manifests:
         if manifest.kind == "Job" and is_workload(manifest) and (stored := applier.find_existing(manifest)):
             job = stored.copy()
             if remove_deadline(job):
-                await simulator.put(stored.group_resource, stored.key, job)
+                await cluster.put(stored.group_resource, stored.key, job)
 
 
-async def _run_hooks(simulator: Simulator, applier: Applier, hooks: Iterable[Manifest]) -> list[str]:
+async def _run_hooks(cluster: ClusterCopy, applier: Applier, hooks: Iterable[Manifest]) -> list[str]:
     """Run hooks one at a time. Return a message for the first that fails, which ends the release."""
     for hook in hooks:
         await applier.delete_existing(hook)
@@ -228,15 +226,15 @@ async def _run_hooks(simulator: Simulator, applier: Applier, hooks: Iterable[Man
         if hook.kind not in ("Job", "Pod") or not is_workload(hook):
             continue
         obj = applier.applied[-1][1]
-        simulator.hooks.add(_identify(obj))
-        await simulator.settle()
-        stored = simulator.store.get_by_uid(obj["metadata"]["uid"])
+        cluster.hooks.add(_identify(obj))
+        await cluster.settle()
+        stored = cluster.store.get_by_uid(obj["metadata"]["uid"])
         if stored is None or not _has_run(stored.get_object()):
             return [message]
-        pods = [pod.get_object() for pod in list_workload_pods(simulator.store, stored)]
+        pods = [pod.get_object() for pod in list_workload_pods(cluster.store, stored)]
         # A failed pod means that the hook succeeded on a retry.
         pods = [pod for pod in pods if pod["status"].get("phase") != "Failed"]
-        problems = await find_container_problems(simulator, pods)
+        problems = await find_container_problems(cluster, pods)
         if fatal := [str(problem) for problem in problems if problem.is_fatal]:
             return [*fatal, message]
     return []
@@ -247,23 +245,23 @@ def _has_run(hook: JsonObject) -> bool:
     return is_complete or get_nested(hook, "status.phase") in ("Succeeded", "Running")
 
 
-def _summarize_update(simulator: Simulator, old: _ExistingWorkload, placements: Iterable[Placement]) -> WorkloadOutcome:
+def _summarize_update(cluster: ClusterCopy, old: _ExistingWorkload, placements: Iterable[Placement]) -> WorkloadOutcome:
     manifest = old.manifest
     name = f"{manifest.kind}/{manifest.name}"
-    log = simulator.experiment.log
+    log = cluster.experiment.log
     # The pods that a Deployment adds with its old template count as existing ones.
     added = [uid for uid, pod in log.created.items() if pod.is_outdated and pod.workload == (manifest.namespace, name)]
     uids = {*(pod.uid for pod in old.pods), *added}
-    current = simulator.store.get_by_uid(old.owner.uid) or old.owner
+    current = cluster.store.get_by_uid(old.owner.uid) or old.owner
     placed = {item.pod.name for item in placements if item.node and item.pod.workload == (manifest.namespace, name)}
-    remaining = [pod for pod in list_workload_pods(simulator.store, current) if pod.uid in uids and not pod.deleting]
+    remaining = [pod for pod in list_workload_pods(cluster.store, current) if pod.uid in uids and not pod.deleting]
     return WorkloadOutcome(
         name,
         manifest.namespace,
         kept=[pod.get_object() for pod in remaining if pod.get_field_value("spec.nodeName") and pod.name not in placed],
         deleted=[pod for uid, pod in log.deleted.items() if uid in uids],
         placed=len(placed),
-        stuck=_is_stuck(manifest.kind, current.get_object(), upstream=simulator.is_upstream),
+        stuck=_is_stuck(manifest.kind, current.get_object(), upstream=cluster.is_upstream),
     )
 
 
@@ -289,12 +287,12 @@ def _is_stuck(kind: str, workload: JsonObject, *, upstream: bool) -> bool:
     return False
 
 
-async def _check_scheduler_support(simulator: Simulator, placements: Sequence[Placement]) -> Sequence[str]:
+async def _check_scheduler_support(cluster: ClusterCopy, placements: Sequence[Placement]) -> Sequence[str]:
     """Return warnings about what the scheduler ignores. Raise PreviewError for what Kestrel does not support."""
-    state = simulator.state
-    if simulator.profile == DEFAULT_PROFILE:
+    state = cluster.state
+    if cluster.profile == DEFAULT_PROFILE:
         return list(collect_kube32_warnings(state.nodes))
-    if simulator.profile != KestrelAlgorithm.name:
+    if cluster.profile != KestrelAlgorithm.name:
         return ()
     # The DaemonSet controller may bind its pods itself.
     pods = [
@@ -302,33 +300,33 @@ async def _check_scheduler_support(simulator: Simulator, placements: Sequence[Pl
         for item in placements
         if "DaemonSet/" not in item.pod.owner or not item.pod.obj["spec"].get("nodeName")
     ]
-    simulation = await offload(create_simulation, state, simulator.profile, pods)
-    warnings = list(simulation.warnings)
+    scheduler = await offload(create_dry_run, state, cluster.profile, pods)
+    warnings = list(scheduler.warnings)
     if any(placement.victims for placement in placements):
         warnings.append("pods would be preempted, and Kestrel ignores PodDisruptionBudgets")
     for node in sorted({placement.node for placement in placements}):
-        limit = simulation.pod_limits.get(node)
-        if limit is not None and len(simulator.scheduler.cache.bindings.get_pods_on_node(node)) > limit:
+        limit = scheduler.pod_limits.get(node)
+        if limit is not None and len(cluster.scheduler.cache.bindings.get_pods_on_node(node)) > limit:
             warnings.append(f"node {node} would exceed its pod limit of {limit}, which Kestrel does not enforce")
     return warnings
 
 
-def _iter_initial_warnings(simulator: Simulator) -> Iterator[str]:
-    yield from simulator.state.warnings
-    yield from simulator.loaded.warnings
-    first = [key for key in simulator.loaded.active[PODS] if _was_scheduled(simulator, key)]
-    first += [record.latest.key for record in simulator.experiment.log.created.values() if not record.is_deleted]
+def _iter_initial_warnings(cluster: ClusterCopy) -> Iterator[str]:
+    yield from cluster.state.warnings
+    yield from cluster.loaded.warnings
+    first = [key for key in cluster.loaded.active[PODS] if _was_scheduled(cluster, key)]
+    first += [record.latest.key for record in cluster.experiment.log.created.values() if not record.is_deleted]
     if first:
         yield f"pending or missing pods of existing workloads are scheduled first: {format_names(first)}"
 
 
-def _was_scheduled(simulator: Simulator, key: str) -> bool:
-    stored = simulator.store.get(PODS, key)
-    return stored is not None and stored.uid in simulator.experiment.log.decisions
+def _was_scheduled(cluster: ClusterCopy, key: str) -> bool:
+    stored = cluster.store.get(PODS, key)
+    return stored is not None and stored.uid in cluster.experiment.log.decisions
 
 
 def _iter_manifest_warnings(
-    simulator: Simulator,
+    cluster: ClusterCopy,
     applied: Sequence[tuple[Manifest, JsonObject]],
     placements: Sequence[Placement],
     existing: Iterable[_ExistingWorkload],
@@ -338,35 +336,35 @@ def _iter_manifest_warnings(
     for manifest, obj in applied:
         if manifest.kind == "CronJob":
             yield f"{manifest.display_name}: {_CRON_JOB_WARNING}"
-        elif manifest.kind in _UPSTREAM_ONLY_KINDS and not simulator.is_upstream:
+        elif manifest.kind in _UPSTREAM_ONLY_KINDS and not cluster.is_upstream:
             yield f"{manifest.display_name}: kube32 has no controller for this kind; use --profile kubernetes"
         elif is_workload(manifest) and not pod_counts[manifest.display_name] and manifest not in updated:
             yield f"{manifest.display_name}: creates no pods{_explain_no_pods(obj)}"
-        elif manifest in updated and simulator.is_upstream and (reason := _find_rollout_hold(obj["spec"])):
+        elif manifest in updated and cluster.is_upstream and (reason := _find_rollout_hold(obj["spec"])):
             yield f"{manifest.display_name}: existing pods keep their template and a new one is not tried: {reason}"
     workloads = {_identify(obj) for manifest, obj in applied if is_workload(manifest)}
     workloads |= {placement.pod.workload for placement in placements}
     for workload in sorted(workloads):
-        yield from _iter_autoscaler_warnings(simulator, workload)
-    yield from _iter_lost_pod_warnings(simulator)
-    for record in simulator.experiment.log.created.values():
+        yield from _iter_autoscaler_warnings(cluster, workload)
+    yield from _iter_lost_pod_warnings(cluster)
+    for record in cluster.experiment.log.created.values():
         if record.is_outdated:
             yield f"{record.workload[1]} scales up with its old template before the rollout starts"
     # A simulated controller retries within a minute, whereas a real one doubles its delay up to 1,000 seconds.
-    for _, name in simulator.experiment.log.delayed_by_quota if simulator.is_upstream else ():
+    for _, name in cluster.experiment.log.delayed_by_quota if cluster.is_upstream else ():
         yield f"{name} {_QUOTA_DELAY_WARNING}"
-    owners = (item.pod.owner for item in placements if item.pod.workload not in simulator.hooks)
+    owners = (item.pod.owner for item in placements if item.pod.workload not in cluster.hooks)
     kinds = list(dict.fromkeys(owner.partition("/")[0] for owner in owners if owner))
     if len(kinds) > 1:
         yield f"controllers may create pods in any order; this preview assumes the order {', '.join(kinds)}"
 
 
-def _iter_rollout_races(simulator: Simulator) -> Iterator[str]:
+def _iter_rollout_races(cluster: ClusterCopy) -> Iterator[str]:
     """Yield a failure for each Deployment whose old and new ReplicaSets both grow, and compete for what is left.
 
     The simulation shows only one order. On a real cluster, the rollout stops if the old pods win.
     """
-    log = simulator.experiment.log
+    log = cluster.experiment.log
     with_new_pods: set[Workload] = set()
     contested: dict[Workload, str] = {}
     for uid, record in log.created.items():
@@ -393,8 +391,8 @@ def _explain_no_pods(workload: JsonObject) -> str:
     return ": no node matches its nodeSelector and tolerations" if workload["kind"] == "DaemonSet" else ""
 
 
-def _iter_autoscaler_warnings(simulator: Simulator, workload: Workload) -> Iterator[str]:
-    for stored in simulator.list_autoscalers(workload):
+def _iter_autoscaler_warnings(cluster: ClusterCopy, workload: Workload) -> Iterator[str]:
+    for stored in cluster.list_autoscalers(workload):
         autoscaler = stored.get_object()
         spec = autoscaler["spec"]
         replicas = get_nested(autoscaler, "status.desiredReplicas") or 0
@@ -409,19 +407,19 @@ def _iter_unready_warnings(outcomes: Iterable[WorkloadOutcome]) -> Iterator[str]
             yield f"{outcome.name} keeps pods that are not ready: {format_names(unready)}"
 
 
-def _iter_lost_pod_warnings(simulator: Simulator) -> Iterator[str]:
+def _iter_lost_pod_warnings(cluster: ClusterCopy) -> Iterator[str]:
     """Yield a warning about standalone pods that the change evicts, for example with a taint."""
-    log = simulator.experiment.log
+    log = cluster.experiment.log
     lost = [
         get_pod_key(pod)
         for uid, pod in log.deleted.items()
         if uid not in log.created and uid not in log.preemptors and not get_controller_ref(pod)
     ]
-    if lost := [key for key in lost if simulator.store.get(PODS, key) is None]:
+    if lost := [key for key in lost if cluster.store.get(PODS, key) is None]:
         yield f"pods without a controller would be deleted for good: {format_names(lost)}"
 
 
-def _iter_missing_controllers(simulator: Simulator, workloads: Iterable[Manifest]) -> Iterator[str]:
-    for manifest in workloads if not simulator.is_upstream else ():
+def _iter_missing_controllers(cluster: ClusterCopy, workloads: Iterable[Manifest]) -> Iterator[str]:
+    for manifest in workloads if not cluster.is_upstream else ():
         if manifest.kind in _UPSTREAM_ONLY_KINDS and count_requested_pods(manifest, 0):
             yield f"the pods of {manifest.kind}/{manifest.name} would not be created"

@@ -26,10 +26,11 @@ from kube32_sim.features.preview.questions.explain.pod_changes import (
     propose_relaxations,
     wrap_pod_edit,
 )
-from kube32_sim.features.preview.results import CandidatePod, ClusterState, Placement, PreviewError
-from kube32_sim.features.preview.scheduling.dry_run import SchedulingSimulation
+from kube32_sim.features.preview.results import CandidatePod, Placement, PreviewError
+from kube32_sim.features.preview.scheduling.dry_run import DryRunScheduler
 from kube32_sim.features.preview.scheduling.placer import create_placer
-from kube32_sim.features.preview.scheduling.profiles import create_simulation
+from kube32_sim.features.preview.scheduling.profiles import create_dry_run
+from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.scheduler.kestrel.translation.objects import CachingTranslator, Translator
 
 MAX_SUGGESTIONS = 3  # for each of: uncordon a node, make a node Ready, delete a pod
@@ -85,13 +86,13 @@ async def build_explanation(
     placer = create_placer(profile, state, [candidate], translator)
     placement = placer.place(candidate, details=False)
     warnings = tuple(placer.warnings)
-    simulation = create_simulation(state, profile, [candidate], translator)
+    scheduler = create_dry_run(state, profile, [candidate], translator)
     if would_run(placement):
         return Explanation(
-            placement, profile, limits=tuple(_compute_headroom(simulation, candidate.obj)), warnings=warnings
+            placement, profile, limits=tuple(_compute_headroom(scheduler, candidate.obj)), warnings=warnings
         )
-    verifier = ChangeVerifier(state, candidate, profile, simulation, translator, confirm)
-    verified = await verifier.select_verified(_propose_changes(state, simulation, candidate.obj))
+    verifier = ChangeVerifier(state, candidate, profile, scheduler, translator, confirm)
+    verified = await verifier.select_verified(_propose_changes(state, scheduler, candidate.obj))
     changes = tuple(sorted(verified, key=lambda change: change.sort_key))
     pair = () if changes else await verifier.find_change_pair()
     return Explanation(placement, profile, changes, pair, warnings=warnings)
@@ -113,22 +114,22 @@ def apply_changes(
 
 
 def _propose_changes(
-    state: ClusterState, simulation: SchedulingSimulation, pod: JsonObject
+    state: ClusterState, scheduler: DryRunScheduler, pod: JsonObject
 ) -> Iterator[tuple[int | None, Iterator[ProposedChange]]]:
     """Yield a `(limit, changes)` pair for each category of unverified changes.
 
     `limit` is the maximum number of changes to report from the category, or None to report all of them.
     """
-    yield None, propose_pod_changes(simulation, pod)
-    fixes = list(propose_node_fixes(state, simulation, pod))
+    yield None, propose_pod_changes(scheduler, pod)
+    fixes = list(propose_node_fixes(state, scheduler, pod))
     for kind in ("uncordon", "ready"):
         yield MAX_SUGGESTIONS, (change for change in fixes if change.kind == kind)
-    yield MAX_SUGGESTIONS, propose_pod_deletions(simulation, pod)
-    yield 1, propose_node_additions(state, simulation, pod)
+    yield MAX_SUGGESTIONS, propose_pod_deletions(scheduler, pod)
+    yield 1, propose_node_additions(state, scheduler, pod)
 
 
-def _compute_headroom(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[RequestHeadroom]:
-    for request, maximum in compute_request_headroom(simulation, pod):
+def _compute_headroom(scheduler: DryRunScheduler, pod: JsonObject) -> Iterator[RequestHeadroom]:
+    for request, maximum in compute_request_headroom(scheduler, pod):
         yield RequestHeadroom(
             request.field, request.resource, request.format_amount(request.amount), request.format_amount(maximum)
         )
@@ -142,7 +143,7 @@ class ChangeVerifier:
         state: ClusterState,
         candidate: CandidatePod,
         profile: str,
-        simulation: SchedulingSimulation,
+        scheduler: DryRunScheduler,
         translator: Translator,
         confirm: Confirm,
     ) -> None:
@@ -151,7 +152,7 @@ class ChangeVerifier:
         self._state = state
         self._candidate = candidate
         self._profile = profile
-        self._simulation = simulation
+        self._scheduler = scheduler
 
     async def select_verified(
         self, candidates: Iterable[tuple[int | None, Iterator[ProposedChange]]]
@@ -182,7 +183,7 @@ class ChangeVerifier:
         victims = tuple(victim.pod for victim in placement.victims)
         nodes: Sequence[str] = [placement.node]
         if state is self._state and not victims:
-            nodes = sorted(self._simulation.iter_feasible_nodes(candidate.obj)) or nodes
+            nodes = sorted(self._scheduler.iter_feasible_nodes(candidate.obj)) or nodes
         return tuple(replace(change, nodes=tuple(nodes), victims=victims) for change in changes)
 
     async def find_change_pair(self) -> tuple[ProposedChange, ...]:
@@ -205,24 +206,24 @@ class ChangeVerifier:
         A pair either reduces two resource requests, or combines a relaxed constraint or a node fix with a second
         change.
         """
-        simulation = self._simulation
+        scheduler = self._scheduler
         pod = self._candidate.obj
         resources = {change.field: change for change in self._propose_zeroed_requests()}
         for zeroed in resources.values():
             zeroed_pod = zeroed.edit(self._state, pod)[1]
-            for second in propose_reductions(simulation, zeroed_pod):
+            for second in propose_reductions(scheduler, zeroed_pod):
                 changed = second.edit(self._state, pod)[1]
-                for first in propose_reductions(simulation, changed, only=_get_changed_resource(zeroed)):
+                for first in propose_reductions(scheduler, changed, only=_get_changed_resource(zeroed)):
                     if first.field != second.field:
                         yield first, second
-        for first in list(propose_relaxations(simulation, pod))[:_MAX_PAIRS]:
+        for first in list(propose_relaxations(scheduler, pod))[:_MAX_PAIRS]:
             changed = first.edit(self._state, pod)[1]
-            for second in propose_pod_changes(simulation, changed):
+            for second in propose_pod_changes(scheduler, changed):
                 yield (first, second) if first.sort_key[0] <= second.sort_key[0] else (second, first)
-        yield from propose_paired_fixes(self._state, simulation, pod)
+        yield from propose_paired_fixes(self._state, scheduler, pod)
 
     def _propose_zeroed_requests(self) -> Iterator[ProposedChange]:
-        for request in list_container_requests(self._candidate.obj, defaults=bool(self._simulation.policy.defaults)):
+        for request in list_container_requests(self._candidate.obj, defaults=bool(self._scheduler.policy.defaults)):
             edit = wrap_pod_edit(partial(request.with_amount, amount=0))
             yield ProposedChange("request", "", request.field, request.text, None, "", edit)
 

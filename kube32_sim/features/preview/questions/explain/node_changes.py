@@ -15,10 +15,10 @@ from kube32_sim.apis.core.node_state import get_node_type_name, reports_free_res
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.questions.explain.pod_changes import Edit, ProposedChange, propose_pod_changes
-from kube32_sim.features.preview.results import ClusterState
 from kube32_sim.features.preview.scheduling.boards import KubeletAdmission
-from kube32_sim.features.preview.scheduling.dry_run import BoundPod, SchedulingSimulation
+from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler
 from kube32_sim.features.preview.scheduling.profiles import PROFILES
+from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel.filters import evaluate_node, find_static_rejection_reason
 from kube32_sim.scheduler.cache import ZONE_LABEL
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
@@ -30,24 +30,22 @@ _MAX_ZONES = 5
 _MAX_NODE_FIXES = 20  # node fixes to try when searching for a pair of changes
 
 
-def propose_node_fixes(
-    state: ClusterState, simulation: SchedulingSimulation, pod: JsonObject
-) -> Iterator[ProposedChange]:
+def propose_node_fixes(state: ClusterState, scheduler: DryRunScheduler, pod: JsonObject) -> Iterator[ProposedChange]:
     """Yield changes that uncordon a node or make it Ready so that the pod fits, highest score first."""
     ranked = []
     for obj in state.nodes:
         name = obj["metadata"]["name"]
         for change, fixed in _propose_fixes_for_node(obj):
-            if (score := _score_fixed_node(simulation, pod, fixed)) is not None:
+            if (score := _score_fixed_node(scheduler, pod, fixed)) is not None:
                 ranked.append((-score, name, change))
     yield from (change for _, _, change in sorted(ranked, key=lambda item: item[:2]))
 
 
-def _score_fixed_node(simulation: SchedulingSimulation, pod: JsonObject, obj: JsonObject) -> int | None:
+def _score_fixed_node(scheduler: DryRunScheduler, pod: JsonObject, obj: JsonObject) -> int | None:
     """Return the pod's score on a modified Node, or None if it does not fit."""
     name = obj["metadata"]["name"]
-    with simulation.override_node(obj):
-        return simulation.algorithm.evaluate(simulation.get_spec(pod), [simulation.table.nodes[name]])[0].get(name)
+    with scheduler.override_node(obj):
+        return scheduler.algorithm.evaluate(scheduler.get_spec(pod), [scheduler.table.nodes[name]])[0].get(name)
 
 
 def _propose_fixes_for_node(obj: JsonObject) -> Iterator[tuple[ProposedChange, JsonObject]]:
@@ -88,38 +86,38 @@ def _build_node_replacement(name: str, fixed: JsonObject) -> Edit:
 
 
 def propose_paired_fixes(
-    state: ClusterState, simulation: SchedulingSimulation, pod: JsonObject
+    state: ClusterState, scheduler: DryRunScheduler, pod: JsonObject
 ) -> Iterator[tuple[ProposedChange, ProposedChange]]:
     """Yield ordered pairs of changes: a pod change and a node fix, or two fixes to the same node."""
     fixes = (fix for obj in state.nodes for fix in _propose_fixes_for_node(obj))
     for change, after in islice(fixes, _MAX_NODE_FIXES):
         for second, last in _propose_fixes_for_node(after):
-            if _score_fixed_node(simulation, pod, last) is not None:
+            if _score_fixed_node(scheduler, pod, last) is not None:
                 yield change, second
-        with simulation.override_node(after):
-            for first in propose_pod_changes(simulation, pod):
+        with scheduler.override_node(after):
+            for first in propose_pod_changes(scheduler, pod):
                 yield first, change
 
 
-def propose_pod_deletions(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[ProposedChange]:
+def propose_pod_deletions(scheduler: DryRunScheduler, pod: JsonObject) -> Iterator[ProposedChange]:
     """Yield single pod deletions that make the pod fit, lowest priority first and then smallest first."""
-    candidates = sorted(_find_blocking_pods(simulation, pod), key=lambda item: item[0])
+    candidates = sorted(_find_blocking_pods(scheduler, pod), key=lambda item: item[0])
     for _, bound_pod in candidates[:MAX_REMOVALS]:
-        with simulation.cache.transaction():
-            simulation.remove(bound_pod)
-            fits = simulation.can_run(pod)
+        with scheduler.cache.transaction():
+            scheduler.remove(bound_pod)
+            fits = scheduler.can_run(pod)
         if fits:
             yield _build_deletion(bound_pod.obj)
 
 
 def _find_blocking_pods(
-    simulation: SchedulingSimulation, pod: JsonObject
+    scheduler: DryRunScheduler, pod: JsonObject
 ) -> Iterator[tuple[tuple[int, float, str], BoundPod]]:
     """Yield, with a sort key, each pod on an eligible node whose removal would free enough resources."""
-    request = simulation.get_request(pod)
-    for name, bound_pods in simulation.existing_pods.items():
-        node = simulation.table.nodes[name]
-        if find_static_rejection_reason(simulation.policy, request, node):
+    request = scheduler.get_request(pod)
+    for name, bound_pods in scheduler.existing_pods.items():
+        node = scheduler.table.nodes[name]
+        if find_static_rejection_reason(scheduler.policy, request, node):
             continue
         shortages = [
             (check.resource_index, check.minimum - node.free[check.resource_index]) for check in request.checks
@@ -176,7 +174,7 @@ def add_board_types(state: ClusterState, board_file: Path) -> ClusterState:
 
 
 def propose_node_additions(
-    state: ClusterState, simulation: SchedulingSimulation, pod: JsonObject
+    state: ClusterState, scheduler: DryRunScheduler, pod: JsonObject
 ) -> Iterator[ProposedChange]:
     """Yield changes that each add one node on which the pod fits, starting with the smallest node type.
 
@@ -185,18 +183,18 @@ def propose_node_additions(
     from kube32_sim.kubelet.node_object import build_node
     from kube32_sim.kubelet.node_types import detect_node_type, load_board_types, load_machine_types
 
-    models_boards = PROFILES[simulation.algorithm.name].models_boards
-    boards = {} if simulation.is_upstream and not any(map(reports_free_resources, state.nodes)) else load_board_types()
+    models_boards = PROFILES[scheduler.algorithm.name].models_boards
+    boards = {} if scheduler.is_upstream and not any(map(reports_free_resources, state.nodes)) else load_board_types()
     node_types = {**boards, **({} if models_boards else load_machine_types())}
     known = (*map(detect_node_type, state.nodes), *state.board_types)
     node_types |= {board.name: replace(board, control_plane=False) for board in known if board and board.definition}
     for node_type in sorted(node_types.values(), key=lambda item: _get_size_sort_key(item.compute_allocatable())):
-        name = _generate_unique_name(f"{node_type.name}-new", simulation.table.nodes)
+        name = _generate_unique_name(f"{node_type.name}-new", scheduler.table.nodes)
         node = build_node(name, node_type, node_type.compute_allocatable(), 0.0)
         for zone in _list_candidate_zones(state):
             added = _with_zone(node, zone)
             fits = not isinstance(
-                evaluate_node(simulation.policy, simulation.get_request(pod), simulation.cache.model.read_node(added)),
+                evaluate_node(scheduler.policy, scheduler.get_request(pod), scheduler.cache.model.read_node(added)),
                 str,
             )
             if fits and not (

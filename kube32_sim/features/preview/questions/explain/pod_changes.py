@@ -12,8 +12,8 @@ from typing import Any
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import DEFAULT_MEMORY, get_container_requests_or_limits
-from kube32_sim.features.preview.results import ClusterState
-from kube32_sim.features.preview.scheduling.dry_run import SchedulingSimulation
+from kube32_sim.features.preview.scheduling.dry_run import DryRunScheduler
+from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel.filters import find_untolerated_taint
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kestrel.translation.resources import NANOS_PER_UNIT
@@ -76,14 +76,14 @@ def wrap_pod_edit(edit: Callable[[JsonObject], JsonObject]) -> Edit:
     return lambda state, pod: (state, edit(pod))
 
 
-def propose_pod_changes(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[ProposedChange]:
+def propose_pod_changes(scheduler: DryRunScheduler, pod: JsonObject) -> Iterator[ProposedChange]:
     """Yield the single changes to a pod that let it run in the simulation."""
-    yield from propose_reductions(simulation, pod)
-    for change in propose_relaxations(simulation, pod):
-        if simulation.can_run(change.edit(_NO_STATE, pod)[1]):
+    yield from propose_reductions(scheduler, pod)
+    for change in propose_relaxations(scheduler, pod):
+        if scheduler.can_run(change.edit(_NO_STATE, pod)[1]):
             yield change
-    if simulation.policy.preemption:
-        yield from _propose_priority(simulation, pod)
+    if scheduler.policy.preemption:
+        yield from _propose_priority(scheduler, pod)
 
 
 _NO_STATE = ClusterState((), ())  # placeholder; pod edits ignore the state
@@ -165,16 +165,16 @@ def list_container_requests(pod: JsonObject, *, defaults: bool) -> list[Containe
     return requests
 
 
-def propose_reductions(simulation: SchedulingSimulation, pod: JsonObject, only: str = "") -> Iterator[ProposedChange]:
+def propose_reductions(scheduler: DryRunScheduler, pod: JsonObject, only: str = "") -> Iterator[ProposedChange]:
     """Yield, per resource, the smallest reduction in one container that lets the pod run.
 
     `only` restricts the search to one resource.
     """
     best: dict[str, ProposedChange] = {}
-    for request in list_container_requests(pod, defaults=bool(simulation.policy.defaults)):
+    for request in list_container_requests(pod, defaults=bool(scheduler.policy.defaults)):
         if only and request.resource != only:
             continue
-        maximum = _find_largest_fitting_amount(simulation, request, pod)
+        maximum = _find_largest_fitting_amount(scheduler, request, pod)
         if maximum is None or (not maximum and "/" not in request.resource):  # never suggest zero memory or CPU
             continue
         if "/" not in request.resource and maximum < request.amount * _MIN_REMAINING_FRACTION:
@@ -187,25 +187,23 @@ def propose_reductions(simulation: SchedulingSimulation, pod: JsonObject, only: 
     yield from best.values()
 
 
-def _find_largest_fitting_amount(
-    simulation: SchedulingSimulation, request: ContainerRequest, pod: JsonObject
-) -> int | None:
+def _find_largest_fitting_amount(scheduler: DryRunScheduler, request: ContainerRequest, pod: JsonObject) -> int | None:
     """Return the largest reduced amount of a request with which the pod can run, or None if there is none.
 
     A binary search is exact here, because lowering a request never excludes a node.
     """
-    lowest = int(request.resource in simulation.policy.defaults)  # 0 would mean the default.
-    if not simulation.can_run(request.with_amount(pod, lowest)):
+    lowest = int(request.resource in scheduler.policy.defaults)  # 0 would mean the default.
+    if not scheduler.can_run(request.with_amount(pod, lowest)):
         return None
-    return _bisect_amount(simulation, request, pod, lowest, request.amount)
+    return _bisect_amount(scheduler, request, pod, lowest, request.amount)
 
 
 def _bisect_amount(
-    simulation: SchedulingSimulation, request: ContainerRequest, pod: JsonObject, fits: int, fails: int
+    scheduler: DryRunScheduler, request: ContainerRequest, pod: JsonObject, fits: int, fails: int
 ) -> int:
     """Return the largest amount from `fits` up to, but not including, `fails` with which the pod can run."""
     larger = range(fits + 1, min(fails, _SEARCH_LIMIT))
-    return fits + bisect_left(larger, True, key=lambda amount: not simulation.can_run(request.with_amount(pod, amount)))
+    return fits + bisect_left(larger, True, key=lambda amount: not scheduler.can_run(request.with_amount(pod, amount)))
 
 
 def _build_reduction(pod: JsonObject, request: ContainerRequest, amount: int) -> ProposedChange:
@@ -226,22 +224,22 @@ def _build_reduction(pod: JsonObject, request: ContainerRequest, amount: int) ->
     )
 
 
-def compute_request_headroom(simulation: SchedulingSimulation, pod: JsonObject) -> list[tuple[ContainerRequest, int]]:
+def compute_request_headroom(scheduler: DryRunScheduler, pod: JsonObject) -> list[tuple[ContainerRequest, int]]:
     """Return each resource request with the largest amount at which the pod still fits.
 
     The requests with the least relative headroom come first. Requests that can grow without limit are omitted.
     """
     headroom = []
-    for request in list_container_requests(pod, defaults=bool(simulation.policy.defaults)):
+    for request in list_container_requests(pod, defaults=bool(scheduler.policy.defaults)):
         fits = request.amount
-        while 2 * fits < _SEARCH_LIMIT and simulation.can_run(request.with_amount(pod, 2 * fits)):
+        while 2 * fits < _SEARCH_LIMIT and scheduler.can_run(request.with_amount(pod, 2 * fits)):
             fits *= 2
         if 2 * fits < _SEARCH_LIMIT:
-            headroom.append((request, _bisect_amount(simulation, request, pod, fits, 2 * fits)))
+            headroom.append((request, _bisect_amount(scheduler, request, pod, fits, 2 * fits)))
     return sorted(headroom, key=lambda item: (item[1] - item[0].amount) / item[0].amount)
 
 
-def propose_relaxations(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[ProposedChange]:
+def propose_relaxations(scheduler: DryRunScheduler, pod: JsonObject) -> Iterator[ProposedChange]:
     """Yield every change that drops a constraint or adds a toleration, whether or not it helps."""
     target = f"pod/{format_namespaced_name(pod)}"
     spec = pod["spec"]
@@ -250,12 +248,12 @@ def propose_relaxations(simulation: SchedulingSimulation, pod: JsonObject) -> It
         yield ProposedChange(
             "selector", target, f"spec.nodeSelector[{key}]", value, None, f"remove selector {key}={value}", edit
         )
-    if simulation.policy.taints or simulation.policy.affinity:
+    if scheduler.policy.taints or scheduler.policy.affinity:
         yield from _propose_affinity_removals(target, pod)
-        yield from _propose_tolerations(simulation, target, pod)
-    if simulation.is_upstream:
+        yield from _propose_tolerations(scheduler, target, pod)
+    if scheduler.is_upstream:
         yield from _propose_spread_and_port_changes(target, pod)
-    if not simulation.policy.affinity:
+    if not scheduler.policy.affinity:
         yield from _propose_unblocking_changes(target, pod)
 
 
@@ -320,9 +318,9 @@ def _copy_without_term(pod: JsonObject, kind: str, index: int) -> JsonObject:
     return _with_spec(pod, affinity={**affinity, kind: {**affinity[kind], REQUIRED: terms}})
 
 
-def _propose_tolerations(simulation: SchedulingSimulation, target: str, pod: JsonObject) -> Iterator[ProposedChange]:
-    tolerated = simulation.get_request(pod).tolerations
-    taints = {taint for node in simulation.table.nodes.values() for taint in node.taints}
+def _propose_tolerations(scheduler: DryRunScheduler, target: str, pod: JsonObject) -> Iterator[ProposedChange]:
+    tolerated = scheduler.get_request(pod).tolerations
+    taints = {taint for node in scheduler.table.nodes.values() for taint in node.taints}
     existing = pod["spec"].get("tolerations") or []
     for taint in sorted(taints):
         if find_untolerated_taint((taint,), tolerated) is None:
@@ -352,16 +350,16 @@ def _propose_unblocking_changes(target: str, pod: JsonObject) -> Iterator[Propos
         )
 
 
-def _propose_priority(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[ProposedChange]:
+def _propose_priority(scheduler: DryRunScheduler, pod: JsonObject) -> Iterator[ProposedChange]:
     """Yield a change that raises the pod's priority just enough to run by preemption, if that is possible."""
-    spec = simulation.get_spec(pod)
+    spec = scheduler.get_spec(pod)
     if not spec.preempts:
         return
-    existing_pods = (bound_pod for bound_pods in simulation.existing_pods.values() for bound_pod in bound_pods)
+    existing_pods = (bound_pod for bound_pods in scheduler.existing_pods.values() for bound_pod in bound_pods)
     priorities = sorted(
         {other.entry.spec.priority + 1 for other in existing_pods if other.entry.spec.priority >= spec.priority}
     )
-    index = bisect_left(priorities, True, key=lambda priority: simulation.can_run(_with_spec(pod, priority=priority)))
+    index = bisect_left(priorities, True, key=lambda priority: scheduler.can_run(_with_spec(pod, priority=priority)))
     if index == len(priorities):
         return
     value = priorities[index]

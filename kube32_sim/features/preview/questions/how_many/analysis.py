@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.group_resources import QUOTAS
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.manifests import Manifest
-from kube32_sim.features.preview.cluster_copy.running import Simulator, get_scale_target
+from kube32_sim.features.preview.cluster_copy.running import ClusterCopy, get_scale_target
 from kube32_sim.features.preview.questions.apply.manifests import Applier, list_hook_events
 from kube32_sim.features.preview.questions.apply.prediction import count_requested_pods, is_workload, predict
 from kube32_sim.features.preview.questions.how_many.capacity import (
@@ -34,16 +34,16 @@ MAX_CONFIRMED = 4000  # pods
 _QUOTA_ERROR = "exceeded quota"
 
 
-class ScalingAnalysis:
+class CapacityAnalysis:
     """The analysis of how many more pods of the manifests' workloads fit. Call `prepare` first."""
 
-    def __init__(self, simulator: Simulator, progress: Callable[[int], object] = int) -> None:
-        self._simulator = simulator
+    def __init__(self, cluster: ClusterCopy, progress: Callable[[int], object] = int) -> None:
+        self._cluster = cluster
         self._progress = progress
         self._workloads: list[Manifest] = []
         self._templates: list[Template] = []
         self._has_other_limits = False
-        self._state = simulator.state
+        self._state = cluster.state
         self.warnings: list[str] = []
 
     async def prepare(self, manifests: Sequence[Manifest], counts: Mapping[str, int]) -> None:
@@ -60,21 +60,21 @@ class ScalingAnalysis:
         ]
         self._workloads = list(filter(is_workload, manifests))
         requested = _resolve_counts(self._workloads, counts)
-        others = await predict(self._simulator, [item for item in manifests if not is_workload(item)])
+        others = await predict(self._cluster, [item for item in manifests if not is_workload(item)])
         if others.rejections:
             raise PreviewError("\n".join(others.rejections))
         self.warnings += others.warnings
-        self._state = self._simulator.capture_state()
+        self._state = self._cluster.capture_state()
         for manifest, count in zip(self._workloads, requested, strict=True):
             self._templates.append(Template(_get_template_name(manifest), await self._create_sample(manifest), count))
-        self._has_other_limits |= any(self._simulator.state.objects.get(kind) for kind in DYNAMIC_ADMISSION_KINDS)
+        self._has_other_limits |= any(self._cluster.state.objects.get(kind) for kind in DYNAMIC_ADMISSION_KINDS)
 
     def _warn_about_autoscalers(self, manifests: Sequence[Manifest]) -> None:
         for workload in filter(is_workload, manifests):
             name = f"{workload.kind}/{workload.name}"
             new = [item.obj for item in manifests if item.kind == "HorizontalPodAutoscaler"]
             autoscalers = [item for item in new if get_scale_target(item) == name] or [
-                stored.get_object() for stored in self._simulator.list_autoscalers((workload.namespace, name))
+                stored.get_object() for stored in self._cluster.list_autoscalers((workload.namespace, name))
             ]
             for autoscaler in autoscalers:
                 maximum = get_nested(autoscaler, "spec.maxReplicas")
@@ -82,8 +82,8 @@ class ScalingAnalysis:
 
     async def _create_sample(self, manifest: Manifest) -> CandidatePod:
         (sample,) = self._scale(manifest, 1)
-        async with self._simulator.trial():
-            prediction = await predict(self._simulator, [sample])
+        async with self._cluster.trial():
+            prediction = await predict(self._cluster, [sample])
         if any(_QUOTA_ERROR not in line for line in prediction.rejections):
             raise PreviewError("\n".join(prediction.rejections))
         self.warnings += [*prediction.failures, *prediction.warnings]
@@ -101,7 +101,7 @@ class ScalingAnalysis:
         self._has_other_limits |= (
             bool(prediction.list_problems() or prediction.rejections or spec.get("resourceClaims"))
             or others != volumes
-            or bool(self._simulator.store.list(QUOTAS, pod.namespace))
+            or bool(self._cluster.store.list(QUOTAS, pod.namespace))
         )
         spec = {**spec, "volumes": others, "resourceClaims": [], "preemptionPolicy": "Never"}
         metadata = {**pod.obj["metadata"], "name": pod.name if pod.owner else manifest.name}
@@ -110,7 +110,7 @@ class ScalingAnalysis:
     def _scale(self, manifest: Manifest, count: int) -> list[Manifest]:
         """Return manifests that create `count` pods at once, in addition to any that the workload already has."""
         name = manifest.name.rstrip("-")
-        if Applier(self._simulator).find_existing(manifest) is not None:
+        if Applier(self._cluster).find_existing(manifest) is not None:
             name = f"{name}-more"
         obj = deepcopy(manifest.obj)
         if manifest.kind == "Pod":
@@ -129,7 +129,7 @@ class ScalingAnalysis:
         """Create pods in the current trial. Return how many of each template run, and why the first other does not."""
         scaled = [self._scale(manifest, count) for manifest, count in zip(self._workloads, counts, strict=True)]
         prediction = await predict(
-            self._simulator, [manifest for manifests in scaled for manifest in manifests], scripts=False
+            self._cluster, [manifest for manifests in scaled for manifest in manifests], scripts=False
         )
         running = []
         reason = None
@@ -142,11 +142,11 @@ class ScalingAnalysis:
         return running, reason
 
     async def _try(self, counts: Sequence[int]) -> tuple[list[int], StopReason | None]:
-        async with self._simulator.trial():
+        async with self._cluster.trial():
             return await self._create(counts)
 
     def _create_planner(self) -> CapacityPlanner:
-        return CapacityPlanner(self._state, self._templates, self._simulator.profile, self._progress)
+        return CapacityPlanner(self._state, self._templates, self._cluster.profile, self._progress)
 
     async def estimate(self, *, mix: bool) -> tuple[CapacityEstimate, CapacityPlanner]:
         """Return the estimate, and a planner that holds its pods. Several workloads imply `mix`."""
@@ -195,9 +195,9 @@ class ScalingAnalysis:
             self.warnings.append(f"failures were simulated only with {upper * sum(planner.per_round)} more pods")
 
         async def simulate(rounds: int) -> FailureAnalysis:
-            async with self._simulator.trial():
+            async with self._cluster.trial():
                 await self._create([rounds * count for count in planner.per_round])
-                analysis = await analyze_failures(self._simulator, domain_type, self._progress)
+                analysis = await analyze_failures(self._cluster, domain_type, self._progress)
             return replace(analysis, rounds=rounds, warnings=(*found.warnings, *analysis.warnings))
 
         failing = await simulate(upper)

@@ -16,14 +16,15 @@ from kube32_sim.apimachinery.quantity import QuantityError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names
 from kube32_sim.features.preview.questions.apply.board_warnings import collect_overhead_warnings
-from kube32_sim.features.preview.results import CandidatePod, ClusterState
+from kube32_sim.features.preview.results import CandidatePod
 from kube32_sim.features.preview.scheduling.dry_run import (
     BoundPod,
-    SchedulingSimulation,
+    DryRunScheduler,
     compute_resource_totals,
     count_shortages,
 )
-from kube32_sim.features.preview.scheduling.profiles import create_simulation
+from kube32_sim.features.preview.scheduling.profiles import create_dry_run
+from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.scheduler.kestrel.translation.resources import get_pod_limit
 
 MAX_PODS = 50_000  # if this many pods fit, no limit is reported
@@ -126,11 +127,9 @@ class CapacityPlanner:
     ) -> None:
         self.state = state
         self.templates = tuple(templates)
-        self.simulation: SchedulingSimulation = create_simulation(
-            state, profile, [template.pod for template in templates]
-        )
+        self.scheduler: DryRunScheduler = create_dry_run(state, profile, [template.pod for template in templates])
         self._progress = progress
-        self.free_before = _compute_free_by_node(self.simulation)
+        self.free_before = _compute_free_by_node(self.scheduler)
         divisor = gcd(*(template.count for template in templates)) or 1
         self.per_round = tuple(template.count // divisor for template in templates)
         self.rounds: list[list[BoundPod]] = []
@@ -150,7 +149,7 @@ class CapacityPlanner:
         fits: tuple[int, ...] = ()
         bound_pods: list[BoundPod] = []
         if mix:
-            with self.simulation.cache.transaction():
+            with self.scheduler.cache.transaction():
                 bound_pods, fits = self._place_candidates()
                 summary = self._summarize(bound_pods)
         self.fill()
@@ -159,7 +158,7 @@ class CapacityPlanner:
             summary = self._summarize(counted)
         nodes, usage, by_node = summary
         return CapacityEstimate(
-            self.simulation.policy.name,
+            self.scheduler.policy.name,
             self.templates,
             tuple(template.count for template in self.templates) if mix else None,
             fits,
@@ -171,7 +170,7 @@ class CapacityPlanner:
             by_node,
             sum(map(len, self.rounds)),
             (
-                *self.simulation.warnings,
+                *self.scheduler.warnings,
                 *self._collect_pod_limit_warnings(nodes),
                 *self._collect_overhead_warnings(counted or bound_pods),
             ),
@@ -187,7 +186,7 @@ class CapacityPlanner:
         for template in self.templates:
             count = 0
             while count < min(template.count, MAX_PODS):
-                bound_pod = self.simulation.schedule(template.pod.obj)
+                bound_pod = self.scheduler.schedule(template.pod.obj)
                 if isinstance(bound_pod, str):
                     break
                 bound_pods.append(bound_pod)
@@ -221,26 +220,26 @@ class CapacityPlanner:
         bound_pods: list[BoundPod] = []
         for template, count in zip(self.templates, self.per_round, strict=True):
             for _ in range(count):
-                bound_pod = self.simulation.schedule(template.pod.obj)
+                bound_pod = self.scheduler.schedule(template.pod.obj)
                 if isinstance(bound_pod, str):
                     self.stop_reason = self._build_stop_reason(template, bound_pod)
                     for placed in reversed(bound_pods):
-                        self.simulation.remove(placed)
+                        self.scheduler.remove(placed)
                     return None
                 bound_pods.append(bound_pod)
                 self._progress(1)
         return bound_pods
 
     def _consumes_capacity(self, template: Template) -> bool:
-        spec = self.simulation.get_spec(template.pod.obj)
-        return self.simulation.is_upstream or any(spec.request.amounts) or bool(spec.anti_terms)
+        spec = self.scheduler.get_spec(template.pod.obj)
+        return self.scheduler.is_upstream or any(spec.request.amounts) or bool(spec.anti_terms)
 
     def _build_stop_reason(self, template: Template, rejection: str) -> StopReason:
         obj = template.pod.obj
         if rejection:
             return StopReason(template.name, rejection, {}, {})
-        reasons = self.simulation.algorithm.count_rejections(self.simulation.get_spec(obj))
-        return StopReason(template.name, "", dict(reasons.most_common()), count_shortages(self.simulation, obj))
+        reasons = self.scheduler.algorithm.count_rejections(self.scheduler.get_spec(obj))
+        return StopReason(template.name, "", dict(reasons.most_common()), count_shortages(self.scheduler, obj))
 
     def _summarize(
         self, bound_pods: Sequence[BoundPod]
@@ -250,18 +249,18 @@ class CapacityPlanner:
         counts = Counter((bound_pod.node, indexes[id(bound_pod.obj)]) for bound_pod in bound_pods)
         names = sorted({bound_pod.node for bound_pod in bound_pods})
         nodes = {name: tuple(counts[name, index] for index in range(len(self.templates))) for name in names}
-        by_node = {name: self._compute_usage([name]) for name in sorted(self.simulation.table.nodes)}
+        by_node = {name: self._compute_usage([name]) for name in sorted(self.scheduler.table.nodes)}
         return nodes, self._compute_usage(None), by_node
 
     def _compute_usage(self, names: Sequence[str] | None) -> tuple[ResourceUsage, ...]:
-        capacity, after = compute_resource_totals(self.simulation, names)
+        capacity, after = compute_resource_totals(self.scheduler, names)
         chosen = self.free_before if names is None else {name: self.free_before[name] for name in names}
         before = [sum(column) for column in zip(*chosen.values(), strict=True)] or [0] * len(capacity)
-        rows = zip(self.simulation.resources, capacity, before, after, strict=True)
+        rows = zip(self.scheduler.resources, capacity, before, after, strict=True)
         return tuple(ResourceUsage(*row) for row in rows)
 
     def _collect_overhead_warnings(self, bound_pods: Sequence[BoundPod]) -> list[str]:
-        admission = self.simulation.admission
+        admission = self.scheduler.admission
         placed = ((bound_pod.node, bound_pod.obj) for bound_pod in bound_pods)
         return collect_overhead_warnings(placed, admission.get_node, admission.pods_on)
 
@@ -271,7 +270,7 @@ class CapacityPlanner:
         Only the kubernetes profile enforces that limit during scheduling.
         """
         limits = {get_name(node): _get_pod_limit(node) for node in self.state.nodes}
-        existing = {name: len(bound_pods) for name, bound_pods in self.simulation.existing_pods.items()}
+        existing = {name: len(bound_pods) for name, bound_pods in self.scheduler.existing_pods.items()}
         exceeded = [
             name
             for name, counts in nodes.items()
@@ -280,15 +279,15 @@ class CapacityPlanner:
         if not exceeded:
             return []
         subject = f"{format_noun_and_names('node', exceeded)} would exceed {'its' if len(exceeded) == 1 else 'their'}"
-        profile = self.simulation.policy.name
+        profile = self.scheduler.policy.name
         return [f"{subject} pod limit, which the {profile} profile does not enforce"]
 
 
-def _compute_free_by_node(simulation: SchedulingSimulation) -> dict[str, tuple[int, ...]]:
-    zeros = (0,) * len(simulation.resources)
+def _compute_free_by_node(scheduler: DryRunScheduler) -> dict[str, tuple[int, ...]]:
+    zeros = (0,) * len(scheduler.resources)
     return {
         name: zeros if node.unschedulable_reason else tuple(max(0, amount) for amount in node.free)
-        for name, node in simulation.table.nodes.items()
+        for name, node in scheduler.table.nodes.items()
     }
 
 

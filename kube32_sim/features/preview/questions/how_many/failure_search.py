@@ -21,7 +21,7 @@ from kube32_sim.features.preview.questions.survive import (
     find_failure_domains,
     find_worst_failure,
 )
-from kube32_sim.features.preview.scheduling.dry_run import BoundPod, SchedulingSimulation
+from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler
 from kube32_sim.kestrel.filters import passes_static_filters
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kestrel.translation.unsupported import find_pinned_node
@@ -37,7 +37,7 @@ def estimate_resilient_capacity(
     """
     domains, warnings = find_failure_domains(planner.state, domain_type)
     analyzer = NodeFailureAnalyzer(
-        planner.simulation, domains, [bound_pod for bound_pods in planner.rounds for bound_pod in bound_pods]
+        planner.scheduler, domains, [bound_pod for bound_pods in planner.rounds for bound_pod in bound_pods]
     )
     max_rounds = len(planner.rounds)
     last_round = None
@@ -78,26 +78,26 @@ class NodeFailureAnalyzer:
     """
 
     def __init__(
-        self, simulation: SchedulingSimulation, domains: Mapping[str, tuple[str, ...]], bound_pods: Sequence[BoundPod]
+        self, scheduler: DryRunScheduler, domains: Mapping[str, tuple[str, ...]], bound_pods: Sequence[BoundPod]
     ) -> None:
-        self._simulation = simulation
+        self._scheduler = scheduler
         self._domains = domains
         self._check_order = list(domains)
         self._new_pods: dict[str, list[BoundPod]] = {}
         for bound_pod in bound_pods:
             self._new_pods.setdefault(bound_pod.node, []).append(bound_pod)
-        self._capacity_check = CapacityPrecheck(simulation, bound_pods)
+        self._capacity_check = CapacityPrecheck(scheduler, bound_pods)
 
     def remove_pods(self, bound_pods: Sequence[BoundPod]) -> None:
         """Remove pods from the simulation. They must be the most recently placed of the new pods."""
         for bound_pod in reversed(bound_pods):
-            self._simulation.remove(bound_pod)
+            self._scheduler.remove(bound_pod)
             self._new_pods[bound_pod.node].pop()
             self._capacity_check.adjust_count(bound_pod, -1)
 
     def restore_pods(self, bound_pods: Sequence[BoundPod]) -> None:
         for bound_pod in bound_pods:
-            self._simulation.add(bound_pod)
+            self._scheduler.add(bound_pod)
             self._new_pods.setdefault(bound_pod.node, []).append(bound_pod)
             self._capacity_check.adjust_count(bound_pod, 1)
 
@@ -119,19 +119,19 @@ class NodeFailureAnalyzer:
 
         If `max_stranded` is nonzero, stop as soon as that many pods have failed to find a new node.
         """
-        simulation = self._simulation
+        scheduler = self._scheduler
         nodes = self._domains[domain]
         displaced = sorted(
             self._list_movable_pods(nodes), key=lambda bound_pod: -(bound_pod.obj["spec"].get("priority") or 0)
         )
         stranded = []
-        with simulation.cache.transaction():
+        with scheduler.cache.transaction():
             for bound_pod in displaced:
-                simulation.remove(bound_pod)
+                scheduler.remove(bound_pod)
             for node in nodes:
-                simulation.cache.restrict_node(node, "node(s) were lost", simulation.table.nodes[node].taints)
+                scheduler.cache.restrict_node(node, "node(s) were lost", scheduler.table.nodes[node].taints)
             for bound_pod in displaced:
-                if isinstance(simulation.schedule(bound_pod.obj), str):
+                if isinstance(scheduler.schedule(bound_pod.obj), str):
                     stranded.append(format_namespaced_name(bound_pod.obj))
                     if len(stranded) == max_stranded:
                         break
@@ -140,7 +140,7 @@ class NodeFailureAnalyzer:
     def _list_movable_pods(self, nodes: Sequence[str]) -> Iterator[BoundPod]:
         """Yield the reschedulable pods on these nodes: existing pods by node and age, and then new pods."""
         for node in nodes:
-            yield from filter(_is_movable, self._simulation.existing_pods.get(node, ()))
+            yield from filter(_is_movable, self._scheduler.existing_pods.get(node, ()))
         for node in nodes:
             yield from filter(_is_movable, self._new_pods.get(node, ()))
 
@@ -160,18 +160,18 @@ class CapacityPrecheck:
     Passing the check does not prove that the pods can be rescheduled.
     """
 
-    def __init__(self, simulation: SchedulingSimulation, bound_pods: Sequence[BoundPod]) -> None:
-        self._simulation = simulation
+    def __init__(self, scheduler: DryRunScheduler, bound_pods: Sequence[BoundPod]) -> None:
+        self._scheduler = scheduler
         self._counts: dict[int, Counter[str]] = {}
         self._eligible: dict[int, frozenset[str]] = {}
         self._amounts: dict[int, tuple[int, ...]] = {}
         for bound_pod in filter(_is_movable, bound_pods):
             key = id(bound_pod.obj)
             if key not in self._counts:
-                request = simulation.get_request(bound_pod.obj)
-                nodes = simulation.table.nodes.values()
+                request = scheduler.get_request(bound_pod.obj)
+                nodes = scheduler.table.nodes.values()
                 eligible = frozenset(
-                    node.name for node in nodes if passes_static_filters(simulation.policy, request, node)
+                    node.name for node in nodes if passes_static_filters(scheduler.policy, request, node)
                 )
                 self._counts[key] = Counter()
                 self._eligible[key] = eligible
@@ -183,7 +183,7 @@ class CapacityPrecheck:
             self._counts[id(bound_pod.obj)][bound_pod.node] += delta
 
     def lacks_capacity(self, lost: Sequence[str]) -> bool:
-        nodes = self._simulation.table.nodes
+        nodes = self._scheduler.table.nodes
         for key, counts in self._counts.items():
             displaced = sum(counts[name] for name in lost)
             if not displaced:

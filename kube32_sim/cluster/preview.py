@@ -30,8 +30,8 @@ from kube32_sim.cluster.controller_manager import ControllerManager
 from kube32_sim.cluster.dependencies import ClusterDependencies
 from kube32_sim.cluster.profile import KUBERNETES, Profile, resolve_profile
 from kube32_sim.cluster.registry_factory import build_registry
-from kube32_sim.features.preview.cluster_copy.control_plane import RunScope, SandboxSpec
-from kube32_sim.features.preview.source.server_options import SANDBOX_OPTIONS
+from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneSpec, RunScope
+from kube32_sim.features.preview.source.server_options import INHERITED_OPTIONS
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.kubelet.node_object import LEASE_NAMESPACE, build_heartbeat_patch
 from kube32_sim.kubelet.process import PROGRAM as KUBELET
@@ -63,13 +63,13 @@ _NODE_CONTROLLERS = ("node-lifecycle", "node-taint")
 _INDEXED_RESOURCES = ("nodes", "volumeattachments")  # Controllers learn of these only from their watches.
 
 
-class PreviewSandbox:
+class PreviewControlPlane:
     """Implementation of `features.preview.cluster_copy.control_plane.Sandbox`.
 
     `parent` holds the options of the server that is previewed.
     """
 
-    def __init__(self, spec: SandboxSpec, parent: ServeOptions | None = None) -> None:
+    def __init__(self, spec: ControlPlaneSpec, parent: ServeOptions | None = None) -> None:
         self._spec = spec
         self._options = _derive_options(spec, parent)
         self._profile = resolve_profile(self._options)
@@ -186,7 +186,7 @@ class PreviewSandbox:
         await self.registry.dynamic_admission.stop()
 
 
-def _derive_options(spec: SandboxSpec, parent: ServeOptions | None) -> ServeOptions:
+def _derive_options(spec: ControlPlaneSpec, parent: ServeOptions | None) -> ServeOptions:
     options = ServeOptions(
         port=0, nodes=0, clock="virtual", profile=spec.profile, scheduler_profile=spec.scheduler.algorithm.name
     )
@@ -194,7 +194,7 @@ def _derive_options(spec: SandboxSpec, parent: ServeOptions | None) -> ServeOpti
         return replace(options, storage_provisioners=("*",))
     if parent is None or resolve_profile(parent).name != spec.profile:
         return options
-    return replace(options, **{name: getattr(parent, name) for name in SANDBOX_OPTIONS})
+    return replace(options, **{name: getattr(parent, name) for name in INHERITED_OPTIONS})
 
 
 class _FreezingRuntime(ContainerRuntime):
