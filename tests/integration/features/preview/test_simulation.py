@@ -269,7 +269,7 @@ def test_pod_with_an_invalid_image_name_does_not_start(preview_files):
 @pytest.mark.parametrize(("key", "is_simulated"), [("present", False), ("absent", True)])
 async def test_pod_whose_references_exist_needs_no_simulation(monkeypatch, key, is_simulated):
     opened = Mock(wraps=simulator.open_copy)
-    monkeypatch.setattr(resource, "open_simulator", opened)
+    monkeypatch.setattr(resource, "open_copy", opened)
     variable = {"name": "V", "valueFrom": {"configMapKeyRef": {"name": "settings", "key": key}}}
     async with Cluster(profile="kubernetes", nodes=1, clock="virtual") as cluster:
         settings = {"metadata": {"name": "settings"}, "data": {"present": "1"}}
