@@ -14,11 +14,13 @@ from aiohttp import hdrs, web
 
 from kube32_sim.apimachinery.errors import ApiError, bad_request
 from kube32_sim.apimachinery.util.hosts import DEFAULT_HOSTNAMES, is_loopback, normalize_host, parse_address, parse_host
+from kube32_sim.apiserver.endpoints import websockets
 from kube32_sim.options import ServeOptions
 
 MAX_CACHED_HOSTS = 1000  # Host header values remembered as valid
 _TRUSTED_FETCH_SITES = frozenset(("same-origin", "none"))  # requests not initiated by another site
 PREFLIGHT_HEADER = "Access-Control-Request-Method"  # marks a CORS preflight, which fails even with --allowed-host
+_BROWSER_OR_PROXY_HEADERS = ("Sec-Fetch-Site", hdrs.X_FORWARDED_FOR, hdrs.FORWARDED, hdrs.VIA)
 _MAX_ECHO_LENGTH = 253
 
 
@@ -44,7 +46,7 @@ class OriginFilter:
             host = _parse_authority(request.raw_path)
         if host not in self._accepted_hosts and not self._any_host:
             self._check_host(host or "")
-        if hdrs.ORIGIN in headers or "Sec-Fetch-Site" in headers:
+        if (hdrs.ORIGIN in headers or "Sec-Fetch-Site" in headers) and not _is_non_browser_websocket(request):
             for origin in headers.getall(hdrs.ORIGIN, [""]):  # if there are several, all must be allowed
                 self._check_origin(request, host or "", origin)
 
@@ -100,6 +102,21 @@ def _parse_authority(target: str) -> str:
     if parts.scheme not in ("http", "https"):
         raise bad_request(f"the request target {_quote_header_value(target)} is neither a path nor a URL")
     return parts.netloc.rpartition("@")[2]
+
+
+def _is_non_browser_websocket(request: web.BaseRequest) -> bool:
+    """Return whether the request is a WebSocket handshake that cannot come from a web page.
+
+    Some WebSocket libraries always send an arbitrary Origin. A page cannot put a bearer token in the Authorization
+    header of a handshake, but a proxy such as `kubectl proxy` can add one to a page's request. Other credentials prove
+    nothing: browsers attach cookies, Basic credentials and client certificates, and pages choose the subprotocols.
+    """
+    headers = request.headers
+    return (
+        websockets.is_upgrade(request)
+        and headers.get(hdrs.AUTHORIZATION, "").lower().startswith("bearer ")
+        and not any(name in headers for name in _BROWSER_OR_PROXY_HEADERS)
+    )
 
 
 def _is_navigation(request: web.BaseRequest) -> bool:

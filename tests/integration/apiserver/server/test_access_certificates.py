@@ -11,6 +11,7 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
 
+import aiohttp
 import pytest
 import pytest_asyncio
 from cryptography.x509.oid import ExtendedKeyUsageOID
@@ -90,6 +91,21 @@ async def test_certificate_takes_precedence_over_token(rbac_cluster: Cluster, au
     assert (await whoami(rbac_cluster, ann, "unknown"))["username"] == "ann"
     assert (await whoami(rbac_cluster, None, "root"))["username"] == "admin"
     assert (await whoami(rbac_cluster, None, "unknown"), await whoami(rbac_cluster, None)) == (401, 403)
+
+
+async def test_certificate_does_not_exempt_websocket_from_origin_check(
+    rbac_cluster: Cluster, authority: CertificateAuthority
+) -> None:
+    """A browser presents its client certificate for the requests of any page."""
+    context = ssl.create_default_context(cadata=(rbac_cluster.access.ca or b"").decode())
+    context.load_cert_chain(authority.client("eve", ["system:masters"]))
+    url = f"{rbac_cluster.url}/api/v1/namespaces?watch=1"
+    async with aiohttp.ClientSession() as session:
+        await (await session.ws_connect(url, ssl=context)).close()
+        with pytest.raises(aiohttp.WSServerHandshakeError, match="403"):
+            await session.ws_connect(url, ssl=context, origin="http://localhost")
+        token = {"Authorization": "Bearer root"}
+        await (await session.ws_connect(url, ssl=context, origin="http://localhost", headers=token)).close()
 
 
 async def test_certificate_without_common_name_is_ignored(

@@ -163,11 +163,48 @@ async def test_cross_origin_form_post_creates_nothing(aliased_cluster: Cluster, 
     assert (await send_request(aliased_cluster, path=f"{NAMESPACES}/forged")).status == 404
 
 
-async def test_cross_origin_websocket_is_rejected(aliased_cluster: Cluster) -> None:
+WATCH = f"{NAMESPACES}?watch=1"
+HANDSHAKE = {
+    "Connection": "Upgrade",
+    "Upgrade": "websocket",
+    "Sec-WebSocket-Version": "13",
+    "Sec-WebSocket-Key": "a" * 22 + "==",
+    "Origin": "http://localhost",
+}
+BEARER = {"Authorization": "Bearer root"}
+
+
+async def send_handshake(cluster: Cluster, headers: dict[str, str]) -> int:
+    async with connected(cluster.port) as wire:
+        await wire.send(encode_head(f"GET {WATCH} HTTP/1.1", {"Host": "localhost:6443", **HANDSHAKE, **headers}))
+        return (await wire.read_head()).status
+
+
+async def test_websocket_from_other_origin_needs_bearer_token_that_no_page_can_send(tmp_path: Path) -> None:
     """Browsers do not apply the same-origin policy to WebSockets, so the server must check Origin."""
-    path = "/api/v1/namespaces/default/pods/p/exec?command=sh&stdin=true"
-    headers = {"Connection": "Upgrade", "Upgrade": "websocket", "Origin": "http://evil.example"}
-    assert (await send_request(aliased_cluster, path=path, **headers)).status == 403
+    tokens = tmp_path / "tokens.csv"
+    tokens.write_text('root,admin,1,"system:masters"\n')
+    subprotocol = {"Sec-WebSocket-Protocol": "base64url.bearer.authorization.k8s.io.cm9vdA, base64.binary.k8s.io"}
+    from_pages = [
+        {},
+        {"Cookie": "Authorization=Bearer root"},
+        {"Authorization": "Basic cm9vdDpyb290"},  # cached by the browser, or from ws://root:root@localhost
+        {"Authorization": "Negotiate cm9vdA=="},
+        subprotocol,
+        subprotocol | {"Authorization": "Basic cm9vdDpyb290"},
+        BEARER | {"X-Forwarded-For": "127.0.0.1"},  # through `kubectl proxy`
+        BEARER | {"Forwarded": "for=127.0.0.1"},
+        BEARER | {"Via": "1.1 proxy"},
+        BEARER | {"Sec-Fetch-Site": "cross-site"},
+        BEARER | {"Host": "evil.example"},
+        BEARER | {"Connection": "keep-alive", "Upgrade": ""},
+    ]
+    for token_file, wrong_token_status in ((tokens, 401), (None, 101)):
+        async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", token_file=token_file)) as cluster:
+            assert await send_handshake(cluster, BEARER) == 101
+            assert await send_handshake(cluster, {"Authorization": "bearer wrong"}) == wrong_token_status
+            for headers in from_pages:
+                assert await send_handshake(cluster, headers) == 403, headers
 
 
 @pytest.mark.sample(2)
