@@ -1,7 +1,7 @@
 """Convert the JSON values of custom resources to CEL values according to their schema.
 
-JSON has no timestamps, durations or bytes and does not distinguish 1 from 1.0, and some property names must be escaped.
-Subtrees that need no conversion are not traversed.
+JSON has no timestamps, durations, bytes or sets and does not distinguish 1 from 1.0, and some property names must be
+escaped. Subtrees that need no conversion are not traversed.
 """
 
 from __future__ import annotations
@@ -19,7 +19,9 @@ from kube32_sim.apis.cel.functions.times import from_datetime
 from kube32_sim.apis.cel.values import (
     NANOS_PER_SECOND,
     Duration,
+    SchemaObject,
     Timestamp,
+    UnorderedList,
 )
 
 Converter = Callable[[Any], Any]
@@ -39,11 +41,18 @@ def build_converter(schema: JsonObject) -> Converter | None:
         case "string":
             return _FORMAT_CONVERTERS.get(schema.get("format", ""))
         case "array":
-            inner = build_converter(schema.get("items") or {})
-            return None if inner is None else partial(_convert_list, inner)
+            return _build_list_converter(schema)
         case "object":
             return _build_object_converter(schema)
     return None
+
+
+def _build_list_converter(schema: JsonObject) -> Converter | None:
+    inner = build_converter(schema.get("items") or {})
+    if schema.get("x-kubernetes-list-type") in ("set", "map"):
+        key_fields = [escape_property_name(name) or name for name in schema.get("x-kubernetes-list-map-keys") or ()]
+        return partial(_convert_unordered_list, inner, key_fields)
+    return None if inner is None else partial(_convert_list, inner)
 
 
 def _build_object_converter(schema: JsonObject) -> Converter | None:
@@ -55,7 +64,7 @@ def _build_object_converter(schema: JsonObject) -> Converter | None:
     for name, property_schema in (schema.get("properties") or {}).items():
         identifier = escape_property_name(name)
         inner = build_converter(property_schema)
-        if inner is not None or identifier not in (None, name):
+        if inner is not None or identifier not in (None, name) or property_schema.get("nullable"):
             fields[name] = (identifier or name, inner)
     return partial(_convert_object, fields) if fields else None
 
@@ -63,7 +72,7 @@ def _build_object_converter(schema: JsonObject) -> Converter | None:
 def _convert_object(fields: dict[str, tuple[str, Converter | None]], value: Any) -> Any:
     if not isinstance(value, dict):
         return value
-    converted = {}
+    converted = SchemaObject()
     for name, item in value.items():
         identifier, inner = fields.get(name, (name, None))
         converted[identifier] = item if inner is None else inner(item)
@@ -76,6 +85,12 @@ def _convert_map(inner: Converter, value: Any) -> Any:
 
 def _convert_list(inner: Converter, value: Any) -> Any:
     return [inner(item) for item in value] if isinstance(value, list) else value
+
+
+def _convert_unordered_list(inner: Converter | None, key_fields: list[str], value: Any) -> Any:
+    if not isinstance(value, list):
+        return value
+    return UnorderedList(value if inner is None else map(inner, value), key_fields)
 
 
 def _convert_number(value: Any) -> Any:
@@ -127,48 +142,3 @@ _FORMAT_CONVERTERS: dict[str, Converter] = {
     "duration": _build_string_converter(_parse_duration),
     "byte": _build_string_converter(partial(base64.b64decode, validate=True)),
 }
-
-
-def has_unordered_list(schema: JsonObject) -> bool:
-    """Return whether a schema contains a list of type `set` or `map` at any depth."""
-    if schema.get("x-kubernetes-list-type") in ("set", "map"):
-        return True
-    inner = [*(schema.get("properties") or {}).values(), schema.get("items"), schema.get("additionalProperties")]
-    return any(has_unordered_list(child) for child in inner if isinstance(child, dict))
-
-
-def align_lists(schema: JsonObject, new: Any, old: Any) -> Any:
-    """Return `old` with its `set` and `map` lists in the order of the corresponding lists in `new`.
-
-    A list is reordered only if both versions have the same items (`set`) or the same keys (`map`). This makes
-    `self.list == oldSelf.list` ignore order, as it does in Kubernetes.
-    """
-    if isinstance(new, dict) and isinstance(old, dict):
-        properties = schema.get("properties") or {}
-        values = schema.get("additionalProperties")
-        default = values if isinstance(values, dict) else {}
-        return {
-            name: align_lists(properties.get(name, default), new[name], item) if name in new else item
-            for name, item in old.items()
-        }
-    if not isinstance(new, list) or not isinstance(old, list) or len(new) != len(old):
-        return old
-    items = schema.get("items") or {}
-    match schema.get("x-kubernetes-list-type"):
-        case "set":
-            return list(new) if sorted(map(repr, new)) == sorted(map(repr, old)) else old
-        case "map":
-            return _align_map_list(items, schema.get("x-kubernetes-list-map-keys") or (), new, old)
-    return [align_lists(items, new_item, old_item) for new_item, old_item in zip(new, old, strict=True)]
-
-
-def _align_map_list(items: JsonObject, keys: Any, new: list[Any], old: list[Any]) -> list[Any]:
-    by_key = {_build_item_key(item, keys): item for item in old}
-    new_keys = [_build_item_key(item, keys) for item in new]
-    if len(by_key) != len(old) or set(new_keys) != by_key.keys():
-        return old
-    return [align_lists(items, item, by_key[key]) for item, key in zip(new, new_keys, strict=True)]
-
-
-def _build_item_key(item: Any, keys: Any) -> str:
-    return repr([item.get(key) for key in keys]) if isinstance(item, dict) else repr(item)

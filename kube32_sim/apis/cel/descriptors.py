@@ -11,7 +11,18 @@ from google.protobuf import any_pb2, duration_pb2, struct_pb2, timestamp_pb2, wr
 from google.protobuf.descriptor_pb2 import DescriptorProto, FieldDescriptorProto, FileDescriptorProto
 from google.protobuf.descriptor_pool import DescriptorPool
 
-from kube32_sim.apis.cel.types import BOOL, BYTES, DOUBLE, DURATION, INT, STRING, TIMESTAMP, UINT, CelType
+from kube32_sim.apis.cel.types import (
+    BOOL,
+    BYTES,
+    DOUBLE,
+    DURATION,
+    INT,
+    RESERVED_WORDS,
+    STRING,
+    TIMESTAMP,
+    UINT,
+    CelType,
+)
 
 KUBERNETES_TYPES = (
     "kubernetes.Quantity",
@@ -50,7 +61,7 @@ def new_pool(types: Iterable[CelType]) -> DescriptorPool:
         _new_message(files, name)
     objects = collect_object_types(types)
     for name, object_type in objects.items():
-        _add_fields(_new_message(files, name), object_type.fields or {})
+        _add_fields(_new_message(files, name), _add_reserved_word_aliases(object_type.fields or {}))
     for file in _sort_files(files, bool(objects)):
         pool.AddSerializedFile(file.SerializeToString())
     return pool
@@ -67,6 +78,12 @@ def collect_object_types(types: Iterable[CelType]) -> dict[str, CelType]:
             object_types[kind.name] = kind
             pending.extend(kind.fields.values())
     return object_types
+
+
+def _add_reserved_word_aliases(fields: Mapping[str, CelType]) -> Mapping[str, CelType]:
+    """Return the fields with `namespace` as another name for `__namespace__`, and likewise for other reserved words."""
+    aliases = {word: fields[f"__{word}__"] for word in RESERVED_WORDS if f"__{word}__" in fields}
+    return {**aliases, **fields}
 
 
 def _new_message(files: dict[str, FileDescriptorProto], name: str) -> DescriptorProto:

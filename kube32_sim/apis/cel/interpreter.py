@@ -194,6 +194,7 @@ class ClosureCompiler:
             outer = frame.variables
             if not isinstance(values, list | dict):
                 raise ValueError(f"got '{get_type_name(values)}', expected iterable type")
+            is_list = isinstance(values, list)
             start = initial(frame)
             if isinstance(start, list | dict) and not start:
                 start = start.copy()  # The step extends it in place.
@@ -201,7 +202,7 @@ class ClosureCompiler:
             try:
                 for index, item in enumerate(values):
                     if second:
-                        scope[first], scope[second] = (index, item) if type(values) is list else (item, values[item])
+                        scope[first], scope[second] = (index, item) if is_list else (item, values[item])
                     else:
                         scope[first] = item
                     if condition(frame) is False:
@@ -363,7 +364,7 @@ def _look_up_member(container: Any, key: Any, *, optional: bool) -> Any:
         return _look_up_member(container.value, key, optional=True) if container.present else NONE
     if type(key) not in _KEY_TYPES:
         raise ValueError(f"invalid qualifier type: {get_type_name(key)}")
-    if type(container) is list:
+    if isinstance(container, list):
         if type(key) not in NUMBERS:
             raise ValueError(f"unsupported index type '{get_type_name(key)}' in list")
         if key % 1:

@@ -1,7 +1,6 @@
 """Compile and evaluate a schema's `x-kubernetes-validations` rules.
 
-Follows `schema/cel/validation.go` in apiextensions-apiserver, except for lists of type `set` and `map`: their order is
-ignored only when `self` is compared with `oldSelf`, and `+` concatenates them instead of merging them.
+Follows `schema/cel/validation.go` in apiextensions-apiserver.
 """
 
 from __future__ import annotations
@@ -17,7 +16,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import report_work
 from kube32_sim.apis.apiextensions.structural.correlation import CorrelatedObject
 from kube32_sim.apis.cel.budget import OUT_OF_BUDGET_MSG, EvaluationBudget
-from kube32_sim.apis.cel.conversion import Converter, align_lists, build_converter, has_unordered_list
+from kube32_sim.apis.cel.conversion import Converter, build_converter
 from kube32_sim.apis.cel.cost_sizes import build_sized_type
 from kube32_sim.apis.cel.environment import (
     CompileError,
@@ -91,7 +90,6 @@ class RuleNode:
 
     Attributes:
         convert: Converts a JSON value to the value of `self`. None if no conversion is needed.
-        needs_alignment: Whether set and map lists in the old value must be reordered to match the new one.
     """
 
     def __init__(self, validations: JsonObject, schema: JsonObject) -> None:
@@ -102,7 +100,6 @@ class RuleNode:
         ]
         self.uses_old_self = any(rule.uses_old_self for rule in self.rules)
         self.convert: Converter | None = build_converter(schema) if self.rules else None
-        self.needs_alignment = self.uses_old_self and has_unordered_list(schema)
         self.items = _build_child(validations.get("items"), schema.get("items"))
         self.values = _build_child(validations.get("additionalProperties"), schema.get("additionalProperties"))
         self.properties = _build_property_nodes(validations, schema)
@@ -364,7 +361,7 @@ def _build_variables(node: RuleNode, new: Any, old: Any) -> JsonObject:
     """Return the CEL value of `self`, and that of `oldSelf` if there is an old value and a rule uses it."""
     values = {"self": new}
     if node.uses_old_self and old is not None:
-        values["oldSelf"] = align_lists(node.schema, new, old) if node.needs_alignment else old
+        values["oldSelf"] = old
     return values if node.convert is None else {name: node.convert(value) for name, value in values.items()}
 
 

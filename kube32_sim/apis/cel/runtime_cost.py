@@ -88,7 +88,7 @@ RESOLVED_CALL_COSTS: dict[str, Callable[..., int]] = {
     **CALL_COSTS,
     **dict.fromkeys(("_<_", "_<=_", "_>_", "_>=_"), _compute_comparison_cost),
     "_+_": _compute_concatenation_cost,
-    "@in": lambda _, values: len(values) if type(values) is list else 1,
+    "@in": lambda _, values: len(values) if isinstance(values, list) else 1,
     "bytes": lambda value: _compute_scan_cost(value) if type(value) is str else 1,
     "string": lambda value: _compute_scan_cost(value) if type(value) is bytes else 1,
     "sort": _compute_sort_cost,

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from kube32_sim.apis.cel.budget import charge_work
+from kube32_sim.apis.cel.types import RESERVED_WORDS
 
 NO_OVERLOAD_MSG = "no such overload"
 MIN_INT = -(2**63)
@@ -75,9 +76,55 @@ class MapOfMaps(dict[str, Any]):
         return {}
 
 
+class SchemaObject(dict[str, Any]):
+    """An object of a custom resource, with escaped field names as keys.
+
+    A null field counts as absent, and a field that is named after a reserved word is also found by its plain name.
+    """
+
+    def __contains__(self, name: Any) -> bool:
+        return self.get(f"__{name}__" if name in RESERVED_WORDS else name) is not None
+
+    def __missing__(self, name: str) -> Any:
+        return self.get(f"__{name}__")
+
+
+class UnorderedList(list[Any]):
+    """A list of type `set`, or of type `map` with the given key fields. `==` ignores its order and `+` merges it."""
+
+    def __init__(self, items: Iterable[Any], key_fields: Sequence[str]) -> None:
+        super().__init__(items)
+        self._key_fields = key_fields
+
+    def includes(self, other: list[Any]) -> bool:
+        """Return whether every item of `other` is in this list."""
+        items = self._index(self)
+        return all(key in items and are_equal(items[key], item) for key, item in self._index(other).items())
+
+    def merge(self, other: list[Any]) -> UnorderedList:
+        """Return a copy in which each item of `other` replaces the one with the same key, or else is appended."""
+        return UnorderedList((self._index(self) | self._index(other)).values(), self._key_fields)
+
+    def _index(self, items: list[Any]) -> dict[Hashable, Any]:
+        charge_work(visits=1 + len(items))
+        return {_to_hashable(self._get_key(item)): item for item in items}
+
+    def _get_key(self, item: Any) -> Any:
+        return [item.get(name) for name in self._key_fields] if self._key_fields and isinstance(item, dict) else item
+
+
+def _to_hashable(value: Any) -> Any:
+    if not isinstance(value, list | dict):
+        return value
+    charge_work(visits=1 + len(value))
+    if isinstance(value, list):
+        return tuple(map(_to_hashable, value))
+    return frozenset((key, _to_hashable(item)) for key, item in value.items())
+
+
 NONE = OptionalValue(False)
 NUMBERS = (int, UInt, float)
-SIZED = (str, bytes, list, dict)
+SIZED = (str, bytes, list, dict, UnorderedList, SchemaObject)
 TYPE_NAMES: dict[type, str] = {
     type(None): "null_type",
     bool: "bool",
@@ -87,7 +134,9 @@ TYPE_NAMES: dict[type, str] = {
     str: "string",
     bytes: "bytes",
     list: "list",
+    UnorderedList: "list",
     dict: "map",
+    SchemaObject: "map",
     LazyObject: "map",
     MapOfMaps: "map",
     Timestamp: "google.protobuf.Timestamp",
@@ -118,23 +167,35 @@ def check_uint(value: int) -> UInt:
 def are_equal(left: Any, right: Any) -> bool:
     """Compare two values with CEL semantics: 1 equals 1.0, but true does not equal 1."""
     kind = type(left)
+    if isinstance(left, list) and isinstance(right, list):
+        return _are_lists_equal(left, right)
+    if isinstance(left, dict) and isinstance(right, dict):
+        return _are_maps_equal(left, right)
     if kind is not type(right):
         if kind not in NUMBERS or type(right) not in NUMBERS:
             return False
         return float(left) == float(right) if float in (kind, type(right)) else bool(left == right)
     if kind is OptionalValue:
         return left.present == right.present and are_equal(left.value, right.value)
-    if kind in SIZED and len(left) != len(right):
-        return False
-    if kind is list:
-        charge_work(visits=1 + len(left))
-        return all(map(are_equal, left, right))
-    if kind is dict:
-        charge_work(visits=1 + len(left))
-        return all(key in right and are_equal(item, right[key]) for key, item in left.items())
-    if kind in SIZED and len(left) >= 1024:
+    if kind in SIZED and len(left) == len(right) >= 1024:
         charge_work(len(left) // 1024)  # Comparing memory is fast and allocates nothing.
     return bool(left == right)
+
+
+def _are_lists_equal(left: list[Any], right: list[Any]) -> bool:
+    if len(left) != len(right):
+        return False
+    if isinstance(left, UnorderedList):  # As in upstream, the left operand decides whether order matters.
+        return left.includes(right)
+    charge_work(visits=1 + len(left))
+    return all(map(are_equal, left, right))
+
+
+def _are_maps_equal(left: dict[Any, Any], right: dict[Any, Any]) -> bool:
+    if len(left) != len(right):
+        return False
+    charge_work(visits=1 + len(left))
+    return left.keys() == right.keys() and all(are_equal(item, right[key]) for key, item in left.items())
 
 
 def contains(values: list[Any], target: Any) -> bool:

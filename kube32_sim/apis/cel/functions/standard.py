@@ -23,6 +23,7 @@ from kube32_sim.apis.cel.values import (
     Timestamp,
     TypeValue,
     UInt,
+    UnorderedList,
     are_equal,
     check_int,
     check_uint,
@@ -58,6 +59,8 @@ def _apply_checked(check: Callable[[int], int], operation: Callable[[int, int], 
 
 
 def _concatenate(left: Any, right: Any) -> Any:
+    if isinstance(left, UnorderedList):
+        return left.merge(right)
     if isinstance(left, list):
         charge_work(len(left) + len(right))
     else:

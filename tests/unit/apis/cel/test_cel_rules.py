@@ -185,6 +185,40 @@ def test_values_follow_schema_types_and_field_names_are_escaped() -> None:
     )
 
 
+@pytest.mark.parametrize("field", ["namespace", "__namespace__"])
+def test_field_named_after_reserved_word_has_two_spellings(field: str) -> None:
+    rule = f"has(self.{field}) && self.{field} != 'x' && self.?{field}.hasValue()"
+    rules = _spec(_object({"namespace": _STRING}, rule))
+    assert _validate(rules, {"namespace": "a"}) == []
+    assert _validate(rules, {"namespace": "x"}) == _validate(rules, {}) == [f"spec: {_FAILS}{rule}"]
+
+
+def test_null_field_counts_as_absent() -> None:
+    rules = _spec(_object({"n": {**_INT, "nullable": True}}, "!has(self.n) || self.n > 0", "self.?n.orValue(1) == 1"))
+    assert _validate(rules, {"n": None}) == []
+    assert _validate(rules, {"n": None}, {"n": None}) == []
+    assert len(_validate(rules, {"n": 0})) == 2
+
+
+def test_sets_and_list_maps_are_compared_without_order_and_merged() -> None:
+    numbers = {"type": "array", "items": _INT, "x-kubernetes-list-type": "set"}
+    ports = {
+        "type": "array",
+        "items": _object({"namespace": _STRING, "n": _INT}),
+        "x-kubernetes-list-type": "map",
+        "x-kubernetes-list-map-keys": ["namespace"],
+    }
+    schema = _object(
+        {"set": numbers, "a": ports, "b": ports},
+        "self.set == [2, 1] && self.set != [1, 3] && [2, 1] != self.set && self.set[0] == 1 && 2 in self.set",
+        "(self.set + [3, 2]).map(n, n) == [1, 2, 3] && self.set.all(index, n, n == index + 1)",
+        "self.a != self.b && (self.a + self.b).map(port, port.n) == [3, 2, 4]",
+    )
+    first = [{"namespace": "x", "n": 1}, {"namespace": "y", "n": 2}]
+    second = [{"namespace": "z", "n": 4}, {"namespace": "x", "n": 3}]
+    assert _validate(_spec(schema), {"set": [1, 2], "a": first, "b": second}) == []
+
+
 def test_transition_rules_need_an_old_value() -> None:
     schema = _object({"n": {**_INT, **_rules("self >= oldSelf")}}, "!has(oldSelf.n) || has(self.n)")
     rules = _spec(schema)

@@ -57,6 +57,7 @@ _TYPES: JsonObject = {
         "self.map['a'] == 1 && self.map.all(k, k != 'b' && self.map[k] > 1) && self.fooBar['a'] == self.foo_Bar['b']",
         "self.lists[0][0] == 1 && self.lists.all(l, l.all(x, x > 0))",
         "self.a__dash__b.__if__",
+        "has(self.a__dash__b.if) && self.a__dash__b.if && self.a__dash__b.?if.orValue(true)",
         "self.embedded.metadata.name == self.embedded.kind && self.metadata.name == self.apiVersion",
         "has(self.n) && self.?n.orValue(1) == 1 && self == oldSelf",
     ],
@@ -69,6 +70,7 @@ def test_rules_compile_for_all_schema_types(rule: str) -> None:
     ("rule", "message"),
     [
         ("self.nope == 1", "undefined field 'nope'"),
+        ("self.namespace == 'a'", "undefined field 'namespace'"),
         ("self.unknown == 1", "undefined field 'unknown'"),
         ("self.free.x == 1", "undefined field 'x'"),
         ("self.metadata.labels.a == 'b'", "undefined field 'labels'"),

@@ -35,6 +35,7 @@ def format_warning(source: str, column: int, message: str, kind: str = "apps/v1,
         "object.metadata.creationTimestamp > timestamp('2020-01-01T00:00:00Z')",
         "object.spec.strategy.rollingUpdate.maxSurge == 1",
         "object.metadata.__namespace__ == 'default' || object.apiVersion == 'apps/v1'",
+        "object.metadata.namespace == request.namespace && oldObject.metadata.?namespace.hasValue()",
         "authorizer.requestResource.check('get').allowed() && namespaceObject.spec.finalizers == []",
     ],
 )
