@@ -221,7 +221,7 @@ class Cluster:
             authorizer=self.registry.authorizer,
             options=partial(get_placement_options, self.options),
         )
-        self.faults = load_faults(self.options, self.clock)
+        self.faults = load_faults(self.options, self.registry)
         return register_virtual_resources(
             SimApiDependencies(
                 control_plane_factory=self._create_preview_control_plane,

@@ -14,7 +14,6 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.special_files import read_with_timeout
 from kube32_sim.apis.metrics import NODE_METRICS, POD_METRICS
 from kube32_sim.apis.sim import GROUP
@@ -111,9 +110,9 @@ def get_placement_options(options: ServeOptions) -> dict[str, str]:
     return {name: str(value) for name, value in values.items() if value not in (None, "") and value is not False}
 
 
-def load_faults(options: ServeOptions, clock: Clock) -> FaultScenarioResource:
+def load_faults(options: ServeOptions, registry: Registry) -> FaultScenarioResource:
     """Create the FaultScenario resource and load `--faults`, if set. Raise OptionError if the file is invalid."""
-    faults = FaultScenarioResource(clock)
+    faults = FaultScenarioResource(registry.clock, registry.table)
     if options.faults is not None:
         from kube32_sim.features.faults.scenario import decode_scenario, format_error
 

@@ -88,7 +88,7 @@ def _build_rule_schemas() -> dict[str, JsonObject]:
     effect = describe_object(
         "The effect on a request: a delay, a failure or a watch disruption.",
         {
-            "status": describe_integer("HTTP status to return: 409, 410, 429, 500, 503 or 504."),
+            "status": describe_integer("HTTP status to return: 401, 403, 409, 410, 429, 500, 502, 503 or 504."),
             "retryAfter": describe_integer(
                 "Retry-After header of a 429 or 503, in seconds. If unset, a 429 uses 1 and a 503 has no such header."
             ),
@@ -99,16 +99,23 @@ def _build_rule_schemas() -> dict[str, JsonObject]:
             ),
             "latency": describe_string(f"Response delay, in real time. {_DURATION}"),
             "latencyMost": describe_string(f"If set, the delay is random between latency and this value. {_DURATION}"),
-            "watch": describe_sim_ref("FaultWatch", "The disruption to apply to a watch."),
+            "watch": describe_sim_ref("FaultWatch", "The disruption to apply to a watch or a followed log."),
         },
     )
     watch = describe_object(
-        "A disruption of an established watch.",
+        "A disruption of an established watch. If match.resources names pods/log, `after` with the ending Close or "
+        "Reset also ends a followed log.",
         {
             "afterEvents": describe_integer("End the watch after this many events, excluding bookmarks."),
             "after": describe_string(f"End the watch after this much real time. {_DURATION}"),
+            "silence": describe_string(
+                "Send nothing for this much real time before the watch ends. The silence begins at `after` or "
+                f"`afterEvents`, or else after the initial events. {_DURATION}"
+            ),
+            "delay": describe_string(f"Send each event at least this much later, in real time. {_DURATION}"),
             "ending": describe_string(
-                "How the watch ends: Close (default), Reset, or Expired (an ERROR event with code 410)."
+                "How the watch ends: Close (default), Reset, or Expired (an ERROR event with code 410). After a "
+                "silence, Expired also expires later watches of the resource that start from an older revision."
             ),
             "dropBookmarks": describe_boolean("Drop all bookmarks except the one that ends the initial events."),
         },

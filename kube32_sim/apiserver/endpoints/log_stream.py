@@ -52,6 +52,8 @@ async def serve_log(
         if run is None:
             await stream.send_all()
         else:
+            if context.on_follow is not None:
+                context.on_follow(stream)
             await stream.follow(run, broadcaster, registry.logs)
     finally:
         streams.discard(stream)
@@ -133,6 +135,10 @@ class LogStream:
         self._done = formatter.is_at_limit
         self._wake = asyncio.Event()
         self._annotated = log.annotated
+
+    @property
+    def is_done(self) -> bool:
+        return self._done
 
     async def send_all(self) -> None:
         self.end()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from aiohttp import HttpVersion11, hdrs, web
 from multidict import CIMultiDict
@@ -21,6 +21,15 @@ if TYPE_CHECKING:
     from kube32_sim.apiserver.endpoints.watch import WatchStream
 
 
+class FollowedLog(Protocol):
+    """The stream of a followed log, as middleware sees it."""
+
+    @property
+    def is_done(self) -> bool: ...
+
+    def end(self) -> None: ...
+
+
 class RequestContext:
     """The state of one resource request.
 
@@ -31,6 +40,7 @@ class RequestContext:
         observed_revision: The newest revision that the response exposes, or 0 for the store's current revision.
         stale_reason: Why the data read may be out of date, if it is.
         stream: A factory that replaces `WatchStream` for this request, if set.
+        on_follow: Called with the stream if this request follows the log of a running container.
         strict: Whether `--strict` applies to this request.
     """
 
@@ -39,6 +49,7 @@ class RequestContext:
         "info",
         "input_size",
         "observed_revision",
+        "on_follow",
         "query",
         "request",
         "resource_type",
@@ -68,6 +79,7 @@ class RequestContext:
         self.strict = False
         self.input_size = 0
         self.stream: Callable[..., WatchStream] | None = None
+        self.on_follow: Callable[[FollowedLog], None] | None = None
 
     def build_stream_headers(self) -> CIMultiDict[str]:
         """Return the headers for a streamed response, with a warning if the data may be stale."""

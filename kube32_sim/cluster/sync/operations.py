@@ -48,6 +48,7 @@ from kube32_sim.cluster.sync.wait import (
     get_event_time,
     poll_real_time,
 )
+from kube32_sim.features.faults.named import build_rule
 from kube32_sim.features.replay.request_log import ClientRequest
 from kube32_sim.features.strict import surface
 from kube32_sim.kubelet.runtime.exec_functions import ExecFunction
@@ -336,6 +337,43 @@ class ClusterOperations:
         await self._wait_until_idle()
         client = self.cluster.client.with_identity(FIELD_MANAGER)  # Not strict, so that a full store accepts faults.
         await client.patch(NODES, "", node.removeprefix("node/"), {"metadata": {"annotations": {FAULT: fault}}})
+
+    async def api_fault(
+        self,
+        verb: str,
+        resource: str,
+        fault: str | int,
+        *,
+        name: str = "",
+        nth: int | None = None,
+        times: int | None = 1,
+    ) -> None:
+        """Disrupt the next matching request of an HTTP client, as in `api_fault("create", "pods", "lost-response")`.
+
+        This adds a rule to the FaultScenario. Durations are in real time.
+
+        Args:
+            verb: A verb such as `create` or `watch`, or `*`.
+            resource: A plural name such as `pods`, a subresource such as `pods/log`, or `*`.
+            fault: An HTTP status such as 500; `conflict`; `reset` (the connection); `lost-response` (the write is
+                applied first); or `slow:1s`. For a watch or a followed log, `close:0s` or `reset:2s` ends the stream
+                after that time. For a watch, `late:1s` delays its events, and `expire:1s` withholds them for that long
+                and then expires it. Apart from that of `reset`, the durations shown are the defaults.
+            name: A glob pattern for the name in the request's URL.
+            nth: Disrupt only the nth matching request from now on.
+            times: How many requests to disrupt, or None for all.
+
+        Raises:
+            ApiError: The rule is invalid or can never match.
+        """
+        for argument, value in (("verb", verb), ("resource", resource), ("name", name)):
+            if not isinstance(value, str):
+                raise TypeError(f"{argument} must be a string, not {type(value).__name__}")
+        self.cluster.faults.add_rule(build_rule(verb, resource, str(fault), name=name, nth=nth, times=times))
+
+    async def clear_api_faults(self) -> None:
+        """Remove all API faults. A stream that is already disrupted stays so."""
+        self.cluster.faults.clear()
 
     async def set_behavior(self, name: str = "", **fields: Unpack[BehaviorFields]) -> JsonObject:
         """Decide what matching containers do, as in `set_behavior(image="etl:*", reason="OOMKilled")`.

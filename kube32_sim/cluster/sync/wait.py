@@ -21,6 +21,7 @@ from kube32_sim.client import CLOCKS, DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, 
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.client.references import Reference
 from kube32_sim.features.boards.hints import collect_hints
+from kube32_sim.features.faults.resource import FaultScenarioResource
 from kube32_sim.features.replay.request_log import RequestLog
 from kube32_sim.kubelet.admission import is_wasm_container
 from kube32_sim.kubelet.runtime.exec import ContainerExecutor
@@ -255,6 +256,7 @@ class RunningCluster(Protocol):
     client: LocalClient
     runtime: ContainerRuntime
     executor: ContainerExecutor
+    faults: FaultScenarioResource
     access: Access
     url: str
     port: int

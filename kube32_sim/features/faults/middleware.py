@@ -1,4 +1,4 @@
-"""Inject API faults into requests and watch streams (see docs/how-to/faults.md).
+"""Inject API faults into requests and streams (see docs/how-to/faults.md).
 
 Faults affect only resource requests over HTTP, not in-process controllers and kubelets. The `sim.kube32.io` group and
 the kube32-sim CLI are exempt, so that a scenario can always be inspected and removed.
@@ -8,26 +8,20 @@ Delays use real time. A delayed request holds no in-flight slot, so it does not 
 
 from __future__ import annotations
 
-import asyncio
-import struct
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from dataclasses import replace
 from functools import partial
-from socket import SO_LINGER, SOL_SOCKET
-from typing import Any
 
-import orjson
 from aiohttp import web
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.authorization import format_forbidden_message
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.paths import parse_bool_param
 from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apis.sim import GROUP
-from kube32_sim.apiserver.endpoints.formats import WatchEncoder
+from kube32_sim.apiserver.authorization import build_attributes
 from kube32_sim.apiserver.endpoints.request_context import RequestContext, sanitize_text
-from kube32_sim.apiserver.endpoints.watch import WatchStream
 from kube32_sim.apiserver.registry.lists import (
     CONTINUE_TOO_OLD,
     LIST_TOO_OLD,
@@ -35,111 +29,12 @@ from kube32_sim.apiserver.registry.lists import (
     encode_continue_token,
 )
 from kube32_sim.features.faults.resource import ActiveScenario, InjectedFault
-from kube32_sim.features.faults.scenario import FaultEffect, RequestAttributes, WatchFault
-from kube32_sim.storage.interface import CompactedError
-from kube32_sim.storage.objects import StoredObject
-
-WATCH_TOO_OLD = "The resourceVersion for the provided watch is too old."
-_LINGER_ZERO = struct.pack("ii", 1, 0)
-
-
-def reset_connection(request: web.BaseRequest) -> None:
-    """Abort the connection so that the client sees `connection reset by peer`."""
-    transport = request.transport
-    if transport is None:
-        return
-    connection = transport.get_extra_info("socket")
-    with suppress(OSError, AttributeError):
-        connection.setsockopt(SOL_SOCKET, SO_LINGER, _LINGER_ZERO)
-    transport.abort()
-
-
-class ExpiredStream(WatchStream):
-    """A watch that fails as if its start revision had been compacted."""
-
-    def _list_initial_events(self) -> list[tuple[str, StoredObject]]:
-        raise CompactedError(self._options.since or 0, self._broadcaster.position)
-
-
-class _LimitedEncoder:
-    """A watch encoder that calls `on_limit` after `max_events` events and drops all later ones."""
-
-    def __init__(self, encoder: WatchEncoder, max_events: int, on_limit: Callable[[], None]) -> None:
-        self._encoder = encoder
-        self._remaining = max_events
-        self._on_limit = on_limit
-        self.key: Any = (encoder.key, id(self))
-        self.frame = encoder.frame
-        self.encode_bookmark = encoder.encode_bookmark
-        self.mark_caught_up = encoder.mark_caught_up
-
-    def encode(self, kind: str, stored: StoredObject) -> bytes:
-        return self._encode_within_limit(self._encoder.encode, kind, stored)
-
-    def encode_first(self, kind: str, stored: StoredObject) -> bytes:
-        return self._encode_within_limit(self._encoder.encode_first, kind, stored)
-
-    def _encode_within_limit(
-        self, encode: Callable[[str, StoredObject], bytes], kind: str, stored: StoredObject
-    ) -> bytes:
-        if self._remaining == 0:
-            return b""
-        self._remaining -= 1
-        if self._remaining == 0:
-            self._on_limit()
-        return encode(kind, stored)
-
-    def join(self, frames: Sequence[bytes]) -> bytes:
-        """Join frames, but never produce an empty chunk, which would terminate the response."""
-        return self._encoder.join(frames) if any(frames) else b""
-
-
-class FaultyStream(WatchStream):
-    """A watch that is closed, reset or expired as a `WatchFault` specifies.
-
-    As on a real server, no event is skipped before the stream ends, and the bookmark that ends the initial events is
-    always sent.
-    """
-
-    def __init__(self, fault: WatchFault, *args: Any) -> None:
-        super().__init__(*args)
-        self._fault = fault
-        self._limit_reached = False
-        if fault.drops_bookmarks:
-            self._options = replace(self._options, bookmarks=False)
-        if fault.events is not None:
-            self._encoder = _LimitedEncoder(self._encoder, fault.events, self._on_limit)  # type: ignore[assignment]
-
-    def _on_limit(self) -> None:
-        self._limit_reached = True
-        if self._live:
-            asyncio.get_running_loop().call_soon(self._terminate)
-
-    async def _send_initial_events(
-        self, response: web.StreamResponse, initial_events: list[tuple[str, StoredObject]]
-    ) -> None:
-        await super()._send_initial_events(response, initial_events)
-        seconds = self._fault.seconds
-        if self._limit_reached:
-            self._terminate()
-        elif seconds is not None:
-            # Insert at the front, because the bookmark timer must stay last.
-            self._timers.insert(0, self._real_clock.call_at(self._real_clock.now() + seconds, self._terminate))
-
-    def _terminate(self) -> None:
-        if self._done.done():
-            return
-        self._broadcaster.flush()  # deliver pending events first
-        if self._fault.ending == "Reset":
-            reset_connection(self._request)
-        elif self._fault.ending == "Expired":
-            status: JsonObject = errors.resource_expired(WATCH_TOO_OLD).to_status()
-            self._deliver(self._encoder.join([self._encoder.frame("ERROR", orjson.dumps(status))]))
-        self.end()
-
+from kube32_sim.features.faults.scenario import LOG, FaultEffect, RequestAttributes
+from kube32_sim.features.faults.streams import ExpiredStream, FaultyStream, interrupt_log, reset_connection
 
 FAULT_HEADER = "Sim-Kube32-Fault"  # response header that lists the rules that fired
 MAX_USER_AGENT_LENGTH = 256
+MAX_VERSION_DIGITS = 20  # the regular handler rejects a longer resourceVersion
 CLI_USER_AGENT_PREFIX = "kube32-sim/"
 TOO_MANY_REQUESTS_MESSAGE = "Too many requests, please try again later."
 LEADER_CHANGED = "etcdserver: leader changed"
@@ -156,11 +51,13 @@ async def inject_faults(scenario: ActiveScenario, context: RequestContext, handl
     if context.resource_type.group == GROUP or _get_user_agent(context).startswith(CLI_USER_AGENT_PREFIX):
         return await handler()
     fault = scenario.evaluate(_build_request_attributes(context), sanitize_text(context.info.path))
+    if _resumes_compacted_watch(scenario, context):
+        context.stream = ExpiredStream
     if not fault.rules:
         return await handler()
     header = FAULT_HEADER, ", ".join(fault.rules)
     try:
-        response = await _apply_fault(fault, context, handler, header)
+        response = await _apply_fault(scenario, fault, context, handler, header)
     except ApiError as error:
         error.headers = (*error.headers, header)
         raise
@@ -169,40 +66,60 @@ async def inject_faults(scenario: ActiveScenario, context: RequestContext, handl
     return response
 
 
+def _resumes_compacted_watch(scenario: ActiveScenario, context: RequestContext) -> bool:
+    oldest = scenario.compacted.get(context.resource_type.group_resource)
+    if oldest is None or context.info.verb != "watch" or not _reads_history(context):
+        return False
+    version = _get_query_param(context, "resourceVersion")
+    return version.isdecimal() and len(version) <= MAX_VERSION_DIGITS and int(version) < oldest
+
+
 async def _apply_fault(
-    fault: InjectedFault, context: RequestContext, handler: NextHandler, header: tuple[str, str]
+    scenario: ActiveScenario,
+    fault: InjectedFault,
+    context: RequestContext,
+    handler: NextHandler,
+    header: tuple[str, str],
 ) -> web.StreamResponse:
     real_clock = RealClock()
     if fault.delay_before:
         await real_clock.sleep(fault.delay_before)
     effect = fault.failure
     if effect is not None and not effect.after_request:
-        _inject_error(effect, context)
+        if effect.status == 410 and context.info.verb == "watch":  # A watch receives the error inside its stream.
+            context.stream = ExpiredStream
+        else:
+            return _fail(effect, context)
     context.stream_headers.add(*header)
     if fault.watch_fault is not None and context.stream is None:
-        context.stream = partial(FaultyStream, fault.watch_fault)
+        context.stream = partial(FaultyStream, fault.watch_fault, scenario)
+        context.on_follow = partial(interrupt_log, fault.watch_fault, context.request)
     response = await handler()
     if fault.delay_after:
         await real_clock.sleep(fault.delay_after)
     if effect is not None and effect.after_request:
-        _inject_error(effect, context)
+        return _fail(effect, context)
     return response
 
 
-def _inject_error(effect: FaultEffect, context: RequestContext) -> None:
-    """Raise the error that `effect` specifies, or arrange for a watch to receive a 410 inside its stream."""
+def _fail(effect: FaultEffect, context: RequestContext) -> web.Response:
+    """Raise the error that `effect` specifies, or return a 502, which comes from a proxy and so has no Status."""
     if effect.reset:
         reset_connection(context.request)
         raise ConnectionResetError("injected connection reset")
-    if effect.status == 410 and context.info.verb == "watch":
-        context.stream = ExpiredStream
-        return
+    if effect.status == 502:
+        return web.Response(status=502, text="Bad Gateway\n")
     raise _build_error(effect, context)
 
 
 def _build_error(effect: FaultEffect, context: RequestContext) -> ApiError:
     resource_type = context.resource_type
     code = effect.status
+    if code == 401:
+        return errors.unauthorized()
+    if code == 403:
+        message = format_forbidden_message(context.user, build_attributes(context.info, context.query))
+        return errors.forbidden(resource_type.group, resource_type.plural, context.info.name, message)
     if code == 409:
         return errors.conflict(resource_type.group, resource_type.plural, context.info.name, errors.OPTIMISTIC_LOCK_MSG)
     if code == 410:
@@ -243,6 +160,7 @@ def _build_request_attributes(context: RequestContext) -> RequestAttributes:
         agent,
         user,
         _reads_history(context),
+        info.verb == "watch" or (resource == LOG and parse_bool_param(context.query.get("follow"))),
     )
 
 

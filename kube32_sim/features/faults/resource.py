@@ -10,10 +10,12 @@ import hashlib
 from collections import deque
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
+from itertools import count
 from typing import TYPE_CHECKING, NamedTuple
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.resources import ResourceTable
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, format_rfc3339_micro
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.sim import API_VERSION, GROUP
@@ -79,22 +81,31 @@ class _ActiveRule:
 
 
 class ActiveScenario:
-    """The runtime state of a scenario: rule counters and a transcript of injected faults."""
+    """The runtime state of a scenario: rule counters and a transcript of injected faults.
+
+    Attributes:
+        compacted: For each resource whose watch expired after a silence, the oldest revision that can be watched.
+    """
 
     def __init__(self, scenario: Scenario, clock: Clock) -> None:
         self._clock = clock
         self._started_at = clock.now()
         self._requests = 0
-        self._rules = [
-            _ActiveRule(
-                rule,
-                _create_rule_rng(scenario.seed, rule.name, "chance"),
-                _create_rule_rng(scenario.seed, rule.name, "lengths"),
-            )
-            for rule in scenario.rules
-        ]
+        self._seed = scenario.seed
+        self._rules: list[_ActiveRule] = []
+        for rule in scenario.rules:
+            self.add_rule(rule)
+        self.compacted: dict[GroupResource, int] = {}
         self._transcript: deque[JsonObject] = deque(maxlen=MAX_TRANSCRIPT_ENTRIES)
         self._recorded = 0
+
+    def add_rule(self, rule: Rule) -> None:
+        trigger_rng = _create_rule_rng(self._seed, rule.name, "chance")
+        latency_rng = _create_rule_rng(self._seed, rule.name, "lengths")
+        self._rules.append(_ActiveRule(rule, trigger_rng, latency_rng))
+
+    def count_injections(self, rule_name: str) -> int:
+        return sum(active_rule.injected for active_rule in self._rules if active_rule.rule.name == rule_name)
 
     def evaluate(self, request: RequestAttributes, path: str) -> InjectedFault:
         """Select the faults for a request and record them in the transcript."""
@@ -155,8 +166,9 @@ def _create_rule_rng(seed: int, name: str, purpose: str) -> IdGenerator:
 class FaultScenarioResource:
     """The virtual resource for the FaultScenario singleton. `active` is None while no scenario is set."""
 
-    def __init__(self, clock: Clock) -> None:
+    def __init__(self, clock: Clock, table: ResourceTable) -> None:
         self.active: ActiveScenario | None = None
+        self._table = table
         self._clock = clock
         self._obj: JsonObject = {}
         self._generation = 0
@@ -193,15 +205,8 @@ class FaultScenarioResource:
         Raises:
             ApiError: The scenario is invalid (422).
         """
-        from kube32_sim.features.faults.scenario import parse_spec
-
-        scenario, field_errors = parse_spec(obj.get("spec") or {})
         requested = obj.get("metadata") or {}
-        if requested.get("name", NAME) != NAME:
-            reason = f"must be {NAME}: only one scenario can exist"
-            field_errors.insert(0, errors.invalid_value("metadata.name", requested["name"], reason))
-        if field_errors:
-            raise errors.invalid(GROUP, KIND, requested.get("name", NAME), field_errors)
+        scenario = self._parse(requested.get("name", NAME), obj.get("spec") or {})
         active = ActiveScenario(scenario, self._clock)
         uid = _create_rule_rng(scenario.seed, "", f"uid {self._generation + 1}").generate_uid()
         metadata = {"name": NAME, "uid": uid, "creationTimestamp": self._clock.now_rfc3339()}
@@ -212,3 +217,37 @@ class FaultScenarioResource:
             self._obj = created
             self._generation += 1
         return {"apiVersion": API_VERSION, "kind": KIND, **created, "status": active.build_status()}
+
+    def add_rule(self, rule: JsonObject) -> str:
+        """Name a rule, append it to the scenario without resetting the other rules, and return its name.
+
+        Raises:
+            ApiError: The rule is invalid (422).
+        """
+        spec = self._obj.get("spec", {})
+        rules = spec.get("rules", [])
+        taken = {other["name"] for other in rules}
+        name = next(name for number in count(1) if (name := f"fault-{number}") not in taken)
+        spec = {**spec, "rules": [*rules, {"name": name, **rule}]}
+        if self.active is None:
+            self.set({"spec": spec})
+        else:
+            self.active.add_rule(self._parse(NAME, spec).rules[-1])
+            self._obj = {**self._obj, "spec": spec}
+        return name
+
+    def _parse(self, name: str, spec: JsonObject) -> Scenario:
+        # Most clusters never get a scenario.
+        from kube32_sim.features.faults.reachability import check_rule
+        from kube32_sim.features.faults.scenario import parse_spec
+
+        scenario, field_errors = parse_spec(spec)
+        if not field_errors:
+            for index, rule in enumerate(scenario.rules):
+                field_errors += check_rule(f"spec.rules[{index}]", rule, self._table)
+        if name != NAME:
+            reason = f"must be {NAME}: only one scenario can exist"
+            field_errors.insert(0, errors.invalid_value("metadata.name", name, reason))
+        if field_errors:
+            raise errors.invalid(GROUP, KIND, name, field_errors)
+        return scenario

@@ -18,10 +18,11 @@ WRITE_VERBS = ("create", "update", "patch", "delete", "deletecollection")
 VERBS = ("get", "list", "watch", *WRITE_VERBS)
 CONFLICT_VERBS = ("update", "patch", "delete")  # a real server rejects a create with AlreadyExists instead
 EXPIRABLE_VERBS = ("list", "watch")
-STATUSES = (409, 410, 429, 500, 503, 504)
+STATUSES = (401, 403, 409, 410, 429, 500, 502, 503, 504)
 RETRY_AFTER_STATUSES = (429, 503)
-POST_WRITE_STATUSES = (500, 503, 504)  # errors after which a client cannot know whether the write happened
+POST_WRITE_STATUSES = (500, 502, 503, 504)  # errors after which a client cannot know whether the write happened
 WATCH_ENDINGS = ("Close", "Reset", "Expired")
+LOG = "pods/log"
 TIMINGS = ("Before", "After")
 MAX_RULES = 100
 MAX_PATTERNS = 100
@@ -37,6 +38,7 @@ class RequestAttributes(NamedTuple):
     Attributes:
         resource: The plural name and any subresource, such as `pods/status`.
         reads_history: The list or watch needs a past revision, so it can fail with 410.
+        is_stream: The request is a watch, or follows a log.
     """
 
     verb: str
@@ -47,23 +49,40 @@ class RequestAttributes(NamedTuple):
     user_agent: str
     user: str
     reads_history: bool = False
+    is_stream: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class WatchFault:
-    """A fault that ends a watch after a number of events or seconds, or drops its bookmarks."""
+    """A disruption of a watch or a followed log. Durations are in seconds of real time.
+
+    Attributes:
+        events, seconds: The stream ends when it reaches either limit.
+        silence: Before it ends, the watch stays open for this long without sending anything.
+        delay: How late the watch sends each event.
+    """
 
     events: int | None = None
     seconds: float | None = None
     ending: str = "Close"
     drops_bookmarks: bool = False
+    silence: float = 0.0
+    delay: float = 0.0
+
+    @property
+    def applies_to_logs(self) -> bool:
+        """Whether the fault makes sense for a log, which has no events and cannot expire."""
+        needs_watch = self.events or self.drops_bookmarks or self.silence or self.delay or self.ending == "Expired"
+        return not needs_watch
 
     @property
     def summary(self) -> str:
         """A summary such as `Close after 3 events or 10s, no bookmarks`."""
         ends = [f"{self.events} events"] if self.events is not None else []
         ends += [f"{self.seconds:g}s"] if self.seconds is not None else []
-        parts = [f"{self.ending} after {' or '.join(ends)}"] if ends else []
+        parts = [f"{self.delay:g}s late"] if self.delay else []
+        parts += [f"{self.ending} after {' or '.join(ends)}"] if ends else []
+        parts += [f"silent for {self.silence:g}s first"] if self.silence else []
         return ", ".join(parts + ["no bookmarks"] * self.drops_bookmarks)
 
 
@@ -106,7 +125,7 @@ class FaultEffect:
     def list_applicable_verbs(self) -> Sequence[str]:
         """Return the request verbs that this effect can apply to."""
         if self.watch_fault is not None:
-            return ("watch",)
+            return ("watch", "get") if self.watch_fault.applies_to_logs else ("watch",)
         if self.status == 409:
             return CONFLICT_VERBS
         if self.status == 410:
@@ -140,11 +159,22 @@ class Rule:
         """Return whether the rule matches a request made `elapsed` seconds after the scenario was set."""
         if elapsed < self.starts_at or (self.ends_at is not None and elapsed >= self.ends_at):
             return False
-        if request.verb not in self.effect.list_applicable_verbs() or (
-            self.effect.status == 410 and not request.reads_history
-        ):
+        if not self.affects(request.verb, request.resource):
+            return False
+        if self.effect.status == 410 and not request.reads_history:
+            return False
+        if self.effect.watch_fault is not None and not request.is_stream:
             return False
         return all(_field_matches(name, getattr(request, name), patterns) for name, patterns in self.patterns.items())
+
+    def affects(self, verb: str, resource: str) -> bool:
+        """Return whether the effect can apply to a request. A watch effect applies to logs only if they are named."""
+        if verb not in self.effect.list_applicable_verbs():
+            return False
+        if self.effect.watch_fault is None or verb == "watch":
+            return True
+        patterns = self.patterns.get("resource", ())
+        return resource == LOG and any(pattern != "*" and matches_resource(LOG, pattern) for pattern in patterns)
 
 
 @dataclass(frozen=True, slots=True)
@@ -159,11 +189,11 @@ def _field_matches(name: str, value: str, patterns: Sequence[str]) -> bool:
     if name in ("verb", "group"):
         return value in patterns or "*" in patterns
     if name == "resource":
-        return any(_resource_matches(value, pattern) for pattern in patterns)
+        return any(matches_resource(value, pattern) for pattern in patterns)
     return any(fnmatchcase(value, pattern) for pattern in patterns)
 
 
-def _resource_matches(value: str, pattern: str) -> bool:
+def matches_resource(value: str, pattern: str) -> bool:
     """Return whether a resource matches a pattern such as `pods` (no subresource), `pods/*`, `*/scale` or `*`."""
     if pattern == "*":
         return True
@@ -236,6 +266,9 @@ class _ScenarioParser:
             self.errors.append(errors.invalid_value(f"{path}.probability", probability, "must be between 0 and 1"))
         if probability is not None and every is not None:
             self.forbid(f"{path}.every", "cannot be combined with `probability`")
+        first = self.check_minimum(f"{path}.match.first", match.get("first"), 1)
+        if every is not None and first is not None and every > first:
+            self.forbid(f"{path}.every", "cannot be greater than `match.first`, because the rule would never fire")
         return Rule(
             name,
             effect,
@@ -243,7 +276,7 @@ class _ScenarioParser:
             1.0 if probability is None else float(probability),
             every,
             self.check_minimum(f"{path}.times", rule.get("times"), 1),
-            self.check_minimum(f"{path}.match.first", match.get("first"), 1),
+            first,
             starts_at,
             ends_at,
         )
@@ -338,14 +371,18 @@ class _ScenarioParser:
         drop_bookmarks = bool(watch.get("dropBookmarks"))
         ending = watch.get("ending")
         self.check_supported(f"{path}.ending", ending, WATCH_ENDINGS)
-        has_limit = watch.get("afterEvents") is not None or watch.get("after") is not None
-        if ending is not None and not has_limit:
-            self.errors.append(
-                errors.required(f"{path}.after", "must specify `after` or `afterEvents` if `ending` is set")
-            )
-        elif not has_limit and not drop_bookmarks:
-            self.errors.append(errors.required(path, "must specify `afterEvents`, `after` or `dropBookmarks`"))
-        return WatchFault(events, seconds, ending or "Close", drop_bookmarks)
+        silence = self.parse_duration(f"{path}.silence", watch.get("silence"))
+        delay = self.parse_duration(f"{path}.delay", watch.get("delay"))
+        ends = any(watch.get(name) is not None for name in ("afterEvents", "after", "silence"))
+        if ending is not None and not ends:
+            reason = "must specify `after`, `afterEvents` or `silence` if `ending` is set"
+            self.errors.append(errors.required(f"{path}.after", reason))
+        elif not (ends or delay or drop_bookmarks):
+            reason = "must specify `afterEvents`, `after`, `silence`, `delay` or `dropBookmarks`"
+            self.errors.append(errors.required(path, reason))
+        if silence is not None and events is None and seconds is None:
+            seconds = 0.0
+        return WatchFault(events, seconds, ending or "Close", drop_bookmarks, silence or 0.0, delay or 0.0)
 
 
 _MATCH_FIELDS = {

@@ -122,6 +122,7 @@ CONFLICT = (
 @pytest.mark.parametrize(
     ("effect", "reason", "message", "retry_after"),
     [
+        ({"status": 401}, "Unauthorized", "Unauthorized", ""),
         ({"status": 409}, "Conflict", CONFLICT, ""),
         ({"status": 429}, "TooManyRequests", "Too many requests, please try again later.", "1"),
         ({"status": 429, "retryAfter": 7}, "TooManyRequests", "Too many requests, please try again later.", "7"),
@@ -145,7 +146,7 @@ async def test_injected_errors_match_kubernetes(
     assert (await bare.client.get(MAPS, "default", "a")) == before  # nothing was written
 
 
-@pytest.mark.parametrize("effect", [{"status": 500}, {"status": 503}, {"status": 504}, {"reset": True}])
+@pytest.mark.parametrize("effect", [{"status": 500}, {"status": 502}, {"status": 504}, {"reset": True}])
 async def test_fault_after_write_persists_the_object(
     bare: Cluster, wire: RawConnection, other: RawConnection, effect: JsonObject
 ) -> None:
@@ -159,6 +160,57 @@ async def test_fault_after_write_persists_the_object(
     await wire("DELETE", SCENARIO)
     assert (await create(wire, "a")).json()["reason"] == "AlreadyExists"
     bare.store.check_consistency()
+
+
+async def test_injected_403_names_the_denied_request(wire: RawConnection) -> None:
+    await set_faults(wire, rule(effect={"status": 403}))
+    status = (await wire("GET", f"{MAPS_PATH}/a")).json()
+    assert (status["code"], status["reason"]) == (403, "Forbidden")
+    assert status["message"].startswith('configmaps "a" is forbidden: User ')
+    assert status["message"].endswith('cannot get resource "configmaps" in API group "" in the namespace "default"')
+
+
+async def test_injected_502_is_not_a_status(wire: RawConnection) -> None:
+    await set_faults(wire, rule("proxy", {"status": 502}))
+    response = await wire("GET", MAPS_PATH)
+    assert (response.status, response.body, response.header(FAULT_HEADER)) == (502, b"Bad Gateway\n", "proxy")
+
+
+@pytest.mark.parametrize(
+    ("match", "effect", "message"),
+    [
+        ({"resources": ["pods", "pod"]}, None, 'resources[1]: Invalid value: "pod": can never match: use the plural'),
+        ({"resources": ["deployments.apps"]}, None, "use the plural name, deployments"),
+        ({"resources": ["ConfigMap"]}, None, "use the plural name, configmaps"),
+        ({"resources": ["pods/logs"]}, None, "the subresources of pods are: "),
+        ({"resources": ["jobs"], "groups": ["apps"]}, None, "have no such resource"),
+        ({"groups": ["apps/v1"]}, None, "without a version"),
+        ({"groups": ["core"]}, None, "the core group is"),
+        ({"resources": ["pods/status"], "verbs": ["list"]}, None, "the possible verbs are: get, patch, update"),
+        ({"verbs": ["list", "watch"], "names": ["web"]}, None, "no name in their URL"),
+        ({"resources": ["pods"], "verbs": ["create"], "names": ["web"]}, None, "no name in their URL"),
+        ({"resources": ["nodes"], "namespaces": ["default"]}, None, "cluster-scoped"),
+        ({"resources": ["pods/exec"]}, {"watch": {"after": "1s"}}, "the effect applies to no request"),
+        ({"resources": ["pods/log"]}, {"watch": {"afterEvents": 1}}, "the effect applies to no request"),
+        ({"resources": ["pods"], "verbs": ["get"]}, {"watch": {"after": "1s"}}, "the possible verbs are: watch"),
+    ],
+)
+@pytest.mark.sample(4)
+async def test_rule_that_can_never_match_is_rejected(
+    wire: RawConnection, match: JsonObject, effect: JsonObject | None, message: str
+) -> None:
+    response = await wire("PUT", SCENARIO, scenario(rule(effect=effect, match=match)))
+    assert response.status == 422
+    assert message in response.json()["message"]
+
+
+async def test_rules_for_future_custom_resources_are_accepted(wire: RawConnection) -> None:
+    await set_faults(
+        wire,
+        rule("a", match={"resources": ["widgets", "widgets/status"]}),
+        rule("b", match={"resources": ["nodes"], "groups": ["example.com"], "namespaces": ["default"]}),
+        rule("c", match={"resources": ["pods/eviction"], "verbs": ["create"], "names": ["web"]}),
+    )
 
 
 async def test_reset_closes_connection_without_writing(
@@ -288,6 +340,35 @@ async def test_watch_fault_ends_stream_after_duration(wire: RawConnection, other
     await set_faults(wire, rule("cut", {"watch": {"after": "50ms", "ending": "Expired"}}))
     (event,) = await collect_events(other)
     assert event["type"] == "ERROR"
+
+
+async def test_late_watch_delivers_old_states_in_order(
+    bare: Cluster, wire: RawConnection, other: RawConnection
+) -> None:
+    await set_faults(wire, rule("late", {"watch": {"delay": f"{NEVER}s", "afterEvents": 2}}))
+    watch = await other.watch(f"{MAPS_PATH}?watch=1&timeoutSeconds={10 * NEVER}")
+    await create(wire, "a")
+    await wire("DELETE", f"{MAPS_PATH}/a")
+    with pytest.raises(TimeoutError, match="watch"):
+        await bare.settle(quiet=0, timeout=0)
+    await skip_time(NEVER)
+    assert [event["type"] async for event in watch] == ["ADDED", "DELETED"]
+
+
+async def test_silent_watch_expires_and_cannot_be_resumed(wire: RawConnection, other: RawConnection) -> None:
+    seen_revision = (await create(wire, "a")).json()["metadata"]["resourceVersion"]
+    await set_faults(wire, rule("gone", {"watch": {"silence": f"{NEVER}s", "ending": "Expired"}}, times=1))
+    watch = await other.watch(f"{MAPS_PATH}?watch=1&timeoutSeconds={10 * NEVER}")
+    await create(wire, "missed")
+    await skip_time(NEVER)
+    assert [event["type"] async for event in watch] == ["ADDED", "ERROR"]
+
+    resumed = await wire("GET", f"{MAPS_PATH}?watch=1&resourceVersion={seen_revision}")
+    assert resumed.json()["object"]["code"] == 410
+    listed_revision = (await wire("GET", MAPS_PATH)).json()["metadata"]["resourceVersion"]
+    await create(wire, "b")
+    event = await anext(await wire.watch(f"{MAPS_PATH}?watch=1&resourceVersion={listed_revision}"))
+    assert event["object"]["metadata"]["name"] == "b"
 
 
 async def test_drop_bookmarks_keeps_initial_events_end_bookmark(wire: RawConnection, other: RawConnection) -> None:

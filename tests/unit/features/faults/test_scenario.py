@@ -38,7 +38,7 @@ def request(verb: str = "get", resource: str = "pods", **overrides: Any) -> Requ
     ("effect", "field", "message"),
     [
         ({}, "", "Required value: must specify `status`, `reset`, `latency` or `watch`"),
-        ({"status": 418}, ".status", 'supported values: "409", "410", "429", "500", "503", "504"'),
+        ({"status": 418}, ".status", 'values: "401", "403", "409", "410", "429", "500", "502", "503", "504"'),
         ({"status": 503, "reset": True}, ".reset", "cannot be combined with `status`"),
         ({"status": 503, "watch": {"after": "1s"}}, ".watch", "cannot be combined with `status`"),
         ({"reset": True, "watch": {"after": "1s"}}, ".watch", "cannot be combined with `reset`"),
@@ -51,8 +51,8 @@ def request(verb: str = "get", resource: str = "pods", **overrides: Any) -> Requ
         ({"latency": "11m"}, ".latency", "no longer than 600s"),
         ({"latencyMost": "1s"}, ".latency", "Required value"),
         ({"latency": "2s", "latencyMost": "1s"}, ".latencyMost", "less than `latency`"),
-        ({"watch": {}}, ".watch", "must specify `afterEvents`, `after` or `dropBookmarks`"),
-        ({"watch": {"ending": "Reset"}}, ".watch.after", "must specify `after` or `afterEvents` if `ending` is set"),
+        ({"watch": {}}, ".watch", "must specify `afterEvents`, `after`, `silence`, `delay` or `dropBookmarks`"),
+        ({"watch": {"ending": "Reset"}}, ".watch.after", "`afterEvents` or `silence` if `ending` is set"),
         ({"watch": {"after": "1s", "ending": "Loudly"}}, ".watch.ending", '"Close", "Reset", "Expired"'),
         ({"watch": {"afterEvents": 0}}, ".watch.afterEvents", "must be at least 1"),
     ],
@@ -73,6 +73,7 @@ def test_invalid_effect_is_rejected(effect: JsonObject, field: str, message: str
         ({"probability": -0.5}, "probability", "between 0 and 1"),
         ({"probability": 0.5, "every": 2}, "every", "cannot be combined with `probability`"),
         ({"every": 0}, "every", "at least 1"),
+        ({"every": 3, "match": {"first": 2}}, "every", "would never fire"),
         ({"times": 0}, "times", "at least 1"),
         ({"match": {"first": 0}}, "match.first", "at least 1"),
         ({"match": {"from": "x"}}, "match.from", "invalid duration"),
@@ -164,6 +165,7 @@ def test_fault_effect_is_formatted_as_summary() -> None:
         "latency 0.2s to 2s, 503": {"status": 503, "latency": "200ms", "latencyMost": "2s"},
         "latency 1s after": {"latency": "1s", "when": "After"},
         "reset": {"reset": True},
+        "watch 1s late, Close after 0s, silent for 5s first": {"watch": {"delay": "1s", "silence": "5s"}},
         "watch Expired after 3 events or 10s, no bookmarks": {
             "watch": {"afterEvents": 3, "after": "10s", "ending": "Expired", "dropBookmarks": True}
         },

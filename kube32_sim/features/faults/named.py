@@ -1,0 +1,55 @@
+"""Build fault rules from the short names that `api_fault` and fault exploration share."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery.types import JsonObject
+
+SYNTAX = (
+    "an HTTP status such as 500, conflict, reset[:AFTER], lost-response, slow[:DELAY], "
+    "close[:AFTER], late[:DELAY] or expire[:SILENCE]"
+)
+
+
+def build_effect(fault: str) -> JsonObject:
+    """Return the `effect` of a rule for a name such as `429` or `late:2s`. Durations are validated with the rule.
+
+    Raises:
+        ValueError: The name is unknown.
+    """
+    match fault.split(":", 1):
+        case [status] if status.isdecimal():
+            return {"status": int(status)}
+        case ["conflict"]:
+            return {"status": 409}
+        case ["reset"]:
+            return {"reset": True}
+        case ["lost-response"]:
+            return {"reset": True, "when": "After"}
+        case ["slow", *delay]:
+            return {"latency": delay[0] if delay else "1s"}
+        case ["reset", after]:
+            return {"watch": {"after": after, "ending": "Reset"}}
+        case ["close", *after]:
+            return {"watch": {"after": after[0] if after else "0s"}}
+        case ["late", *delay]:
+            return {"watch": {"delay": delay[0] if delay else "1s"}}
+        case ["expire", *silence]:
+            return {"watch": {"silence": silence[0] if silence else "1s", "ending": "Expired"}}
+    raise ValueError(f"invalid fault {fault!r}: must be {SYNTAX}")
+
+
+def build_rule(
+    verb: str, resource: str, fault: str, *, name: str = "", nth: int | None = None, times: int | None = 1
+) -> JsonObject:
+    """Return a rule without a name. The arguments are those of `api_fault`."""
+    if nth is not None and times != 1:
+        raise ValueError("nth selects a single request, so it cannot be combined with times")
+    match = {"verbs": [verb], "resources": [resource]}
+    if name:
+        match["names"] = [name]
+    rule: JsonObject = {"match": match, "effect": build_effect(fault)}
+    if nth is not None:
+        rule["every"] = nth
+    if times is not None:
+        rule["times"] = times
+    return rule

@@ -1,0 +1,94 @@
+"""Test the fixture's `api_fault` with an HTTP client."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+import httpx
+import pytest
+
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.testing import Kube32
+from tests.support.faults import rule, scenario
+
+pytestmark = pytest.mark.kube32(profile="kubernetes", clock="virtual")
+
+
+@pytest.fixture
+def http(kube32: Kube32) -> Iterator[httpx.Client]:
+    with httpx.Client(base_url=f"{kube32.url}/api/v1/namespaces/default", timeout=60, trust_env=False) as client:
+        yield client
+
+
+@pytest.fixture
+def running_pod(kube32: Kube32) -> None:
+    container = {"name": "main", "image": "busybox", "command": ["sh", "-c", "while true; do date; sleep 1; done"]}
+    kube32.create(
+        {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "long"}, "spec": {"containers": [container]}}
+    )
+    kube32.wait_for("pod/long", "condition=Ready")
+
+
+@pytest.mark.parametrize(
+    ("options", "codes"),
+    [
+        ({}, [500, 200, 200]),
+        ({"nth": 2}, [200, 500, 200, 200]),
+        ({"times": 2}, [500, 500, 200]),
+        ({"times": None}, [500, 500, 500]),
+    ],
+)
+def test_api_fault_selects_requests(
+    kube32: Kube32, http: httpx.Client, options: dict[str, Any], codes: list[int]
+) -> None:
+    kube32.api_fault("list", "pods", 500, **options)
+    assert http.get("/secrets").status_code == 200
+    assert [http.get("/pods").status_code for _ in codes] == codes
+    kube32.clear_api_faults()
+    assert http.get("/pods").status_code == 200
+
+
+def test_api_fault_does_not_rearm_earlier_rules(kube32: Kube32, http: httpx.Client) -> None:
+    kube32.apply(scenario(rule("fault-1", times=1)))
+    assert http.get("/pods").status_code == 503
+    kube32.api_fault("create", "secrets", "lost-response")
+    assert http.get("/pods").status_code == 200
+    with pytest.raises(httpx.TransportError):
+        http.post("/secrets", json={"metadata": {"name": "a"}})
+    kube32.get("secret/a")
+    assert [rule["hit"] for rule in kube32.get("faultscenario/cluster")["status"]["rules"]] == [1, 1]
+
+
+def test_invalid_api_fault_changes_nothing(kube32: Kube32) -> None:
+    with pytest.raises(ValueError, match="invalid fault 'lost': must be an HTTP status"):
+        kube32.api_fault("create", "pods", "lost")
+    with pytest.raises(ApiError, match="use the plural name, pods"):
+        kube32.api_fault("create", "pod", 500)
+    with pytest.raises(ApiError, match="invalid duration"):
+        kube32.api_fault("watch", "pods", "late:soon")
+    assert kube32.list("faultscenarios") == []
+
+
+@pytest.mark.usefixtures("running_pod")
+def test_rule_ends_followed_log_while_container_runs(kube32: Kube32, http: httpx.Client) -> None:
+    """Field case 34."""
+    kube32.apply(scenario(rule("cut", {"watch": {"after": "50ms"}}, {"resources": ["pods/log"]}, times=1)))
+    log = http.get("/pods/long/log").text  # A log that is not followed does not use up the rule.
+    assert http.get("/pods/long/log?follow=true").text == log != ""
+    assert kube32.get("pod/long")["status"]["phase"] == "Running"
+
+
+@pytest.mark.usefixtures("running_pod")
+def test_api_fault_resets_followed_log(kube32: Kube32, http: httpx.Client) -> None:
+    kube32.api_fault("get", "pods/log", "reset:50ms")
+    with pytest.raises(httpx.ReadError):
+        http.get("/pods/long/log?follow=true")
+
+
+@pytest.mark.usefixtures("running_pod")
+def test_watch_fault_for_all_resources_spares_logs(kube32: Kube32, http: httpx.Client) -> None:
+    kube32.api_fault("*", "*", "close")
+    with http.stream("GET", "/pods/long/log?follow=true") as response:
+        next(response.iter_lines())
+    assert kube32.get("faultscenario/cluster")["status"]["rules"][0]["matched"] == 0
