@@ -61,6 +61,7 @@ BENCHMARKS: dict[str, Benchmark] = {
     "deployment": scheduling.measure_deployment,
     "boards": boards.measure_idle_boards,
     "month": clock.measure_idle_month,
+    "month-blocked": clock.measure_blocked_months,
     "failure": clock.measure_node_failure,
     "scripts": scripts.measure_logging_pods,
     "snapshot": snapshots.measure_snapshots,

@@ -1,4 +1,4 @@
-"""Benchmark the virtual clock with an idle month and a node failure."""
+"""Benchmark the virtual clock with idle months and a node failure."""
 
 from __future__ import annotations
 
@@ -16,6 +16,8 @@ from benchmarks.processes import Process
 ADVANCE = "/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance"
 NODES = "/api/v1/nodes"
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
+PODS = "/api/v1/namespaces/default/pods"
+QUOTAS = "/api/v1/namespaces/default/resourcequotas"
 MONTH = 30 * 24 * 3600
 NODE_OPTIONS = {"kube32": ("--board", "esp32-s3"), "kubernetes": ("--profile", "kubernetes")}
 EVICTION_SECONDS = 331  # from the last lease renewal to eviction, plus one
@@ -71,6 +73,32 @@ async def _measure_idle_month(bench: Bench, profile: str, *, is_watched: bool) -
     title = f"30 idle days of 100 nodes and 500 pods, {profile}" + (", Nodes watched" if is_watched else "")
     note = f"the next 30 days: {1000 * (after_second - after_first):.0f} ms"
     return Measurement(name, title, after_first - start, "s CPU", goal=1.0, note=note)
+
+
+async def measure_blocked_months(bench: Bench) -> list[Measurement]:
+    """Measure the CPU time of 30 days on 100 nodes with an unschedulable pod, and with a workload over its quota."""
+    spec = {"nodeSelector": {"disk": "ssd"}, "containers": [{"name": "web", "image": "web:1"}]}
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"}, "spec": spec}
+    quota = {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "few"}, "spec": {"hard": {"pods": "2"}}}
+    cases = {
+        "unschedulable": ("an unschedulable pod", [encode_create_request(PODS, pod)]),
+        "quota": (
+            "a Deployment over its quota",
+            [encode_create_request(QUOTAS, quota), encode_create_request(DEPLOYMENTS, build_deployment(3))],
+        ),
+    }
+    results = []
+    for profile, options in NODE_OPTIONS.items():
+        for case, (subject, requests) in cases.items():
+            async with bench.run_server("--clock", "virtual", "--nodes", "100", *options) as server:
+                for request in requests:
+                    await send_request(server.port, request)
+                start = server.read_cpu_seconds()
+                await advance(server, MONTH)
+                seconds = server.read_cpu_seconds() - start
+            title = f"30 days of 100 nodes and {subject}, {profile}"
+            results.append(Measurement(f"month-{case}-{profile}", title, seconds, "s CPU", goal=2.0))
+    return results
 
 
 async def measure_node_failure(bench: Bench) -> list[Measurement]:

@@ -37,6 +37,7 @@ class EventTTLController(Controller):
     """
 
     watches: tuple[Resource, ...] = (EVENTS,)
+    is_housekeeping = True
 
     def __init__(self, ttl: float = TTL) -> None:
         self._ttl = ttl

@@ -47,9 +47,6 @@ FAST_RETRIES = 30
 MAX_BACKOFF = 10.0
 """After `FAST_RETRIES` failed attempts, the periodic retries of a pod are at least `MAX_BACKOFF` seconds apart."""
 IDLE_RETRY_PERIOD = 300.0  # seconds until an event-driven scheduler retries a pod although nothing has changed
-LONG_WAIT = 3600.0  # seconds
-EVENT_REFRESH_PERIOD = 1800.0  # seconds; as in client-go's event series, and short enough to keep the Event alive
-"""After a `LONG_WAIT`, a pod is retried only to refresh its Event, so that the clock can skip idle time."""
 RETRIES_PER_SECOND = 100  # limit across all unschedulable pods while nothing changes
 MAX_FAILURES_PER_PASS = 500  # reporting an unschedulable pod costs two writes
 PRE_BIND_BACKOFF = 1.0  # seconds until a pod is scheduled again after its volumes could not be bound
@@ -180,7 +177,6 @@ class Scheduler(SweepingController):
         self._interval = interval
         self._retry_interval = IDLE_RETRY_PERIOD if algorithm.event_driven else interval
         self._attempt_counts: dict[Attempt, int] = {}
-        self._first_failures: dict[Attempt, float] = {}  # Unix times
         self._last_sweep_position = -1
         self._last_reported: tuple[int, str, int] | tuple[()] = ()
         self._has_backlog = False
@@ -260,7 +256,6 @@ class Scheduler(SweepingController):
             for pod in waiting
             if pod.attempt_key in self._attempt_counts
         }
-        self._first_failures = {key: time for key, time in self._first_failures.items() if key in self._attempt_counts}
         unchanged = self.cache.position == self._last_sweep_position
         self._last_sweep_position = self.cache.position
         rejected = []
@@ -370,12 +365,12 @@ class Scheduler(SweepingController):
         tries = self._attempt_counts.get(record.attempt_key, 0) + 1
         self._attempt_counts[record.attempt_key] = tries
         requeue_at = now + get_retry_period(tries, len(self.cache.waiting), self._retry_interval)
-        if now - self._first_failures.setdefault(record.attempt_key, now) >= LONG_WAIT:
-            # A common time for all pods interrupts the idle time only once. Changes still trigger a pass at once.
-            requeue_at = (requeue_at // EVENT_REFRESH_PERIOD + 1) * EVENT_REFRESH_PERIOD
+        is_steady = tries >= FAST_RETRIES or self._retry_interval >= MAX_BACKOFF
         if self._has_backlog and record.order == self._last_reported:
             requeue_at = now + self._interval
-        return ReconcileResult(self._handle_failure(pod, decision, lister, format_rfc3339(now)), requeue_at)
+            is_steady = False
+        actions = self._handle_failure(pod, decision, lister, format_rfc3339(now))
+        return ReconcileResult(actions, requeue_at, is_futile=is_steady)
 
     def _finish_pre_bind(self, key: str, pod: JsonObject, lister: Lister, now: float) -> ReconcileResult:
         """Bind an assumed pod if its claims are bound, or return it to the queue if they never will be."""

@@ -1,8 +1,8 @@
 """Real and virtual clocks. No other module reads the system time or sleeps.
 
 A `VirtualClock` moves only when advanced. It fires timers in order of deadline and then of registration, and lets the
-work that each one triggers finish before firing the next. While only routine periodic timers are due, it skips to their
-last occurrence, so that idle time costs nothing. `ticking_clock.py` defines a variant that also moves by itself.
+work that each one triggers finish before firing the next. While only heartbeats and other routine work are due, it
+skips to their last occurrence, so that idle time is free. `ticking_clock.py` defines a variant that moves by itself.
 
 To detect when that work has finished, a clock counts busy tasks. A task started with `spawn` is busy unless it is
 waiting in `sleep` or on a `Signal`, as work queues and in-process watches do.
@@ -22,7 +22,7 @@ from functools import lru_cache
 from typing import Any
 
 from kube32_sim.apimachinery.util.crashes import CrashMonitor
-from kube32_sim.apimachinery.util.timers import Callback, PeriodicTimerQueue, TimerQueue, do_nothing
+from kube32_sim.apimachinery.util.timers import Callback, PeriodicTimerQueue, RoutineWork, TimerQueue, do_nothing
 
 EPOCH = 1_767_225_600.0  # 2026-01-01T00:00:00Z, the default start of a virtual clock
 MAX_TIME = 253_402_300_799.0  # 9999-12-31T23:59:59Z, the latest time that RFC 3339 can represent
@@ -231,6 +231,14 @@ class Clock(ABC):
     def call_at(self, when: float, callback: Callable[[], None]) -> Callable[[], None]:
         """Schedule a callback and return a function that cancels it. A time in the past is due immediately."""
 
+    def call_for_routine_work(self, when: float, callback: Callback, work: RoutineWork) -> Callback:
+        """Schedule a callback like `call_at`, but let a virtual clock skip `work` and call back late.
+
+        A skip ends at least one period of the work before anything else is due, so the last occurrence is always real.
+        The same `work` can have only one timer at a time.
+        """
+        return self.call_at(when, callback)
+
     @abstractmethod
     def call_periodically(
         self, first: float, period: float, callback: Callback, can_skip: Callable[[], bool]
@@ -266,7 +274,7 @@ class Clock(ABC):
         A virtual clock fires the next timer that is due by `until`, or advances to `until` and returns False if there
         is none. A real clock sleeps briefly, or returns False if `until` has passed.
 
-        With `skip_idle`, one step also covers all routine heartbeats up to the next other timer.
+        With `skip_idle`, one step also covers all heartbeats and routine work up to the next other timer.
         """
 
     def new_signal(self) -> Signal:
@@ -375,6 +383,8 @@ class VirtualClock(Clock):
         self._now = start
         self._due = TimerQueue()
         self._periodic = PeriodicTimerQueue()
+        self._routine = TimerQueue()
+        self._routine_work: dict[RoutineWork, None] = {}  # of the timers in `_routine`
         self._advance_lock = asyncio.Lock()
         self._woken = 0  # timers fired since the last yield to the event loop
 
@@ -399,6 +409,24 @@ class VirtualClock(Clock):
         self._on_timer_added(deadline)
         return self._due.add(deadline, when, callback)
 
+    def call_for_routine_work(self, when: float, callback: Callback, work: RoutineWork) -> Callback:
+        if when > MAX_TIME:
+            return do_nothing
+        deadline = max(round_to_micros(when), self.now())
+        self._on_timer_added(deadline)
+
+        def fire() -> None:
+            self._routine_work.pop(work, None)
+            callback()
+
+        def cancel() -> None:
+            self._routine_work.pop(work, None)
+            cancel_timer()
+
+        self._routine_work[work] = None
+        cancel_timer = self._routine.add(deadline, when, fire)
+        return cancel
+
     def call_periodically(
         self, first: float, period: float, callback: Callback, can_skip: Callable[[], bool]
     ) -> Callback:
@@ -413,10 +441,10 @@ class VirtualClock(Clock):
 
     def get_next_event_time(self) -> float:
         """Return the Unix time of the next timer that is not periodic, or infinity if there is none."""
-        return self._due.get_next_deadline()
+        return min(self._due.get_next_deadline(), self._routine.get_next_deadline())
 
     def _get_next_timer_time(self) -> float:
-        return min(self._due.get_next_deadline(), self._periodic.get_next_deadline())
+        return min(self.get_next_event_time(), self._periodic.get_next_deadline())
 
     def _take_control(self) -> AbstractAsyncContextManager[None]:
         """Return a context in which only the caller moves the clock."""
@@ -467,27 +495,57 @@ class VirtualClock(Clock):
 
     def _fire_next_timers(self, until: float) -> bool:
         """Skip idle time if possible, or else fire the next timer. Return False if none is due by `until`."""
-        horizon = min(until, self._due.get_next_deadline())
+        if self._routine_work and self._skip_routine_work(until):
+            return True
+        return self._skip_heartbeats(min(until, self.get_next_event_time())) or self._fire_next_timer(until)
+
+    def _skip_heartbeats(self, horizon: float) -> bool:
+        """Fire only the last occurrence of the idle periodic timers by `horizon`. Return whether there were any."""
         idle_timers = self._periodic.skip_idle_occurrences(self._now, horizon)
-        if not idle_timers:
-            return self._fire_next_timer(until)
         # Do not yield in between: no request may see the new time with heartbeats from before the skip.
         for _ in range(idle_timers):
-            self._fire_next_timer(horizon)
+            self._fire_periodic_timer(horizon)
+        return idle_timers > 0
+
+    def _skip_routine_work(self, until: float) -> bool:
+        """If the next timer is for routine work, jump over as much of that work as possible. Return whether it did."""
+        first = self._routine.get_next_deadline()
+        if not self._now <= first < self._periodic.get_next_deadline():
+            return False
+        period = max(work.get_period() for work in self._routine_work)
+        horizon = min(until, self._due.get_next_deadline())
+        if horizon - period <= first:
+            return False
+        busy_times = (self._periodic.get_busy_time(), *(work.get_busy_time() for work in self._routine_work))
+        end = round_to_micros(min(horizon, *busy_times) - period)
+        if end <= first:
+            return False
+        while self._skip_heartbeats(end) or self._fire_periodic_timer(end):
+            pass
+        self._now = end
+        for work in self._routine_work:
+            work.skip_until(end)
         return True
 
     def _fire_next_timer(self, until: float) -> bool:
+        if self._fire_periodic_timer(min(until, self.get_next_event_time())):
+            return True
+        is_routine = self._routine.get_next_deadline() < self._due.get_next_deadline()
+        timer = (self._routine if is_routine else self._due).pop_due(until)
+        if timer is not None:
+            self._run_timer(*timer)
+        return timer is not None
+
+    def _fire_periodic_timer(self, until: float) -> bool:
         when = self._periodic.get_next_deadline()
-        if when <= until and when <= self._due.get_next_deadline():
-            callback = self._periodic.pop(self._now)
-        elif timer := self._due.pop_due(until):
-            when, callback = timer
-        else:
-            return False
+        if when <= until:
+            self._run_timer(when, self._periodic.pop(self._now))
+        return when <= until
+
+    def _run_timer(self, when: float, callback: Callback) -> None:
         self._now = max(self._now, when)  # never fire early, or the waiter would reschedule itself
         self._woken += 1
         self.crashes.run_timer(callback)
-        return True
 
     async def _drain(self) -> None:
         """Wait for the work that a timer triggered, or yield to the event loop if there is none."""

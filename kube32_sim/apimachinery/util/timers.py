@@ -8,6 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 from math import inf
+from typing import Protocol
 
 MICROS = 1_000_000  # per second
 SWEEP_THRESHOLD = 256  # cancelled timers to tolerate before compacting the queue
@@ -88,6 +89,19 @@ class TimerQueue:
         self._cancelled = 0
 
 
+class RoutineWork(Protocol):
+    """Work that a virtual clock may skip in idle time, because doing it once at the end has the same result."""
+
+    def get_busy_time(self) -> float:
+        """Return the Unix time of the first work that cannot be skipped, or infinity if there is none."""
+
+    def get_period(self) -> float:
+        """Return the seconds within which all of the routine work happens at least once."""
+
+    def skip_until(self, time: float) -> None:
+        """Account for the work that was due by `time`, which the clock has just reached."""
+
+
 def _to_micros(seconds: float) -> int:
     return int(seconds * MICROS + 0.5)
 
@@ -130,6 +144,11 @@ class PeriodicTimerQueue:
             heapq.heappop(heap)
             self._cancelled -= 1
         return heap[0][0] / MICROS if heap else inf
+
+    def get_busy_time(self) -> float:
+        """Return the time of the next occurrence that cannot be skipped, or infinity if there is none."""
+        times = (due for due, _, timer in self._heap if timer.callback is not None and not timer.can_skip())
+        return min(times, default=inf) / MICROS
 
     def pop(self, now: float) -> Callback:
         """Return the callback that `get_next_deadline` referred to, and schedule its next occurrence after `now`."""

@@ -22,6 +22,9 @@ class EventSink(Protocol):
 
     def record(self, emit: Emit) -> None: ...
 
+    def repeat(self, emit: Emit, times: int, last_seen: float) -> None:
+        """Count further occurrences of a recorded event, the last of them at the Unix time `last_seen`."""
+
 
 async def apply(actions: Iterable[Action], client: Client, recorder: EventSink) -> bool:
     """Apply actions in order, and return whether the controller saw stale state and must reconcile again.

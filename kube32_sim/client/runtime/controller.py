@@ -139,11 +139,14 @@ class ReconcileResult:
     Attributes:
         requeue_at: A Unix time. Every requeue limits how much time a virtual clock can skip, so do not use it to poll.
         requeue_on: A trigger, which stays active until the key's next reconciliation.
+        is_futile: Until an object changes, each requeue would only repeat these Events and the same delay.
+            A virtual clock can skip such requeues.
     """
 
     actions: tuple[Action, ...] = ()
     requeue_at: float | None = None
     requeue_on: Trigger | None = field(default=None, compare=False)
+    is_futile: bool = field(default=False, compare=False)
 
 
 class Lister(Protocol):
@@ -177,6 +180,7 @@ class Informer(Lister, Protocol):
     def subscribe(
         self, resources: Iterable[Resource], listener: Callable[[Event], None], heartbeats: Iterable[Resource] = ()
     ) -> Callable[[], None]: ...
+    def subscribe_to_all(self, listener: Callable[[Event], None]) -> Callable[[], None]: ...
     async def wait_until_complete(self) -> None: ...
     async def prefetch_owned(self, resource: Resource, *uids: str) -> Lister: ...
 
@@ -190,11 +194,14 @@ class Controller(Protocol):
         watches: Resources whose changes trigger reconciliation.
         heartbeats: Watched resources whose heartbeats are passed to `handle_heartbeat`.
         source: Delivers the objects and events instead of the store, for a controller that watches every type.
+        is_housekeeping: No other controller reacts to this one's writes, so a virtual clock may put off its passes
+            until the end of idle time. Such a controller needs an interval.
     """
 
     watches: tuple[Resource, ...]
     heartbeats: tuple[Resource, ...] = ()
     source: Informer | None = None
+    is_housekeeping: bool = False
 
     @abstractmethod
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:

@@ -146,6 +146,10 @@ class StoreLister:
         """
         return self._store.subscribe(listener, map(to_group_resource, resources), map(to_group_resource, heartbeats))
 
+    def subscribe_to_all(self, listener: Callable[[Event], None]) -> Callable[[], None]:
+        """Like `subscribe`, but for every change other than a heartbeat."""
+        return self._store.subscribe(listener)
+
 
 class _PrefetchedLister(StoreLister):
     """A lister that caches the decoded object revisions from `StoreLister.prefetch_owned`."""

@@ -152,6 +152,15 @@ class EventRecorder:
         self._evict_old(now)
         self._enqueue(entry, emit)
 
+    def repeat(self, emit: Emit, times: int, last_seen: float) -> None:
+        """Count further occurrences of a recorded event, the last of them at the Unix time `last_seen`."""
+        key = _build_event_key(emit)
+        if (entry := self._entries.get(key)) is not None:
+            entry.count += times
+            entry.last_seen = last_seen
+            self._entries.move_to_end(key)
+            self._enqueue(entry, emit)
+
     def _evict_old(self, now: float) -> None:
         """Evict expired and excess entries, least recently used first."""
         entries = self._entries

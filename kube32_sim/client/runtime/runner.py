@@ -9,12 +9,12 @@ from __future__ import annotations
 import asyncio
 import logging
 import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 from heapq import heapify, heappop, heappush
-from math import ceil, floor
+from math import ceil, floor, inf
 from typing import Any
 
 from kube32_sim.apimachinery.errors import ApiError
@@ -33,6 +33,7 @@ from kube32_sim.client.runtime.controller import (
     Trigger,
 )
 from kube32_sim.client.runtime.lister import DECODE_BATCH_SIZE, MAX_DECODE_ROUNDS, Event, to_group_resource
+from kube32_sim.client.runtime.retries import FutileRetries
 from kube32_sim.storage.gc_pause import pause_gc
 from kube32_sim.storage.interface import StoreUnavailableError
 
@@ -45,8 +46,6 @@ SLOW_RECONCILE_SECONDS = 0.005
 SLOW_RECONCILE_PAUSE_FACTOR = 3
 MAX_PAUSE_SECONDS = 3.0  # A reconciliation also seems slow if the process was suspended during it.
 INITIAL_BACKOFF, MAX_BACKOFF = 0.01, 60.0  # seconds; doubles after each failure of a key
-LONG_FAILURE_COUNT = 72  # consecutive failures of a key in about an hour
-QUOTA_RETRY_PERIOD = 30 * MAX_BACKOFF  # short enough to keep the Event that reports the failure alive
 QUOTED_NAME = re.compile('"[^"]*"')  # ignored when comparing errors, as generated names differ on every attempt
 CLOCK_JUMP_THRESHOLD = 0.5  # seconds; a larger backward jump invalidates all due times
 INTERVAL_EPSILON = 1e-5  # rounding tolerance, as a fraction of the interval
@@ -75,6 +74,9 @@ class DelayingQueue:
             heappop(heap)
         return heap[0][0] if heap else None
 
+    def get_next_due_time_except(self, keys: Container[str]) -> float:
+        return min((when for key, when in self._due_times.items() if key not in keys), default=inf)
+
     def expedite_all(self, now: float) -> None:
         """Make all keys due immediately."""
         for key, when in tuple(self._due_times.items()):
@@ -93,7 +95,7 @@ class ControllerRunner:
     """The work queue and reconcile loop of one controller.
 
     Passes are aligned to multiples of `interval` seconds from the start. If `interval` is None, a pass runs as soon as
-    something changes.
+    something changes. The runner is the clock's `RoutineWork` for futile retries and for housekeeping.
     """
 
     def __init__(
@@ -112,7 +114,7 @@ class ControllerRunner:
         self._controller = controller
         self._informer = informer
         self._client = client
-        self._recorder = recorder
+        self._retries = FutileRetries(informer, recorder)
         self._clock = clock
         self._interval = interval
         self._sweep = controller.sweep if isinstance(controller, SweepingController) else None
@@ -182,6 +184,29 @@ class ControllerRunner:
             self._task = None
         while self._cancel_triggers:
             self._cancel_triggers.popitem()[1]()
+        self._retries.stop()
+
+    def get_busy_time(self) -> float:
+        if self._controller.is_housekeeping:
+            return inf
+        if self._dirty_since is not None:
+            return self._dirty_since
+        attempts = self._retries.attempts
+        deadline = min((attempt.deadline for attempt in attempts.values()), default=inf)
+        return min(deadline, self._queue.get_next_due_time_except(attempts))
+
+    def get_period(self) -> float:
+        if self._controller.is_housekeeping:
+            return 2 * (self._interval or 0.0)  # The writes of one pass cause another.
+        return max((attempt.period for attempt in self._retries.attempts.values()), default=0.0)
+
+    def skip_until(self, time: float) -> None:
+        for key, due in self._retries.skip_until(time):
+            self._queue.set(key, due)
+        if self._interval is not None:
+            # This also keeps expiry from deleting an Event before its skipped occurrences have been written.
+            self._last_pass = floor(self._compute_intervals_since_start(time) + INTERVAL_EPSILON)
+        self._signal.set()
 
     def _mark_keys_dirty(self, event: Event) -> None:
         """Mark the keys that a store event affects as dirty, and request a reconciliation pass.
@@ -244,7 +269,9 @@ class ControllerRunner:
 
     async def _wait_until_due(self) -> None:
         while (when := self._compute_next_pass_time()) is None or when > self._clock.now():
-            if when is not None:
+            if when is not None and (self._retries.attempts or self._controller.is_housekeeping):
+                self._cancel_timer = self._clock.call_for_routine_work(when, self._signal.set, self)
+            elif when is not None:
                 self._cancel_timer = self._clock.call_at(when, self._signal.set)
             try:
                 await self._signal.wait()
@@ -320,6 +347,7 @@ class ControllerRunner:
         self._metrics.adds += 1
         result = ReconcileResult()
         done = False
+        self._retries.begin_attempt(key)
         try:
             await self._prepare(key)
             owned = self._controller.get_prefetch_target(key, self._informer)
@@ -334,15 +362,16 @@ class ControllerRunner:
             if (duration := self._clock.monotonic() - before) > SLOW_RECONCILE_SECONDS:
                 self._paused_until = before + duration + min(duration * SLOW_RECONCILE_PAUSE_FACTOR, MAX_PAUSE_SECONDS)
             # Lazy, so that each creation sees the objects that the earlier ones added.
-            stale = await apply(map(self._enforce_object_limit, result.actions), self._client, self._recorder)
+            stale = await apply(map(self._enforce_object_limit, result.actions), self._client, self._retries)
             done = True
         except ApiError as error:
             silent = _is_expected_error(error) or not self._record_error(key, error.message)
             log.log(logging.DEBUG if silent else logging.WARNING, "%s: %s: %s", self._name, key, error.message)
-            self._requeue_with_backoff(key, now, result.requeue_at)
-            is_waiting_only = result.requeue_at is None and result.requeue_on is None
-            if is_waiting_only and self._failures[key] >= LONG_FAILURE_COUNT and "exceeded quota: " in error.message:
-                self._wait_for_quota_change(key, now)
+            backoff = self._requeue_with_backoff(key, now, result.requeue_at)
+            if backoff == MAX_BACKOFF and _is_rejected_by_stored_objects(error):
+                self._mark_futile(key, now, backoff, deadline=result.requeue_at)
+                if "exceeded quota: " in error.message and key not in self._cancel_triggers:
+                    self._retry_when_quota_changes(key)
         except Exception as error:
             level = logging.ERROR if self._record_error(key, repr(error)) else logging.DEBUG
             log.log(level, "%s: failed to reconcile %s", self._name, key, exc_info=True)
@@ -356,6 +385,8 @@ class ControllerRunner:
             else:
                 # Always delay a requeue. A controller that is never idle would stall the virtual clock.
                 self._queue.set(key, max(due, now + INITIAL_BACKOFF))
+                if result.is_futile and not stale:
+                    self._mark_futile(key, now, due - now)
         finally:
             self._metrics.record(result.actions, stopwatch() - started, done=done)
 
@@ -399,23 +430,30 @@ class ControllerRunner:
         )
         return replace(action, rejection=rejection)
 
-    def _requeue_with_backoff(self, key: str, now: float, due: float | None = None) -> None:
-        """Requeue a failed key with exponential backoff, but no later than the requested `due` time."""
+    def _requeue_with_backoff(self, key: str, now: float, due: float | None = None) -> float:
+        """Requeue a failed key with exponential backoff, but no later than `due`. Return the backoff."""
         failures = self._failures[key] = self._failures.get(key, 0) + 1
         self._metrics.retries += 1
-        when = now + min(INITIAL_BACKOFF * 2.0 ** min(failures - 1, 20), MAX_BACKOFF)
-        self._queue.set(key, when if due is None else min(when, max(due, now + INITIAL_BACKOFF)))
+        backoff = min(INITIAL_BACKOFF * 2.0 ** min(failures - 1, 20), MAX_BACKOFF)
+        self._queue.set(key, now + backoff if due is None else min(now + backoff, max(due, now + INITIAL_BACKOFF)))
+        return backoff
 
-    def _wait_for_quota_change(self, key: str, failed_at: float) -> None:
-        """Omit most retries of a key until a quota or its usage changes, so that the clock can skip idle time."""
+    def _mark_futile(self, key: str, now: float, delay: float, deadline: float | None = None) -> None:
+        # A retry waits for the next pass.
+        period = delay if self._interval is None else ceil(delay / self._interval - INTERVAL_EPSILON) * self._interval
+        self._retries.mark_attempt_futile(key, now, period, inf if deadline is None else deadline)
 
-        def resume_retries(_: Event) -> None:
-            omitted = (self._clock.now() - failed_at) // MAX_BACKOFF
-            self._queue.set(key, failed_at + (omitted + 1) * MAX_BACKOFF)
-            self._signal.set()
+    def _retry_when_quota_changes(self, key: str) -> None:
+        def on_change(event: Event) -> None:
+            if key.startswith(f"{event.stored.namespace}/"):
+                self._on_trigger(key)
 
-        self._queue.set(key, failed_at + QUOTA_RETRY_PERIOD)
-        self._cancel_triggers[key] = self._informer.subscribe([QUOTAS], resume_retries)
+        self._cancel_triggers[key] = self._informer.subscribe([QUOTAS], on_change)
+
+
+def _is_rejected_by_stored_objects(error: ApiError) -> bool:
+    """Return whether a request fails until an object changes, such as a quota. A webhook may change its mind."""
+    return error.reason in ("Forbidden", "Invalid") and "admission webhook" not in error.message
 
 
 def _is_expected_error(error: ApiError) -> bool:

@@ -368,8 +368,8 @@ class ConditionWaiter:
         seconds = default if timeout is None else to_seconds(timeout)
         until = clock.now() + seconds
         await self._cluster.settle()
-        # The condition can depend on a heartbeat only if it is about one of these resources.
-        driver = ClockDriver(self._cluster, skip_idle=self._target.resource not in (NODES, LEASES, CLOCKS))
+        # The condition can depend on a heartbeat or a futile retry only if it is about one of these resources.
+        driver = ClockDriver(self._cluster, skip_idle=self._target.resource not in (NODES, LEASES, EVENTS, CLOCKS))
         while True:
             objects = await self._fetch()
             if self._is_met(objects):

@@ -12,14 +12,15 @@ import pytest
 from kube32_controllers.upstream.autoscaler.controller import AutoscalerController
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.quantity import parse_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import EPOCH, parse_time
 from kube32_sim.apis.sim.annotations import CPU_USAGE, FAULT
-from kube32_sim.client import AUTOSCALERS, DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, Resource
+from kube32_sim.client import AUTOSCALERS, DEPLOYMENTS, EVENTS, JOBS, LEASES, NODES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.admission_retry import AdmissionRetries
 from kube32_sim.storage.objects import Event
-from tests.support.objects import container, deployment, pod, pod_spec
+from tests.support.objects import container, deployment, job, pod, pod_spec
 from tests.support.policies import binding, policy
 from tests.support.seeds import seeds
 
@@ -42,6 +43,10 @@ def build_web(replicas: int) -> JsonObject:
     return web
 
 
+def build_job(**spec: int) -> JsonObject:
+    return job("work", {"spec": pod_spec(restartPolicy="Never")}, **spec)
+
+
 def build_autoscaler() -> JsonObject:
     target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}
     return {"metadata": {"name": "web"}, "spec": {"scaleTargetRef": target, "maxReplicas": 6}}
@@ -52,7 +57,7 @@ async def list_node_names(cluster: Cluster) -> list[str]:
 
 
 class Scenario:
-    """Random changes and advances, with a transcript of every write other than heartbeats and of the states between."""
+    """Random changes and advances, with a transcript of the states and of every write that is never skipped."""
 
     def __init__(self, cluster: Cluster, seed: int, nodes: list[str], *, skips: bool) -> None:
         self.cluster = cluster
@@ -106,7 +111,7 @@ class Scenario:
     async def create_pod(self) -> None:
         self.pods += 1
         annotations = {"sim.kube32.io/run-seconds": str(self.rng.randrange(1, 400))}
-        memory = self.rng.choice(("0", "16Ki", "200Ki"))
+        memory = self.rng.choice(("0", "16Ki", "200Ki", "1Ti"))
         spec = {
             "restartPolicy": self.rng.choice(("Never", "Always")),
             "containers": [container(resources={"requests": {"memory": memory}})],
@@ -133,10 +138,12 @@ class Scenario:
             pass
 
     def record_write(self, event: Event) -> None:
+        if event.stored.group_resource == EVENTS.group_resource and event.type != "ADDED":
+            return  # Repeats are merged and expiry is put off, which `record_state` must not reveal.
         self.transcript.append(f"{event.time:.6f} {event.type} {event.stored.key} {event.stored.raw.decode()}")
 
     def record_state(self) -> None:
-        for resource in (NODES, LEASES):
+        for resource in (NODES, LEASES, EVENTS):
             self.transcript += [item.raw.decode() for item in self.cluster.store.list(resource[::2])]
 
     async def create_objects(self) -> None:
@@ -144,8 +151,8 @@ class Scenario:
         rules = [{"apiGroups": ["*"], "apiVersions": ["*"], "operations": ["*"], "resources": ["leases"]}]
         await self.client.create(POLICIES, "", policy("false", rules=rules))
         if self.cluster.options.profile == "kubernetes":
-            job = {"spec": {"template": {"spec": pod_spec(restartPolicy="Never")}}}
-            cron_job = {"metadata": {"name": "cron"}, "spec": {"schedule": "*/7 * * * *", "jobTemplate": job}}
+            template = {"spec": {"template": {"spec": pod_spec(restartPolicy="Never")}}}
+            cron_job = {"metadata": {"name": "cron"}, "spec": {"schedule": "*/7 * * * *", "jobTemplate": template}}
             await self.client.create(CRON_JOBS, "default", cron_job)
         if self.cluster.options.profile == "kubernetes" and self.rng.random() < 0.4:  # It leaves little idle time.
             await self.client.create(AUTOSCALERS, "default", build_autoscaler())
@@ -270,37 +277,99 @@ async def test_paused_autoscaler_scales_at_the_same_times_as_a_polling_one(monke
     assert {1, 2, 6} <= {count for _, count in paused}
 
 
-@pytest.mark.parametrize("profile", PROFILES)
-async def test_unschedulable_pod_keeps_its_event_but_leaves_time_idle(profile: str) -> None:
+async def list_warnings(cluster: Cluster) -> list[JsonObject]:
+    return (await cluster.client.list(EVENTS, "default", field_selector="type=Warning")).items
+
+
+async def create_quota_for_no_pods(cluster: Cluster) -> None:
+    await cluster.client.create(QUOTAS, "default", {"metadata": {"name": "q"}, "spec": {"hard": {"pods": "0"}}})
+
+
+@pytest.mark.parametrize(("profile", "period"), [("kube32", 10), ("kubernetes", 300)])
+async def test_month_with_unschedulable_pod_counts_every_retry_in_few_writes(profile: str, period: int) -> None:
     async with Cluster(profile=profile, clock="virtual") as cluster:
         await cluster.client.create(PODS, "default", pod("p", spec={"nodeSelector": {"disk": "ssd"}}))
-        await cluster.advance("3h")
-        before = cluster.store.revision
-        await cluster.advance("24h5m")
-        assert cluster.store.revision - before < 1000
-        (event,) = (await cluster.client.list(EVENTS, "default")).items
-        assert parse_time(event["firstTimestamp"]) < cluster.clock.now() - 86400
+        await cluster.advance("10m")
+        (before,) = await list_warnings(cluster)
+        revision = cluster.store.revision
+        await cluster.advance(MONTH)
+        assert cluster.store.revision - revision < 200
+        (after,) = await list_warnings(cluster)
+        assert after["metadata"]["uid"] == before["metadata"]["uid"]
+        assert after["firstTimestamp"] == before["firstTimestamp"]
+        assert after["count"] == before["count"] + MONTH // period
+        assert parse_time(after["lastTimestamp"]) == parse_time(before["lastTimestamp"]) + MONTH
 
         name = (await list_node_names(cluster))[-1]
         await cluster.client.patch(NODES, "", name, {"metadata": {"labels": {"disk": "ssd"}}})
         await cluster.advance("1s")
         assert (await cluster.client.get(PODS, "default", "p"))["spec"]["nodeName"] == name
+        await cluster.advance("61m")
+        assert await list_warnings(cluster) == []
+
+
+async def test_skip_expires_only_the_events_that_do_not_repeat() -> None:
+    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
+        await cluster.client.create(PODS, "default", pod("runs"))
+        for number in range(40):  # more than the recorder writes without yielding
+            await cluster.client.create(PODS, "default", pod(f"p-{number}", spec={"nodeSelector": {"disk": "ssd"}}))
+            await cluster.advance(1)
+        before = {event["metadata"]["uid"] for event in await list_warnings(cluster)}
+        await cluster.advance(MONTH)
+        assert {event["metadata"]["uid"] for event in (await cluster.client.list(EVENTS, "default")).items} == before
+        assert len(before) == 40
+
+
+@pytest.mark.sample(3)
+@pytest.mark.parametrize("profile", PROFILES)
+@pytest.mark.parametrize("resource", [DEPLOYMENTS, JOBS], ids=["deployment", "job"])
+async def test_month_over_quota_counts_every_retry_in_few_writes(profile: str, resource: Resource) -> None:
+    async with Cluster(profile=profile, clock="virtual") as cluster:
+        await create_quota_for_no_pods(cluster)
+        await cluster.client.create(resource, "default", build_web(1) if resource == DEPLOYMENTS else build_job())
+        await cluster.advance(MONTH)
+        assert cluster.store.revision < 1000
+        warnings = await list_warnings(cluster)
+        assert {event["reason"] for event in warnings} == {"FailedCreate"}
+        assert sum(event["count"] for event in warnings) == pytest.approx(MONTH / 60, abs=20)
+        assert max(parse_time(event["lastTimestamp"]) for event in warnings) >= cluster.clock.now() - 61
+
+        await cluster.client.patch(QUOTAS, "default", "q", {"spec": {"hard": {"pods": "1"}}})
+        await cluster.advance("2s")
+        assert len((await cluster.client.list(PODS, "default")).items) == 1
 
 
 @pytest.mark.parametrize("profile", PROFILES)
-async def test_workload_over_its_quota_keeps_its_event_but_leaves_time_idle(profile: str) -> None:
-    async with Cluster(profile=profile, clock="virtual") as cluster:
-        await cluster.client.create(QUOTAS, "default", {"metadata": {"name": "q"}, "spec": {"hard": {"pods": "0"}}})
-        await cluster.client.create(DEPLOYMENTS, "default", build_web(1))
-        await cluster.advance("2h")
-        before = cluster.store.revision
-        await cluster.advance("5h5m")
-        assert cluster.store.revision - before < 300
-        assert {event["reason"] for event in (await cluster.client.list(EVENTS, "default")).items} == {"FailedCreate"}
+@pytest.mark.parametrize("obstacle", ["room", "quota"])
+async def test_pod_starts_when_its_obstacle_disappears_in_the_middle_of_an_advance(profile: str, obstacle: str) -> None:
+    async with Cluster(profile=profile, clock="virtual", nodes=1) as cluster:
+        (node,) = (await cluster.client.list(NODES)).items
+        memory = parse_value(node["status"]["allocatable"]["memory"]) * 2 // 3 if obstacle == "room" else 1024
+        containers = [container(resources={"requests": {"memory": str(memory)}})]
+        if obstacle == "quota":
+            await cluster.client.create(QUOTAS, "default", {"metadata": {"name": "q"}, "spec": {"hard": {"pods": "1"}}})
+        ends_after = 10 * 86400 + 7
+        spec = {"restartPolicy": "Never", "containers": containers}
+        annotations = {"sim.kube32.io/run-seconds": str(ends_after)}
+        await cluster.client.create(PODS, "default", pod("first", spec=spec, annotations=annotations))
+        await cluster.advance("5s")
+        web = build_web(1)
+        web["spec"]["template"]["spec"]["containers"] = containers
+        await cluster.client.create(DEPLOYMENTS, "default", web)
+        await cluster.advance(MONTH)
+        (second,) = (await cluster.client.list(PODS, "default", label_selector="app=web")).items
+        started = parse_time(second["status"]["containerStatuses"][0]["state"]["running"]["startedAt"])
+        assert 0 <= started - (EPOCH + ends_after) <= 3
 
-        await cluster.client.patch(QUOTAS, "default", "q", {"spec": {"hard": {"pods": "1"}}})
-        await cluster.advance("61s")
-        assert len((await cluster.client.list(PODS, "default")).items) == 1
+
+async def test_job_over_its_quota_fails_at_its_deadline() -> None:
+    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
+        await create_quota_for_no_pods(cluster)
+        await cluster.client.create(JOBS, "default", build_job(activeDeadlineSeconds=86400))
+        await cluster.advance(MONTH)
+        conditions = (await cluster.client.get(JOBS, "default", "work"))["status"]["conditions"]
+        assert parse_time(conditions[-1]["lastTransitionTime"]) == pytest.approx(EPOCH + 86400, abs=2)
+        assert cluster.store.revision < 1000
 
 
 async def start_pod_after_config_map(profile: str, spec: JsonObject) -> tuple[JsonObject, int]:

@@ -415,6 +415,9 @@ class ClusterCopy:
     def record(self, emit: Emit) -> None:
         self.experiment.log.record(emit)
 
+    def repeat(self, emit: Emit, times: int, last_seen: float) -> None:
+        """Do nothing, because a preview does not count Events."""
+
     def _observe_attempt(self, pod: JsonObject, info: PodInfo) -> None:
         self.experiment.log.observe_attempt(pod, info)
 

@@ -43,6 +43,9 @@ class FakeClient:
     def record(self, emit):
         self.calls.append(("event", emit.reason, emit.message))
 
+    def repeat(self, emit, times, last_seen):
+        self.calls.append(("repeat", emit.reason, times))
+
 
 class FakeController(Controller):
     """Controller that records (elapsed seconds, key) and delegates to `handler`."""
