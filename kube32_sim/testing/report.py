@@ -13,7 +13,7 @@ from kube32_sim.cluster.sync.wait import (
     RunningCluster,
     describe_skipped_commands,
     format_event,
-    format_pod,
+    format_pod_problems,
     format_section,
     get_event_time,
 )
@@ -45,9 +45,7 @@ async def describe_cluster(cluster: RunningCluster, first_request: int) -> list[
     if activity := _find_wait_on_frozen_clock(cluster, requests):
         lines.append(f"  hint: {FROZEN_CLOCK_HINT.format(activity=activity)}")
     lines += [f"  hint: {hint}" for hint in collect_hints(cluster.registry.store, unready, cluster.options.profile)]
-    lines += format_section(
-        "pods that are not ready", [f"{pod['metadata']['namespace']}/{format_pod(pod)}" for pod in unready]
-    )
+    lines += format_pod_problems(cluster.registry, pods)
     lines += format_section(
         "warning events", [format_event(event) for event in sorted(events, key=get_event_time)], last=True
     )

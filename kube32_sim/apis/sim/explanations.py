@@ -71,8 +71,10 @@ def _build_status_schema() -> JsonObject:
             "object": describe_sim_ref("ExplainedObject", "The workload or node that is explained."),
             "summary": describe_string("One-sentence summary of the current state."),
             "problems": describe_string_array(
-                "Pods on unreachable nodes. For a workload or node, also its unhealthy conditions, unready pods by "
-                "reason, and warning Events."
+                "Why pods fail or are not ready. For a workload or node, also its bad conditions and warning Events."
+            ),
+            "logs": describe_sim_ref_array(
+                "ExplainedLog", "The end of each failed container's log that the caller may read."
             ),
             "hints": describe_string_array("Remedies, such as for a pod that is larger than any board."),
             "causes": describe_sim_ref_array("ExplainedCause", "The chain of causes, in chronological order."),
@@ -105,6 +107,11 @@ def build_definitions() -> dict[str, JsonObject]:
         "name": describe_string("Name of the node."),
         "reason": describe_string("Why the pod does not fit on this node."),
     }
+    log = {
+        "pod": describe_string("Name of the pod."),
+        "container": describe_string("Name of the container."),
+        "lines": describe_string_array("The last lines of the run that failed, with control characters escaped."),
+    }
     return {
         "Explanation": build_kind_schema(
             "Explanation",
@@ -119,6 +126,7 @@ def build_definitions() -> dict[str, JsonObject]:
         "ExplainedPod": describe_object("A reference to a pod.", _IDENTITY),
         "ExplainedState": describe_object("The state of a pod.", state),
         "ExplainedContainer": _build_container_schema(),
+        "ExplainedLog": describe_object("The end of a container's log.", log),
         "ExplainedCause": _build_cause_schema(),
         "ExplainedObject": describe_object(
             "A reference to an object.", {"kind": describe_string("Kind of the object."), **_IDENTITY}

@@ -1,4 +1,4 @@
-"""Implement `kube32-sim why`, which prints the causes of an object's state, oldest first."""
+"""Implement `kube32-sim why`, which prints an object's problems and then the causes of its state, oldest first."""
 
 from __future__ import annotations
 
@@ -70,13 +70,16 @@ def _render(explanation: JsonObject, output: str) -> str:
     causes = status.get("causes", [])
     location = f" in {target['namespace']}" if target.get("namespace") else ""
     lines = [f"{target.get('kind', 'Pod').lower()}/{target['name']}{location}: {status.get('summary', '')}", ""]
+    if problems := status.get("problems"):
+        lines += ["Problems:", *(f"     {problem}" for problem in problems), ""]
+    for log in status.get("logs", []):
+        lines.append(f"Last log lines of container {log['container']} in pod {log['pod']}:")
+        lines += [*(f"     {line}" for line in log["lines"]), ""]
     now = parse_time(status["now"])
     lines += [line for number, cause in enumerate(causes) for line in _format_cause(number, cause, target["uid"], now)]
     lines += _format_node_reasons(status)
     if containers := status.get("containers"):
         lines += ["", *(f"Container {container['name']}: {container['message']}." for container in containers)]
-    if problems := status.get("problems"):
-        lines += ["", "Problems:", *(f"     {problem}" for problem in problems)]
     lines += [f"Hint: {hint}." for hint in status.get("hints", [])]
     lines += [f"Note: {note}." for note in status.get("notes", [])]
     return "\n".join(map(escape_unprintable, lines)) + "\n"

@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.meta import get_conditions
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import IDLE_POLL_SECONDS, Clock, RealClock, VirtualClock, format_rfc3339
 from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
+from kube32_sim.apimachinery.util.terminal import escape_unprintable
 from kube32_sim.apimachinery.util.ticking_clock import TickingClock
 from kube32_sim.apis.apiextensions.jsonpath import JSONPath, JSONPathError
 from kube32_sim.apiserver.loopback import LocalClient
@@ -23,6 +24,7 @@ from kube32_sim.client.references import Reference
 from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.faults.resource import FaultScenarioResource
 from kube32_sim.features.replay.request_log import RequestLog
+from kube32_sim.features.why.diagnosis import PodDiagnoser
 from kube32_sim.kubelet.admission import is_wasm_container
 from kube32_sim.kubelet.runtime.exec import ContainerExecutor
 from kube32_sim.kubelet.runtime.explain import explain_containers
@@ -196,25 +198,18 @@ def format_condition(condition: Mapping[str, Any]) -> str:
     return f"{condition.get('type')}={condition.get('status')}" + (f" ({reason})" if reason else "")
 
 
-def format_pod(pod: JsonObject) -> str:
-    """Summarize a pod on one line, such as `web-7d4c Pending: 0/2 nodes are available: …`."""
-    status = pod.get("status") or {}
-    text = f"{pod['metadata']['name']} {status.get('phase', 'Pending')}"
-    node = (pod.get("spec") or {}).get("nodeName")
-    if node:
-        text += f" on {node}"
-    reasons = [status.get("message") or status.get("reason")]
-    reasons += [item.get("message") for item in status.get("conditions") or () if item.get("status") == "False"]
-    reasons += [_format_container_reason(item) for item in status.get("containerStatuses") or ()]
-    unique = list(dict.fromkeys(item for item in reasons if item))
-    return f"{text}: {'; '.join(unique)}" if unique else text
-
-
-def _format_container_reason(container: JsonObject) -> str:
-    state = container.get("state") or {}
-    details = state.get("waiting") or state.get("terminated") or {}
-    text = ": ".join(part for part in (details.get("reason"), details.get("message")) if part)
-    return f"{text} (exit code {details['exitCode']})" if details.get("exitCode") else text
+def format_pod_problems(registry: Registry, pods: Sequence[JsonObject]) -> Iterable[str]:
+    """Yield a section for each namespace in which some of the pods fail or are not ready, with their last log lines."""
+    diagnoser = PodDiagnoser(registry)
+    for namespace in sorted({pod["metadata"]["namespace"] for pod in pods}):
+        problems = diagnoser.diagnose(pod for pod in pods if pod["metadata"]["namespace"] == namespace)
+        if problems:
+            yield f"  pods that are not ready or have restarted, in namespace {namespace}:"
+        for problem in problems[:MAX_LINES]:
+            yield f"    {problem.describe()}"
+            yield from (f"      | {line}" for line in problem.log)
+        if len(problems) > MAX_LINES:
+            yield f"    and {len(problems) - MAX_LINES} more"
 
 
 def get_event_time(event: JsonObject) -> str:
@@ -236,7 +231,7 @@ def format_section(title: str, lines: Sequence[str], last: bool = False) -> Iter
         return
     yield f"  {title}:"
     visible = lines[-MAX_LINES:] if last else lines[:MAX_LINES]
-    yield from (f"    {line}" for line in visible)
+    yield from (f"    {escape_unprintable(line)}" for line in visible)
     if len(lines) > len(visible):
         yield f"    and {len(lines) - len(visible)} {'earlier' if last else 'more'}"
 
@@ -432,8 +427,8 @@ class ConditionWaiter:
             lines.append(f"  status: {status}")
         lines += format_section("conditions", [format_condition(condition) for condition in get_conditions(obj)])
         pods = await self._list_owned_pods(obj)
-        lines += format_section("pods", [format_pod(pod) for pod in pods])
         subjects = [obj] if self._target.resource == PODS else pods
+        lines += format_pod_problems(self._cluster.registry, subjects)
         hints = collect_hints(self._cluster.registry.store, subjects, self._cluster.options.profile)
         lines += [f"  hint: {hint}" for hint in hints]
         uids = {obj["metadata"]["uid"], *(pod["metadata"]["uid"] for pod in pods)}

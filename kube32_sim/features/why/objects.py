@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_na
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names, pluralize
 from kube32_sim.apis.core.node_state import get_node_type_name, has_simulated_kubelet, reports_free_resources
-from kube32_sim.apis.core.pod.state import is_finished, is_ready
+from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.apis.kube32 import modules
 from kube32_sim.apis.printers.helpers import get_condition_status
 from kube32_sim.apis.sim.annotations import FAULT, parse_fault
@@ -93,19 +93,6 @@ def describe_missing_heartbeat(node: JsonObject) -> list[str]:
     return ["renewing the Lease does not make a node Ready again; its kubelet must also report Ready=True"]
 
 
-def describe_pods(pods: Iterable[JsonObject]) -> list[str]:
-    """Return a line for each reason why pods are not ready, with the most common reason first."""
-    names_by_reason: dict[str, list[str]] = {}
-    for pod in pods:
-        if not is_ready(pod) and pod["status"].get("phase") != "Succeeded":
-            names_by_reason.setdefault(_describe_unready_pod(pod), []).append(get_name(pod))
-    groups = sorted(names_by_reason.items(), key=lambda group: -len(group[1]))
-    lines = [f"{format_noun_and_names('pod', names)}: {reason}" for reason, names in groups[:MAX_PROBLEMS]]
-    if omitted := sum(len(names) for _, names in groups[MAX_PROBLEMS:]):
-        lines.append(f"{pluralize(omitted, 'more pod')} not ready for other reasons")
-    return lines
-
-
 def describe_unreachable_pods(store: Store, pods: Iterable[JsonObject]) -> list[str]:
     """Return a line for each unreachable node that has unfinished pods. In kube32, such pods still count as ready."""
     names_by_node: dict[str, list[str]] = {}
@@ -152,32 +139,6 @@ def _is_unreachable(node: JsonObject) -> bool:
 
 def _is_simulated_board(node: JsonObject) -> bool:
     return has_simulated_kubelet(node) and reports_free_resources(node)
-
-
-def _describe_unready_pod(pod: JsonObject) -> str:
-    status = pod["status"]
-    phase = status.get("phase", "Pending")
-    if "deletionTimestamp" in pod["metadata"] and not is_finished(pod):
-        return "being deleted"
-    if status.get("reason"):
-        return _join(phase, status["reason"], status.get("message"))
-    for container in (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())):
-        state = container.get("state") or {}
-        subject = f"container {container.get('name')}"
-        if waiting := state.get("waiting"):
-            last = (container.get("lastState") or {}).get("terminated")
-            detail = f"last {_describe_exit(last)}" if last else waiting.get("message")
-            return _join(phase, f"{subject} is waiting", waiting.get("reason"), detail)
-        if (state.get("terminated") or {}).get("exitCode"):
-            return _join(phase, f"{subject} {_describe_exit(state['terminated'])}")
-    for condition in get_conditions(pod):
-        if condition.get("status") != "True" and condition.get("message"):
-            return _join(phase, condition["message"])
-    return f"{phase}, not ready"
-
-
-def _describe_exit(terminated: JsonObject) -> str:
-    return _join(f"exited with code {terminated.get('exitCode')}", terminated.get("reason"), terminated.get("message"))
 
 
 def _join(*parts: str | None) -> str:

@@ -11,13 +11,13 @@ from typing import Any, Protocol
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.group_resources import EVENTS, NODES, PODS
-from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.causes import ObjectRef, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, format_rfc3339_micro, parse_optional_time
+from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis.core.node_state import has_simulated_kubelet
-from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES
+from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES, is_ready
 from kube32_sim.apis.sim import API_VERSION, GROUP
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
@@ -25,6 +25,7 @@ from kube32_sim.apiserver.registry.virtual_resources import authorize_read
 from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.why import claims, objects
 from kube32_sim.features.why.causal_chain import EVENT, OBJECT, CausalLink, build_causal_chain
+from kube32_sim.features.why.diagnosis import PodDiagnoser, Problem
 from kube32_sim.features.why.journal import CREATED, Journal
 from kube32_sim.features.why.journal_index import RESOURCE_BY_KIND, JournalIndex
 from kube32_sim.kubelet.runtime.explain import explain_containers
@@ -114,7 +115,6 @@ def merge_chains(inferred: Sequence[CausalLink], recorded: Sequence[CausalLink])
 
 KIND = "Explanation"
 MAX_NODES = 200  # nodes listed for a pending pod
-_AWAITED = {"FailedAttachVolume": "volumes", "FailedMount": "volumes", "FailedPrepareDynamicResources": "devices"}
 MAX_SUGGESTIONS, MAX_COMPARED_NAMES = 3, 2000  # for "did you mean"; fuzzy matching is slow
 
 
@@ -208,15 +208,18 @@ class ExplanationResource:
     def _add_problems(self, status: JsonObject, user: User, target: ObjectRef, stored: StoredObject) -> None:
         """Add what is wrong with an object, using only the pods, Events and nodes that the user may list."""
         store = self._registry.store
-        status["problems"] = list(objects.describe_conditions(target.kind, stored.get_object()))
+        status["problems"] = []
         status["hints"] = objects.describe_missing_heartbeat(stored.get_object()) if target.kind == "Node" else []
         if self._may_list(user, "pods", target.namespace):
             pods = objects.list_pods(store, target.kind, stored)
-            status["problems"] += objects.describe_pods(pods) + self._describe_claims(user, target.namespace, pods)
+            # That a pod has restarted and recovered says nothing about its node.
+            self._add_diagnosis(status, user, [pod for pod in pods if target.kind != "Node" or not is_ready(pod)])
+            status["problems"] += self._describe_claims(user, target.namespace, pods)
             if self._may_list(user, "nodes"):
                 self._add_node_findings(status, pods)
         else:
             status["notes"].append("the state of the pods requires permission to list pods")
+        status["problems"] += objects.describe_conditions(target.kind, stored.get_object())
         namespace = target.namespace or "default"
         if self._may_list(user, "events", namespace):
             # A ReplicaSet records why it cannot create a Deployment's pods. Node Events may lack the node's UID.
@@ -227,6 +230,25 @@ class ExplanationResource:
                 if event.get_field_value("involvedObject.uid") in uids or _is_event_about(event, target.kind, stored)
             ]
             status["problems"] += objects.describe_events(events)
+
+    def _add_diagnosis(self, status: JsonObject, user: User, pods: Sequence[JsonObject]) -> list[Problem]:
+        """Add the problems of some pods and the logs that go with them, and return the problems."""
+        diagnoser = PodDiagnoser(self._registry, user)
+        problems = diagnoser.diagnose(pods)
+        shown = problems[: objects.MAX_PROBLEMS]
+        status["problems"] += [problem.message if "pod" in status else problem.describe() for problem in shown]
+        if omitted := len(problems) - len(shown):
+            status["problems"].append(f"and {pluralize(omitted, 'more problem')} with pods")
+        status["logs"] = [
+            {"pod": problem.pod, "container": problem.container, "lines": problem.log}
+            for problem in shown
+            if problem.log
+        ]
+        if diagnoser.missing_permissions:
+            status["notes"].append(
+                f"details require permission to {' and '.join(sorted(diagnoser.missing_permissions))}"
+            )
+        return problems
 
     def _add_node_findings(self, status: JsonObject, pods: Sequence[JsonObject]) -> None:
         """Add what the nodes reveal about some pods. The user must be allowed to list nodes."""
@@ -256,16 +278,21 @@ class ExplanationResource:
             status["nodes"] = nodes
         if omitted:
             status["nodesLeftOut"] = omitted
-        if pod is not None and (containers := self._explain_containers(pod)):
-            status["containers"] = containers
         notices += self._build_notices(pod)
-        if pod is not None and pod["spec"].get("nodeName") and get_nested(pod, "status.phase") == "Pending":
-            notices += self._describe_setup_failure(pod_ref, pod)
         if not may_list and pod is not None and self._is_pending(pod):
             notices.append("per-node results require permission to list nodes")
         status["notes"] = notices
         status["problems"] = []
         status["hints"] = []
+        if pod is not None and pod["spec"].get("nodeName"):
+            problems = self._add_diagnosis(status, request.user, [pod])
+            if problems and problems[0].reason and "deletionTimestamp" not in pod["metadata"]:
+                status["summary"] += f" ({problems[0].reason})"
+            # The problem of a container that failed for this reason already says what could not be run.
+            explained = {
+                problem.container for problem in problems if problem.exit and problem.exit[1] == "NotSimulated"
+            }
+            status["containers"] = [entry for entry in self._explain_containers(pod) if entry["name"] not in explained]
         if pod is not None and may_list:
             self._add_node_findings(status, [pod])
         return {name: value for name, value in status.items() if value or name == "causes"}
@@ -375,17 +402,6 @@ class ExplanationResource:
         elif self._scheduler is None:
             notices.append("the scheduler is disabled (--controllers)")
         return notices
-
-    def _describe_setup_failure(self, pod_ref: ObjectRef, pod: JsonObject) -> list[str]:
-        """Return the latest volume or device failure of a pod whose sandbox is not ready. Only Events report these."""
-        if get_nested(pod, "status.podIP"):
-            return []
-        events = [stored.get_object() for stored in sorted(self._list_events(pod_ref), key=lambda item: item.revision)]
-        failures = [event for event in events if event.get("reason") in _AWAITED]
-        return [
-            f"the pod is waiting for its {_AWAITED[event['reason']]}: {event.get('message', '')}"
-            for event in failures[-1:]
-        ]
 
     def _describe_claims(self, user: User, namespace: str, pods: Sequence[JsonObject]) -> list[str]:
         """Describe the claims that the pods without a node wait for, as far as the user may see them."""

@@ -70,8 +70,8 @@ def test_failure_report_describes_the_cluster(suite: Suite) -> None:
         [
             "*test_stuck*",
             "*kube32-sim: cluster of the kube32 fixture*",
-            "  pods that are not ready:",
-            "    default/huge Pending: 0/2 nodes are available: 2 Insufficient cpu*",
+            "  pods that are not ready or have restarted, in namespace default:",
+            "    pod huge: Pending: 0/2 nodes are available: 2 Insufficient cpu*",
             "  warning events:",
             "    * Warning FailedScheduling pod/huge: *",
             "  rejected requests:",

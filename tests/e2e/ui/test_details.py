@@ -38,6 +38,17 @@ def test_pod_shows_status_events_logs_yaml_and_why(page: Browser, api: Http) -> 
     open_tab(page, "status", "This Pod does not exist")
 
 
+def test_why_tab_shows_the_exit_code_and_log_of_a_failed_container(page: Browser, api: Http) -> None:
+    annotations = {"sim.kube32.io/run-seconds": "1", "sim.kube32.io/exit-code": "3", "sim.kube32.io/log": XSS}
+    api.post(PODS, pod("crasher", requests={"memory": "8Ki"}, annotations=annotations))
+    advance(api, "20s")
+    wait_for_text(page, "#boards", "crasher")
+    page.click("#boards a[data-ref='pod/default/crasher']")
+    wait_for_text(page, "#details-body", "memory 8Ki")
+    open_tab(page, "why", "exited with code 3")
+    assert page.text("#details-body pre") == XSS
+
+
 def test_keyboard_and_history_navigate_details(page: Browser) -> None:
     page.run("document.querySelector('#boards a').focus()")
     page.press(Keys.ENTER)

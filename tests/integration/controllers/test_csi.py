@@ -105,8 +105,8 @@ async def test_why_names_the_volume_step_that_a_pod_waits_for(sim):
     await sim.create(CLAIMS, claim_manifest("unbound", storageClassName="external"))
     for pod in (consumer("a", "linux-0"), consumer("b", "linux-1"), consumer("c", "linux-0", claim="unbound")):
         await sim.create(PODS, pod)
-    assert "notes" not in await explain("a")
-    assert "Multi-Attach error" in (await explain("b"))["notes"][0]
+    assert (await explain("a")).keys().isdisjoint({"notes", "problems"})
+    assert "Multi-Attach error" in (await explain("b"))["problems"][0]
     assert (await explain("c"))["nodes"][0]["reason"].endswith("PersistentVolumeClaims to be bound: unbound")
     assert "--storage-provisioner disk.example.com" in (await explain("c"))["notes"][0]
 

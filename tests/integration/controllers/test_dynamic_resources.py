@@ -101,7 +101,7 @@ def test_pod_that_bypasses_the_scheduler_waits_until_its_claim_is_allocated(clus
     cluster.apply([build_slice(1), build("ResourceClaim", "gpu", devices=exactly())])
     assert start_pod(cluster, "pinned", nodeName="linux-1")["status"]["phase"] == "Pending"
     explanation = cluster.client.create(EXPLANATIONS, "", {"spec": {"pod": {"name": "pinned"}}})
-    assert "is not allowed to use ResourceClaim gpu" in explanation["status"]["notes"][0]
+    assert "is not allowed to use ResourceClaim gpu" in explanation["status"]["problems"][0]
     start_pod(cluster, "scheduled")
     assert cluster.get("pod/pinned")["status"]["phase"] == "Running"
 

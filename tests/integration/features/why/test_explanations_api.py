@@ -286,6 +286,21 @@ async def test_node_reasons_require_list_nodes_permission(rbac_cluster: Cluster)
         assert ([item["name"] for item in status["nodes"]], "notes" in status) == (["esp32-node-01"], False)
 
 
+async def test_log_lines_require_permission_to_read_the_log(rbac_cluster: Cluster) -> None:
+    annotations = {"sim.kube32.io/run-seconds": "1", "sim.kube32.io/exit-code": "3", "sim.kube32.io/log": "password"}
+    failing = pod("failing", spec={"restartPolicy": "Never"}, requests={"memory": "1Ki"}, annotations=annotations)
+    await rbac_cluster.client.create(PODS, "default", failing)
+    await rbac_cluster.advance("5s")
+    async with connected(rbac_cluster.port) as wire:
+        await allow(rbac_cluster, [CREATE_EXPLANATIONS, core_rule("get", "pods")])
+        status = (await explain_as_mary(wire, "failing")).json()["status"]
+        assert "code 3" in status["problems"][0]
+        assert "password" not in str(status)
+        assert status["notes"] == ["details require permission to get pods/log and list events"]
+        await allow(rbac_cluster, [core_rule("get", "pods/log")], "default")
+        assert (await explain_as_mary(wire, "failing")).json()["status"]["logs"][0]["lines"] == ["password"]
+
+
 async def test_name_suggestions_require_list_pods_permission(rbac_cluster: Cluster) -> None:
     async with connected(rbac_cluster.port) as wire:
         await allow(rbac_cluster, [CREATE_EXPLANATIONS, core_rule("get", "pods")])

@@ -1,0 +1,239 @@
+"""Say what is wrong with pods, for `why`, the dashboard, pytest's failure report and the timeouts of `wait_for`.
+
+The diagnosis uses only what a client could read: the pod, its Events and its logs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
+
+from kube32_sim.apimachinery.authorization import AuthorizationAttributes
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.group_resources import EVENTS, PODS
+from kube32_sim.apimachinery.meta import get_conditions, get_name, get_nested
+from kube32_sim.apimachinery.options import LogOptions
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.users import ADMIN, User
+from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_noun_and_names
+from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
+from kube32_sim.apiserver.registry import logs
+from kube32_sim.apiserver.registry.interfaces import WriteRequest
+from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.storage.objects import StoredObject
+
+LOG_LINES = 5
+MAX_LINE_LENGTH = 1000
+_SECTIONS = (
+    ("init container", "initContainers", "initContainerStatuses"),
+    ("container", "containers", "containerStatuses"),
+)
+_ORDINARY_WAITS = (None, "", "ContainerCreating", "PodInitializing")
+_SETUP_FAILURES = {
+    "FailedAttachVolume": "volumes",
+    "FailedMount": "volumes",
+    "FailedPrepareDynamicResources": "devices",
+    "FailedCreatePodSandBox": "sandbox",
+}
+
+
+class Problem(NamedTuple):
+    """Something that is wrong with a pod. `message` and the lines of `log` contain no control characters.
+
+    Attributes:
+        reason: The reason that Kubernetes gives, such as CrashLoopBackOff. It is empty if nothing is failing now.
+        exit: The exit code and reason of the container's last failed run.
+        log: The last lines that this run logged.
+        similar_pods: The other pods that have the same problem.
+    """
+
+    pod: str
+    message: str
+    reason: str = ""
+    container: str = ""
+    exit: tuple[int, str] | None = None
+    log: Sequence[str] = ()
+    similar_pods: Sequence[str] = ()
+
+    def describe(self) -> str:
+        """Return the message with the names of the pods."""
+        if self.exit is None or not self.similar_pods:
+            return f"{format_noun_and_names('pod', [self.pod, *self.similar_pods])}: {self.message}"
+        # The restart counts and logs of the other pods may differ.
+        return f"pod {self.pod}: {self.message}; likewise {format_noun_and_names('pod', self.similar_pods)}"
+
+
+class PodDiagnoser:
+    """Diagnoses pods at one point in time, without the Events and logs that `user` may not read.
+
+    Attributes:
+        missing_permissions: The permissions, such as `list events`, that would have revealed more.
+    """
+
+    def __init__(self, registry: Registry, user: User = ADMIN) -> None:
+        self.missing_permissions: set[str] = set()
+        self._registry = registry
+        self._user = user
+        self._events: dict[str, dict[str, list[StoredObject]]] = {}  # by namespace and UID
+
+    def diagnose(self, pods: Iterable[JsonObject]) -> list[Problem]:
+        """Return the distinct problems of some pods: failures first, and then the most common problems."""
+        groups: dict[object, list[Problem]] = {}
+        for pod in pods:
+            for problem in self._diagnose_pod(pod):
+                key = (pod["metadata"]["namespace"], problem.container, problem.exit or problem.message)
+                groups.setdefault(key, []).append(problem)
+        ordered = sorted(groups.values(), key=lambda group: (not group[0].reason, -len(group)))
+        return [
+            first._replace(message=_to_line(first.message), similar_pods=[other.pod for other in others])
+            for first, *others in ordered
+        ]
+
+    def _diagnose_pod(self, pod: JsonObject) -> list[Problem]:
+        name = get_name(pod)
+        status = pod.get("status") or {}
+        phase = status.get("phase", "Pending")
+        if phase == "Succeeded":
+            return []
+        if is_terminating(pod) and not is_finished(pod):
+            hook_failures = (event["message"] for event in self._list_events(pod, "FailedPreStopHook"))
+            return [Problem(name, _join("being deleted", next(hook_failures, "")))]
+        if status.get("reason"):  # The states of the containers only follow from this, as after an eviction.
+            return [Problem(name, _join(phase, status["reason"], status.get("message")), status["reason"])]
+        problems = [problem for entry in _list_containers(pod) if (problem := self._diagnose_container(pod, *entry))]
+        if problems or is_ready(pod):
+            return problems
+        if phase == "Pending" and pod["spec"].get("nodeName") and not status.get("podIP"):
+            for event in self._list_events(pod, *_SETUP_FAILURES):
+                message = f"waiting for its {_SETUP_FAILURES[event['reason']]}: {event['reason']}: {event['message']}"
+                return [Problem(name, message, event["reason"])]
+        messages = (entry.get("message") for entry in get_conditions(pod) if entry.get("status") != "True")
+        return [Problem(name, _join(phase, next(filter(None, messages), "not ready")))]
+
+    def _diagnose_container(self, pod: JsonObject, noun: str, spec: JsonObject, status: JsonObject) -> Problem | None:
+        state = status.get("state") or {}
+        waiting = state.get("waiting") or {}
+        reason = "" if waiting.get("reason") in _ORDINARY_WAITS else waiting["reason"]
+        clauses = []
+        if reason == "CrashLoopBackOff":
+            clauses.append(f"is in {reason}")
+        elif reason:
+            image = spec.get("image", "")
+            is_image_unnamed = "Image" in reason and image not in waiting.get("message", "")
+            clauses.append(_join("cannot start", reason, image if is_image_unnamed else "", waiting.get("message")))
+        elif "running" in state and (kind := _find_awaited_probe(spec, status)):
+            failure = self._find_probe_failure(pod, spec["name"], kind, since=state["running"].get("startedAt"))
+            clauses.append(f"is not ready: {failure or f'its {kind} probe has not succeeded'}")
+            reason = "Unhealthy" if failure else ""
+
+        problem = Problem(get_name(pod), "", reason, spec["name"])
+        ended = state.get("terminated") or get_nested(status, "lastState.terminated")
+        cause = self._describe_kill(pod, spec, ended) if ended else ""
+        if ended and (ended.get("exitCode") or cause or reason == "CrashLoopBackOff"):
+            log = self._read_log(pod, spec["name"], previous="terminated" not in state)
+            verb = "exited" if "terminated" in state else "last exited"
+            clauses.append(f"{verb} {_describe_exit(spec, ended, status.get('restartCount', 0), log)}{cause}")
+            exit_reason = _get_exit_reason(ended)
+            problem = problem._replace(
+                reason=reason or ("" if status.get("ready") else exit_reason),
+                exit=(ended.get("exitCode", 0), exit_reason),
+                log=[_to_line(line) for line in log],
+            )
+        return problem._replace(message=f"{noun} {spec['name']} {'; it '.join(clauses)}") if clauses else None
+
+    def _describe_kill(self, pod: JsonObject, spec: JsonObject, ended: JsonObject) -> str:
+        """Return a clause about the probe or hook for which the kubelet stopped a run, or "" if it did not."""
+        name = spec["name"]
+        since = ended.get("startedAt")
+        for event in self._list_events(pod, "Killing", "FailedPostStartHook", container=name, since=since):
+            if (event.get("firstTimestamp") or "") > (ended.get("finishedAt") or ""):
+                continue  # The Event is about the next run.
+            if event["reason"] == "FailedPostStartHook":
+                return f"; the kubelet stopped it: FailedPostStartHook: {event['message']}"
+            for kind in ("liveness", "startup"):
+                if f"failed {kind} probe" in event["message"]:
+                    failure = self._find_probe_failure(pod, name, kind, since=since)
+                    return f"; the kubelet stopped it: {failure or event['message']}"
+        return ""
+
+    def _find_probe_failure(self, pod: JsonObject, container: str, kind: str, since: str | None) -> str:
+        messages = (event["message"] for event in self._list_events(pod, "Unhealthy", container=container, since=since))
+        return next((message.rstrip(": \n") for message in messages if message.lower().startswith(kind)), "")
+
+    def _list_events(
+        self, pod: JsonObject, *reasons: str, container: str = "", since: str | None = None
+    ) -> Iterator[JsonObject]:
+        """Yield a pod's Events that have one of the reasons and a message, the latest first."""
+        namespace = pod["metadata"]["namespace"]
+        if namespace not in self._events:
+            self._events[namespace] = self._index_events(namespace)
+        for stored in self._events[namespace].get(pod["metadata"]["uid"], ()):
+            event = stored.get_object()
+            is_in_scope = not container or event["involvedObject"].get("fieldPath", "").endswith(f"{{{container}}}")
+            is_recent = (event.get("lastTimestamp") or "") >= (since or "")
+            if event.get("reason") in reasons and event.get("message") and is_in_scope and is_recent:
+                yield event
+
+    def _index_events(self, namespace: str) -> dict[str, list[StoredObject]]:
+        by_uid: dict[str, list[StoredObject]] = {}
+        if self._is_allowed(AuthorizationAttributes("list", "", "v1", "events", "", namespace), "list events"):
+            for event in sorted(self._registry.store.list(EVENTS, namespace), key=lambda event: -event.revision):
+                by_uid.setdefault(event.get_field_value("involvedObject.uid"), []).append(event)
+        return by_uid
+
+    def _read_log(self, pod: JsonObject, container: str, *, previous: bool) -> list[str]:
+        namespace = pod["metadata"]["namespace"]
+        attributes = AuthorizationAttributes("get", "", "v1", "pods", "log", namespace, get_name(pod))
+        if not self._is_allowed(attributes, "get pods/log"):
+            return []
+        request = WriteRequest(self._registry.table.get_by_group_resource(PODS), namespace, get_name(pod))
+        try:
+            contents = logs.read(self._registry, request, LogOptions(container, previous, tail_lines=LOG_LINES))
+        except ApiError:  # For example, the node is gone.
+            return []
+        text = b"".join(chunk.text for chunk in contents.chunks).decode(errors="replace") if contents else ""
+        return [line.removesuffix("\r") for line in text.split("\n") if line.strip()]
+
+    def _is_allowed(self, attributes: AuthorizationAttributes, permission: str) -> bool:
+        allowed = self._registry.authorizer.decide(self._user, attributes).allowed
+        if not allowed:
+            self.missing_permissions.add(permission)
+        return allowed
+
+
+def _list_containers(pod: JsonObject) -> Iterator[tuple[str, JsonObject, JsonObject]]:
+    """Yield the noun, spec and status of each container that has a status."""
+    for noun, spec_field, status_field in _SECTIONS:
+        statuses = {status.get("name"): status for status in get_nested(pod, f"status.{status_field}") or ()}
+        for spec in pod["spec"].get(spec_field) or ():
+            if spec["name"] in statuses:
+                yield noun, spec, statuses[spec["name"]]
+
+
+def _find_awaited_probe(spec: JsonObject, status: JsonObject) -> str:
+    """Return the kind of the probe that a running container must pass to become ready, or "" if there is none."""
+    kind = "startup" if spec.get("startupProbe") and not status.get("started") else "readiness"
+    return kind if spec.get(f"{kind}Probe") and not status.get("ready") else ""
+
+
+def _get_exit_reason(ended: JsonObject) -> str:
+    return str(ended.get("reason") or ("Error" if ended.get("exitCode") else "Completed"))
+
+
+def _describe_exit(spec: JsonObject, ended: JsonObject, restarts: int, log: Sequence[str]) -> str:
+    reason = _get_exit_reason(ended)
+    if reason == "OOMKilled" and (limit := get_nested(spec, "resources.limits.memory")):
+        reason += f", memory limit {limit}"
+    message = (ended.get("message") or "").strip()
+    if message and log and (log[-1].strip() == message.split("\n")[-1].strip() or message in log[-1]):
+        message = ""  # The log shows it, as with FallbackToLogsOnError.
+    return _join(f"with code {ended.get('exitCode', 0)} ({reason}), restart count {restarts}", message)
+
+
+def _to_line(text: str) -> str:
+    shortened = text if len(text) <= MAX_LINE_LENGTH else f"{text[:MAX_LINE_LENGTH]}..."
+    return escape_unprintable(shortened.expandtabs(4))
+
+
+def _join(*parts: str | None) -> str:
+    return ": ".join(filter(None, parts))

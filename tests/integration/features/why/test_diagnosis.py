@@ -1,0 +1,161 @@
+"""Test that explanations, timeouts and failure reports say why containers fail."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.cli.main import main
+from kube32_sim.client import DEPLOYMENTS, EXPLANATIONS, JOBS, PODS, Resource
+from kube32_sim.cluster.cluster import Cluster
+from tests.support.objects import container, deployment, job, pod
+
+BEHAVIORS = Resource("sim.kube32.io", "v1alpha1", "containerbehaviors")
+CRASH = ["sh", "-c", "for n in 1 2 3 4 5 6; do echo line $n; done; exit 3"]
+LAST_LINES = ["line 2", "line 3", "line 4", "line 5", "line 6"]
+FAILING_EXEC = {"exec": {"command": ["sh", "-c", "echo no database; exit 1"]}}
+
+
+@pytest.fixture
+def cluster() -> Iterator[Cluster]:
+    with Cluster(profile="kubernetes", clock="virtual") as cluster:
+        yield cluster
+
+
+def explain(cluster: Cluster, kind: str, name: str) -> JsonObject:
+    body = {"spec": {"object": {"kind": kind, "name": name}}}
+    status: JsonObject = cluster.client.create(EXPLANATIONS, "", body)["status"]
+    return status
+
+
+def run_pod(cluster: Cluster, spec: JsonObject, behavior: JsonObject | None = None, seconds: int = 100) -> JsonObject:
+    if behavior is not None:
+        cluster.client.create(BEHAVIORS, "", {"metadata": {"name": "b"}, "spec": behavior})
+    cluster.client.create(PODS, "default", pod("p", spec=spec))
+    cluster.advance(seconds)
+    return explain(cluster, "Pod", "p")
+
+
+def with_container(**fields: object) -> JsonObject:
+    return {"containers": [container(**fields)]}
+
+
+def test_crash_loop_shows_reason_exit_code_restart_count_and_last_log_lines(cluster: Cluster) -> None:
+    status = run_pod(cluster, with_container(command=CRASH))
+    restarts = cluster.client.get(PODS, "default", "p")["status"]["containerStatuses"][0]["restartCount"]
+    assert status["summary"].endswith(" (CrashLoopBackOff)")
+    assert status["problems"] == [
+        f"container c is in CrashLoopBackOff; it last exited with code 3 (Error), restart count {restarts}"
+    ]
+    assert status["logs"] == [{"pod": "p", "container": "c", "lines": LAST_LINES}]
+
+
+CASES = {
+    "oom": (
+        with_container(resources={"limits": {"memory": "64Mi"}}) | {"restartPolicy": "Never"},
+        {"runs": [{"reason": "OOMKilled"}]},
+        "container c exited with code 137 (OOMKilled, memory limit 64Mi), restart count 0",
+    ),
+    "start-error": (
+        {"restartPolicy": "Never"},
+        {"runs": [{"reason": "StartError", "exitCode": 128, "message": "no such file"}]},
+        "container c exited with code 128 (StartError), restart count 0: no such file",
+    ),
+    "init": (
+        {"initContainers": [container(name="setup", command=CRASH)]},
+        None,
+        "init container setup is in CrashLoopBackOff; it last exited with code 3",
+    ),
+    "pull": ({}, {"imagePull": {"error": "not found"}}, 'Back-off pulling image "i": ErrImagePull: not found'),
+    "variable": (
+        with_container(envFrom=[{"secretRef": {"name": "db"}}]),
+        None,
+        'container c cannot start: CreateContainerConfigError: secret "db" not found',
+    ),
+    "volume": (
+        with_container(volumeMounts=[{"name": "v", "mountPath": "/v"}])
+        | {"volumes": [{"name": "v", "configMap": {"name": "settings"}}]},
+        None,
+        'configmap "settings" not found',
+    ),
+    "readiness": (with_container(readinessProbe=FAILING_EXEC), None, "not ready: Readiness probe failed: no database"),
+    "liveness": (with_container(livenessProbe=FAILING_EXEC), None, "stopped it: Liveness probe failed: no database"),
+    "startup": (with_container(startupProbe=FAILING_EXEC), None, "stopped it: Startup probe failed: no database"),
+    "hook": (with_container(lifecycle={"postStart": FAILING_EXEC}), None, "stopped it: FailedPostStartHook"),
+    "deadline": ({"activeDeadlineSeconds": 5}, None, "Failed: DeadlineExceeded: Pod was active"),
+}
+
+
+@pytest.mark.parametrize(("spec", "behavior", "expected"), CASES.values(), ids=CASES)
+def test_first_problem_names_the_failure(
+    cluster: Cluster, spec: JsonObject, behavior: JsonObject | None, expected: str
+) -> None:
+    (problem,) = run_pod(cluster, spec, behavior)["problems"]
+    assert expected in problem
+
+
+def test_running_container_shows_the_log_of_the_run_that_failed(cluster: Cluster) -> None:
+    runs = [{"exitCode": 2, "log": "broken\n"}, {"duration": "forever", "log": "fine\n"}]
+    status = run_pod(cluster, {}, {"runs": runs})
+    assert status["problems"] == ["container c last exited with code 2 (Error), restart count 1"]
+    assert status["logs"][0]["lines"] == ["broken"]
+
+
+def test_probe_that_stopped_an_earlier_run_is_not_blamed_for_a_later_exit(cluster: Cluster) -> None:
+    runs = [{"duration": "forever"}, {"exitCode": 2}]
+    spec = with_container(livenessProbe=FAILING_EXEC) | {"terminationGracePeriodSeconds": 1}
+    (problem,) = run_pod(cluster, spec, {"runs": runs})["problems"]
+    assert "code 2" in problem
+    assert "probe" not in problem
+
+
+def test_healthy_pod_has_no_problems(cluster: Cluster) -> None:
+    status = run_pod(cluster, {})
+    assert status.keys().isdisjoint({"problems", "logs"})
+    assert "(" not in status["summary"]
+
+
+def test_termination_message_that_repeats_the_log_is_shown_once(cluster: Cluster) -> None:
+    status = run_pod(cluster, with_container(command=CRASH, terminationMessagePolicy="FallbackToLogsOnError"))
+    assert str(status).count("line 6") == 1
+
+
+@pytest.mark.parametrize("kind", ["Deployment", "Job"])
+def test_workload_leads_with_one_example_of_its_failing_pods(cluster: Cluster, kind: str) -> None:
+    if kind == "Job":
+        template = {"spec": with_container(command=CRASH) | {"restartPolicy": "Never"}}
+        cluster.client.create(JOBS, "default", job("web", template, backoffLimit=1))
+    else:
+        web = deployment("web", 2)
+        web["spec"]["template"]["spec"] = with_container(command=CRASH)
+        cluster.client.create(DEPLOYMENTS, "default", web)
+    cluster.advance(100)
+    status = explain(cluster, kind, "web")
+    assert "exited with code 3 (Error)" in status["problems"][0]
+    assert all(item["metadata"]["name"] in status["problems"][0] for item in cluster.client.list(PODS).items)
+    assert [log["lines"] for log in status["logs"]] == [LAST_LINES]
+
+
+def test_board_shows_exit_code_and_log() -> None:
+    with Cluster(clock="virtual") as cluster:
+        status = run_pod(cluster, {}, {"runs": [{"exitCode": 3, "log": "trap\n"}]})
+    assert "exited with code 3" in status["problems"][0]
+    assert status["logs"][0]["lines"] == ["trap"]
+
+
+def test_command_and_timeout_lead_with_the_failure_and_escape_control_characters(
+    cluster: Cluster, capsys: pytest.CaptureFixture[str]
+) -> None:
+    run_pod(cluster, {}, {"runs": [{"exitCode": 3, "log": "\x1b[2Jgone\n", "message": "\x1b]0;title\x07"}]})
+    with pytest.raises(SystemExit, match=r"^0$"):
+        main(["why", "p", "--server", cluster.url])
+    output = capsys.readouterr().out
+    with pytest.raises(TimeoutError) as timeout:
+        cluster.wait_for("pod/p", "jsonpath={.status.phase}=Succeeded", timeout="1s")
+    assert output.index("code 3") < output.index("gone") < output.index("Scheduled")
+    for text in (output, str(timeout.value)):
+        assert "\x1b" not in text
+        assert "\\x1b[2Jgone" in text
+        assert "\\x1b]0;title\\x07" in text
