@@ -272,8 +272,6 @@ def _iter_large_namespace_cases(bench: Bench) -> Iterator[Case]:
     level = {"metadata": {"labels": {"pod-security.kubernetes.io/enforce": "baseline"}}}
     yield "Pod Security level for 20,000 pods", [Request("PATCH", namespace, level, "application/merge-patch+json")]
     yield "metrics API for 20,000 pods", [Request("GET", "/apis/metrics.k8s.io/v1beta1/pods")]
-    recording = {"metadata": {"name": "large"}, "spec": {"end": True}}
-    yield "starting a recording of 20,000 pods", [Request("POST", f"{SIM}/recordings", recording)]
     yield "deletecollection of 2,000 of 20,000 pods", [Request("DELETE", f"{namespace}/pods?limit={len(pods) // 10}")]
     if not bench.quick:  # The namespace controller waits for 5 seconds.
         requests = [Request("DELETE", f"{namespace}/services/web"), Request("DELETE", namespace)]

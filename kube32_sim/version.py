@@ -1,6 +1,6 @@
 """Define the versions of kube32-sim and of the Kubernetes API that it serves."""
 
-VERSION = "0.2.0"
+VERSION = "0.3.0"
 KUBERNETES = "v1.36.0"
 GIT_VERSION = f"{KUBERNETES}+kube32-sim"  # reported by GET /version and in nodeInfo
 KUBE32_VERSION = "v1.33.0-kube32"  # reported by boards, and by GET /version with --strict

@@ -243,7 +243,6 @@ _SIM = (
         strategy=container_behaviors.ContainerBehaviorStrategy(),
         columns=container_behaviors.COLUMNS,
     ),
-    _KindDefinition("Recording", namespaced=False, verbs=CREATE, is_stored=False),
     _KindDefinition("Explanation", namespaced=False, verbs=CREATE, is_stored=False),
     _KindDefinition("Fork", namespaced=False, verbs=("create", "delete", "get", "list"), is_stored=False),
     _KindDefinition("FaultScenario", namespaced=False, verbs=_NO_WATCH_VERBS, is_stored=False),

@@ -56,11 +56,9 @@ from kube32_sim.cluster.wiring import (
     LazyForkResource,
     SimApiDependencies,
     Stoppable,
-    get_placement_options,
     load_faults,
     register_virtual_resources,
 )
-from kube32_sim.features.replay.buffer import RecordingBuffer
 from kube32_sim.kubelet.runtime.exec import ContainerExecutor
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.options import OptionKeywords, ServeOptions
@@ -72,7 +70,7 @@ if TYPE_CHECKING:
     from kube32_sim.features.fork.fork import Fork, ForkState
     from kube32_sim.features.fork.resource import ForkQuota
     from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlane, ControlPlaneSpec
-    from kube32_sim.features.replay.request_log import RequestLog
+    from kube32_sim.features.request_log import RequestLog
 
 log = logging.getLogger(__name__)
 
@@ -215,12 +213,6 @@ class Cluster:
     ) -> Sequence[Stoppable]:
         """Register the simulator's API group, and return the resources that must be stopped."""
         self._forks = LazyForkResource(factory=self._create_fork, registry=self.registry, quota=fork_quota)
-        self._recording_buffer = RecordingBuffer(
-            store=self.store,
-            clock=self.clock,
-            authorizer=self.registry.authorizer,
-            options=partial(get_placement_options, self.options),
-        )
         self.faults = load_faults(self.options, self.registry)
         return register_virtual_resources(
             SimApiDependencies(
@@ -229,7 +221,6 @@ class Cluster:
                 registry=self.registry,
                 scheduler=scheduler,
                 run_exclusive=self._run_exclusive,
-                recording_buffer=self._recording_buffer,
                 forks=self._forks,
                 faults=self.faults,
                 journal=self.journal,
@@ -287,7 +278,6 @@ class Cluster:
             commands=self.executor,
             cluster_metrics=self._metrics,
             faults=self.faults,
-            recording_buffer=self._recording_buffer,
             record_event=self.recorder.record,
             is_ready=lambda: self._ready,
             is_leader=self._is_leader,
@@ -466,7 +456,7 @@ class Cluster:
 
     def log_requests(self) -> RequestLog:
         """Return the log of clients' requests. Logging begins with the first call."""
-        from kube32_sim.features.replay.request_log import RequestLog  # `serve` never needs it.
+        from kube32_sim.features.request_log import RequestLog  # `serve` never needs it.
 
         if self._request_log is None:
             self._request_log = RequestLog(self.registry.table, self.clock)

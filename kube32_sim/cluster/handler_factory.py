@@ -29,11 +29,10 @@ from kube32_sim.client import SECRETS
 from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.cluster.dependencies import ClusterDependencies
 from kube32_sim.cluster.profile import Profile
-from kube32_sim.cluster.wiring import RecordingSink, wrap_with_faults
+from kube32_sim.cluster.wiring import wrap_with_faults
 from kube32_sim.features.boards.external_faults import wrap_with_node_faults
 from kube32_sim.features.boards.overcommit import OvercommitDetector
 from kube32_sim.features.faults.resource import FaultScenarioResource
-from kube32_sim.features.replay.buffer import RecordingBuffer
 from kube32_sim.features.strict.warnings import wrap_with_warnings
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.interface import Store
@@ -50,7 +49,6 @@ def build_handlers(
     commands: RemoteCommands,
     cluster_metrics: ClusterMetrics,
     faults: FaultScenarioResource,
-    recording_buffer: RecordingBuffer,
     record_event: Callable[[Emit], None],
     is_ready: Callable[[], bool],
     is_leader: Callable[[], bool | None],
@@ -96,7 +94,6 @@ def build_handlers(
         middleware=_list_middleware(profile, registry, faults),
         inner_middleware=_list_inner_middleware(profile, deps.store, record_event),
         request_filter=_build_strict_filter(registry, non_resource_handler) if profile.api.strict else None,
-        audit=RecordingSink(recording_buffer, registry),
     )
     return handler, non_resource_handler
 

@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.util.clock import IDLE_POLL_SECONDS, RealClock
 from kube32_sim.apimachinery.util.durations import format_duration
 
 if TYPE_CHECKING:
-    from kube32_sim.features.replay.request_log import RequestLog
+    from kube32_sim.features.request_log import RequestLog
 
 DEFAULT_TIMEOUT = 30.0  # real seconds, in addition to the quiet period
 

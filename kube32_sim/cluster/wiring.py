@@ -29,12 +29,11 @@ from kube32_sim.features.clock import ClockResource
 from kube32_sim.features.faults import resource
 from kube32_sim.features.faults.resource import FaultScenarioResource
 from kube32_sim.features.preview.source.server_options import publish_options
-from kube32_sim.features.replay.buffer import RecordingBuffer
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.kubelet.resume import list_local_nodes
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.runtime.sources import may_run_script
-from kube32_sim.options import SERVE_OPTIONS, OptionError, ServeOptions
+from kube32_sim.options import OptionError, ServeOptions
 
 if TYPE_CHECKING:
     from kube32_sim.features.fork.fork import Fork
@@ -67,7 +66,6 @@ class SimApiDependencies:
     registry: Registry
     scheduler: Scheduler | None
     run_exclusive: ExclusiveRunner
-    recording_buffer: RecordingBuffer
     forks: LazyForkResource
     faults: FaultScenarioResource
     journal: Journal
@@ -98,16 +96,6 @@ def build_admission_config(options: ServeOptions) -> AdmissionConfig:
     )
 
 
-def get_placement_options(options: ServeOptions) -> dict[str, str]:
-    """Return the options that affect pod placement and timing, by field name. Unset options are omitted."""
-    values = {name: getattr(options, name) for name, option in SERVE_OPTIONS.items() if option.recorded}
-    # Record the effective values, so that a replay does not depend on this version's defaults.
-    values["not_ready_timeout"], values["eviction_timeout"] = options.node_timeouts
-    values["lease_interval"] = options.heartbeat.renew_interval  # Always set: only old recordings lack this key.
-    if options.not_ready_timeout is not None:  # The Lease duration may have been derived from it.
-        values["node_lease_duration_seconds"] = options.heartbeat.lease_seconds
-    values["storage_provisioners"] = " ".join(options.storage_provisioners) or None
-    return {name: str(value) for name, value in values.items() if value not in (None, "") and value is not False}
 
 
 def load_faults(options: ServeOptions, registry: Registry) -> FaultScenarioResource:
@@ -141,23 +129,6 @@ def wrap_with_faults(
     return handle
 
 
-class RecordingSink:
-    """An `AuditSink` that adds write requests to the active recordings."""
-
-    def __init__(self, buffer: RecordingBuffer, registry: Registry) -> None:
-        self._buffer = buffer
-        self._registry = registry
-
-    @property
-    def is_enabled(self) -> bool:
-        return self._buffer.is_enabled
-
-    async def record(self, context: RequestContext, code: int, response: object) -> None:
-        from kube32_sim.features.replay.middleware import record
-
-        await record(self._buffer, context, code, response, self._registry.clock.now(), self._registry.store.revision)
-
-
 def register_virtual_resources(deps: SimApiDependencies) -> Sequence[Stoppable]:
     """Register the `sim.kube32.io` resources, and return those that must stop with the server.
 
@@ -174,13 +145,12 @@ def register_virtual_resources(deps: SimApiDependencies) -> Sequence[Stoppable]:
         annotations=publish_options(deps.options),
     )
     registry.virtual.register(CLOCKS.group, CLOCKS.plural, clocks)
-    registry.virtual.register_post_handler(GROUP, "recordings", deps.recording_buffer.post)
     registry.virtual.register_post_handler(GROUP, "snapshots", _LazySnapshotResource(deps).post)
     registry.virtual.register_post_handler(GROUP, "schedulingpreviews", _LazyPreviewResource(deps).post)
     registry.virtual.register_post_handler(GROUP, "explanations", _LazyExplanationResource(deps).post)
     registry.virtual.register(GROUP, resource.PLURAL, deps.faults)
     registry.virtual.register(GROUP, "forks", deps.forks)
-    return (clocks, deps.forks, deps.recording_buffer)
+    return (clocks, deps.forks)
 
 
 def register_metrics_api(registry: Registry, metrics: ResourceMetrics, *, uploads: bool) -> None:

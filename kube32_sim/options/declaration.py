@@ -41,7 +41,6 @@ class Option(NamedTuple):
         section: The option's heading in the help. The options in a `Group` are listed under that of the group.
         common: Whether `serve --help` shows the option. `serve --help-all` shows all options.
         check: Further validates a converted value other than None, and raises OptionError.
-        recorded: Whether the option affects pod placement or timing, so that a replay needs it.
         inherited: Whether a fork keeps its parent's value. Otherwise, it gets the default.
         flag: The command-line flag. Defaults to the field's name with dashes.
     """
@@ -53,7 +52,6 @@ class Option(NamedTuple):
     section: Section = Section.SIMULATION
     common: bool = False
     check: Callable[[Any], object] | None = None
-    recorded: bool = False
     inherited: bool = True
     flag: str = ""
 

@@ -158,21 +158,18 @@ class ServeOptions(OptionSet):
         "it, or a quarter with --profile kubernetes.",
         default_text="5s, or 10s with --profile kubernetes",
         section=Section.NODES,
-        recorded=True,
     ).field()
     node_lease_duration_seconds: int | None = Option(
         Integer(minimum=1, maximum=2**31 - 1),  # The Lease's field is an int32.
         help="Duration of a node's Lease in seconds.",
         default_text="three renewal intervals but at least 15, or 40 with --profile kubernetes",
         section=Section.NODES,
-        recorded=True,
     ).field()
     node_status_update_frequency: float = Option(
         Duration(minimum="100ms"),
         help="Interval at which a node reports its status if nothing has changed.",
         default=10.0,
         section=Section.NODES,
-        recorded=True,
     ).field()
     profile: str | None = Option(
         Choice(PROFILES),
@@ -180,7 +177,6 @@ class ServeOptions(OptionSet):
         default_text="the profile of an existing store, or kube32",
         section=Section.SIMULATION,
         common=True,
-        recorded=True,
     ).field()
     strict: bool = Option(
         Boolean(),
@@ -188,7 +184,6 @@ class ServeOptions(OptionSet):
         default=False,
         section=Section.SIMULATION,
         common=True,
-        recorded=True,
     ).field()
     clock: str = Option(
         Choice(("real", "virtual", "ticking"), "MODE"),
@@ -238,7 +233,6 @@ class ServeOptions(OptionSet):
         default="*",
         section=Section.CONTROLLERS,
         common=True,
-        recorded=True,
     ).field()
     scheduler_profile: str | None = Option(
         Choice(SCHEDULER_PROFILES),
@@ -246,7 +240,6 @@ class ServeOptions(OptionSet):
         "kubernetes (kube-scheduler's default plugins).",
         default_text="the scheduler of --profile",
         section=Section.CONTROLLERS,
-        recorded=True,
     ).field()
     storage_provisioners: Sequence[str] = Option(
         TextList("NAME"),
@@ -256,28 +249,24 @@ class ServeOptions(OptionSet):
         section=Section.CONTROLLERS,
         check=check_storage_provisioners,
         flag="--storage-provisioner",
-        recorded=True,
     ).field()
     scheduler_config: ConfigDocument | None = Option(
         ConfigFile(),
         help="KubeSchedulerConfiguration file with the scheduler's profiles, plugins and scoring strategies. Implies "
         "--scheduler-profile kubernetes.",
         section=Section.CONTROLLERS,
-        recorded=True,
     ).field()
     reconcile_interval: float = Option(
         Kube32Duration(minimum="10ms"),
         help="Interval between scheduling retries and between runs of the workload controllers.",
         default=1.0,
         section=Section.CONTROLLERS,
-        recorded=True,
     ).field()
     lease_check_interval: float = Option(
         Duration(minimum="10ms"),
         help="Interval between checks of the node Leases.",
         default=0.5,
         section=Section.NODE_FAILURE,
-        recorded=True,
     ).field()
     not_ready_timeout: float | None = Option(
         Kube32Duration(),
@@ -285,21 +274,18 @@ class ServeOptions(OptionSet):
         "duration takes precedence, and this is the Lease duration of simulated nodes unless a Lease option is set.",
         default_text="15s, or 50s with --profile kubernetes",
         section=Section.NODE_FAILURE,
-        recorded=True,
     ).field()
     eviction_timeout: float | None = Option(
         Kube32Duration(),
         help="Time until a failed node is tainted NoExecute, including the not-ready timeout.",
         default_text="30s, or the not-ready timeout with --profile kubernetes",
         section=Section.NODE_FAILURE,
-        recorded=True,
     ).field()
     default_toleration_seconds: int = Option(
         Integer(minimum=0, maximum=2**63 - 1),  # The toleration's field is an int64.
         help="Seconds that pods tolerate a failed node's NoExecute taint, unless they set their own toleration.",
         default=300,
         section=Section.NODE_FAILURE,
-        recorded=True,
     ).field()
     service_cluster_ip_range: str = Option(
         Text("CIDR"),
@@ -382,14 +368,12 @@ class ServeOptions(OptionSet):
         help="Comma-separated list of kube-apiserver's admission plugins to run in addition to the default ones.",
         default="",
         section=Section.ADMISSION,
-        recorded=True,
     ).field()
     disable_admission_plugins: str = Option(
         Text("LIST"),
         help="Comma-separated list of default admission plugins to turn off.",
         default="",
         section=Section.ADMISSION,
-        recorded=True,
     ).field()
     store: str = Option(
         Text("URL"),

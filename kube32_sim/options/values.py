@@ -27,7 +27,7 @@ class ValueType(ABC):
     metavar = "NAME"
 
     def parse(self, text: str) -> Any:
-        """Parse the text of a pytest setting or of an option in a recording."""
+        """Parse the text of a pytest setting."""
         return self.convert(text)
 
     def parse_flag(self, text: str) -> Any:
@@ -36,7 +36,7 @@ class ValueType(ABC):
 
     @abstractmethod
     def convert(self, value: object) -> Any:
-        """Check the type of a Python or YAML value, and return the value as it is stored."""
+        """Check the type of a Python value, and return the value as it is stored."""
 
     def load(self, value: Any) -> Any:
         """Replace a converted value that names a file with the file's content, if the option stores that."""
@@ -113,18 +113,12 @@ class ConfigDocument:
     source: str
     json: str
 
-    def __str__(self) -> str:
-        return self.json  # for recordings
-
 
 class ConfigFile(File):
-    """A YAML or JSON file that holds one object. Python callers and scenarios may also pass the object itself.
+    """A YAML or JSON file that holds one object. Python callers may also pass the object itself.
 
-    The file is read once, so forks and recordings do not depend on it.
+    The file is read once, so forks do not depend on it.
     """
-
-    def parse(self, text: str) -> Any:
-        return self.convert(json.loads(text) if text.startswith("{") else text)
 
     def convert(self, value: object) -> Any:
         if isinstance(value, dict):
@@ -247,7 +241,7 @@ class Duration(ValueType):
 class Kube32Duration(Duration):
     """The duration of a flag that kube32 also has. As in kube32, an argument without a unit means milliseconds.
 
-    A Python string is read like the flag's argument. Numbers, pytest settings and recordings are in seconds.
+    A Python string is read like the flag's argument. Numbers and pytest settings are in seconds.
     """
 
     def parse_flag(self, text: str) -> float:

@@ -1,4 +1,4 @@
-"""The pytest plugin and YAML scenarios.
+"""The pytest plugin.
 
 `Kube32` is the type of the fixtures, and `matching` compares selected fields of an object. `ExecRequest` and
 `ExecResult` are for functions that answer exec, and `ClientRequest` is what `requests` returns. These load on first
@@ -16,8 +16,6 @@ if TYPE_CHECKING:
     from kube32_sim.cluster.sync import ClientRequest, ExecRequest, ExecResult, matching
 
 __all__ = ["ApiWarning", "ClientRequest", "ExecRequest", "ExecResult", "Kube32", "matching"]
-
-SCENARIO_SUFFIXES = (".scenario.yaml", ".scenario.yml")
 
 
 class ApiWarning(UserWarning):

@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from kube32_sim.options import OptionError
-from kube32_sim.testing import SCENARIO_SUFFIXES, ApiWarning
+from kube32_sim.testing import ApiWarning
 from kube32_sim.testing.clients import use_kubeconfig
 from kube32_sim.testing.options import SETTINGS, build_options
 
@@ -184,15 +184,6 @@ def kube32(
         yield cluster
     finally:
         _close_cluster(cluster)
-
-
-def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> pytest.Collector | None:
-    """Collect scenario files as tests. See docs/how-to/scenarios.md."""
-    if not file_path.name.endswith(SCENARIO_SUFFIXES):
-        return None
-    from kube32_sim.testing.scenarios.collector import ScenarioFile
-
-    return ScenarioFile.from_parent(parent, path=file_path)
 
 
 @pytest.fixture(scope="session")

@@ -18,7 +18,7 @@ from kube32_sim.cluster.sync.wait import (
     get_event_time,
 )
 from kube32_sim.features.boards.hints import collect_hints
-from kube32_sim.features.replay.request_log import ClientRequest
+from kube32_sim.features.request_log import ClientRequest
 
 MIN_POLLS = 3  # identical reads that show that a client is waiting for a change
 DUE_HORIZON = 1800.0  # seconds; later timers, such as the expiry of Events, are not what a client waits for

@@ -90,7 +90,6 @@ VIRTUAL: Mapping[Key, str] = {
     ("authorization.k8s.io", "selfsubjectrulesreviews"): _REVIEWED,
     ("authorization.k8s.io", "subjectaccessreviews"): _REVIEWED,
     ("sim.kube32.io", "clocks"): "See [Simulator API types](api-types.md)",
-    ("sim.kube32.io", "recordings"): "See [Simulator API types](api-types.md)",
     ("sim.kube32.io", "explanations"): "See [Simulator API types](api-types.md)",
     ("sim.kube32.io", "forks"): "See [Simulator API types](api-types.md)",
     ("sim.kube32.io", "faultscenarios"): "See [Simulator API types](api-types.md)",

@@ -89,7 +89,7 @@ def test_exec_credential_plugin_authenticates_a_command_over_tls(kube32: Kube32,
     entry["user"] = {"exec": {"apiVersion": version, "command": "echo", "args": [json.dumps(credential)]}}
     path = tmp_path / "exec-kubeconfig"
     path.write_text(json.dumps(kubeconfig))
-    result = run_command("top", "--once", "--kubeconfig", str(path))
+    result = run_command("why", "node/esp32-node-01", "--kubeconfig", str(path))
     assert "esp32-node-01" in result.stdout, result.stderr
 
 

@@ -29,12 +29,7 @@ FUNCTIONS = (
 METHODS = ("call_later", "time")  # event loop methods
 
 ALLOWED = {
-    "kube32_sim/features/replay/buffer.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
-    "kube32_sim/features/replay/client.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
-    "kube32_sim/features/replay/player.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/cli/commands/record.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
-    "kube32_sim/cli/commands/replay.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
-    "kube32_sim/testing/scenarios/runner.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/apimachinery/util/metrics.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/apiserver/metrics/collector.py": {"kube32_sim.apimachinery.util.clock.RealClock", "os.times"},
     "kube32_sim/apimachinery/util/clock.py": {"time.time", "time.monotonic", "asyncio.sleep", "call_later"},
@@ -59,7 +54,7 @@ ALLOWED = {
     "kube32_sim/cluster/controller_manager.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/apiserver/filters/idle.py": {"asyncio.timeout"},
     "kube32_sim/cluster/quiet.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
-    "kube32_sim/features/replay/request_log.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/features/request_log.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/cluster/sync/wait.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/cluster/dependencies.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/apiserver/authentication/client_certificates.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
@@ -84,8 +79,6 @@ ALLOWED = {
     "kube32_sim/features/preview/resource.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/cli/commands/clock.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/features/snapshot/save.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
-    "kube32_sim/cli/top/watch.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
-    "kube32_sim/cli/top/screen.py": {"kube32_sim.apimachinery.util.clock.RealClock", "asyncio.timeout"},
 }
 
 

@@ -167,7 +167,7 @@ def rank_for_deletion(pods: Iterable[JsonObject], related: Iterable[JsonObject],
     """Return the pods in the order in which a scale-down should delete them.
 
     Among pods with the same state and deletion cost, those on nodes with more `related` pods come first. Kubernetes
-    breaks ties by UID; names are used here so that a replay frees the same nodes.
+    breaks ties by UID; names are used here so that every run frees the same nodes.
     """
     per_node = Counter(pod["spec"].get("nodeName", "") for pod in related)
 

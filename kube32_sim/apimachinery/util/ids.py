@@ -17,7 +17,7 @@ class IdGenerator:
 
     Attributes:
         name_override: Hook that returns the name for a new object, given its group-resource and the object, or "" to
-            generate a random name. Replay uses it to reproduce recorded names.
+            generate a random name. Previews use it to number their pods.
     """
 
     name_override: Callable[[tuple[str, str], dict[str, Any]], str] = staticmethod(lambda group_resource, obj: "")

@@ -10,14 +10,13 @@ from kube32_sim.apis.sim import (
     faults,
     forks,
     previews,
-    recordings,
     snapshots,
 )
 from kube32_sim.apis.sim.schema_helpers import API_VERSION, GROUP, PREFIX, VERSION, register_definitions
 
 __all__ = ["API_VERSION", "GROUP", "PREFIX", "VERSION"]
 
-_TYPES = (blobs, clocks, explanations, faults, forks, previews, recordings, snapshots)
+_TYPES = (blobs, clocks, explanations, faults, forks, previews, snapshots)
 
 
 PROFILE_LABEL = f"{GROUP}/profile"  # on the Clock, so that clients can look up the profile of a server

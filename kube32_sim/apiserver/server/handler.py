@@ -80,17 +80,6 @@ Middleware = Callable[[HandlerFunc, Endpoint, RequestTarget], HandlerFunc]
 """Wraps the handler of one endpoint, or returns it unchanged. It sees only authorized requests."""
 
 
-class AuditSink(Protocol):
-    """Observes the outcome of resource requests, before middleware can delay or replace the response."""
-
-    @property
-    def is_enabled(self) -> bool:
-        """Whether to call `record`. Checked when a request completes, so that requests in flight are not missed."""
-
-    async def record(self, context: RequestContext, code: int, response: object) -> None:
-        """Handle a completed request. `response` is None if the request was rejected."""
-
-
 class RequestObserver(Protocol):
     """Observes every request, and the response as the client receives it."""
 
@@ -157,7 +146,6 @@ class ApiHandler:
         commands: RemoteCommands,
         middleware: Sequence[Middleware] = (),
         inner_middleware: Sequence[Middleware] = (),
-        audit: AuditSink | None = None,
         request_filter: RequestFilter | None = None,
     ) -> None:
         """Build the handler chain. The first item of each list of middleware is the outermost.
@@ -173,7 +161,6 @@ class ApiHandler:
         self.inflight = inflight or InflightLimiter(limits)
         self._request_metrics = request_metrics or RequestMetrics()
         self._idle_waiter = IdleWaiter(registry.clock, limits.request_timeout)
-        self._audit = audit
         self.observer: RequestObserver | None = None
         self._max_body_bytes = limits.max_request_body_bytes
         self._filter = request_filter
@@ -286,8 +273,7 @@ class ApiHandler:
     ) -> web.StreamResponse:
         """Handle a resource request and return the response once the state that it exposes is durable.
 
-        A read is retried if it saw a write that was later rolled back. The outcome is reported to the audit sink, if
-        enabled.
+        A read is retried if it saw a write that was later rolled back.
         """
         store = self._registry.store
         while True:
@@ -299,13 +285,9 @@ class ApiHandler:
                 response = await handler(context, accept)
             except ApiError as error:
                 if await self._resource_handler.wait_for_durable_error(context, error):
-                    if self._audit is not None and self._audit.is_enabled:
-                        await self._audit.record(context, error.code, None)
                     raise
                 continue
             if not store.defers_durability or await self._resource_handler.wait_for_durable_response(context, response):
-                if self._audit is not None and self._audit.is_enabled:
-                    await self._audit.record(context, response.status, response)
                 return response
 
     async def _handle_non_resource(

@@ -11,18 +11,13 @@ from collections.abc import Callable, Mapping
 from kube32_sim.cli.arguments import (
     clock,
     completion,
-    diff,
     envtest,
     faults,
     fork,
     kubelet,
     preview,
-    record,
-    replay,
-    scenario,
     serve,
     snapshot,
-    top,
     why,
 )
 from kube32_sim.cli.arguments.parser import PROGRAM_ENV_VAR, Commands, Parser, build_parser_settings
@@ -33,17 +28,12 @@ __all__ = ["COMMANDS", "PROGRAM_ENV_VAR", "Parser", "build_parser"]
 COMMANDS: Mapping[str, Callable[[Commands], None]] = {
     "serve": serve.add_parser,
     "kubelet": kubelet.add_parser,
-    "top": top.add_parser,
     "preview": preview.add_parser,
     "why": why.add_parser,
     "clock": clock.add_parser,
     "faults": faults.add_parser,
     "fork": fork.add_parser,
-    "diff": diff.add_parser,
     "snapshot": snapshot.add_parser,
-    "record": record.add_parser,
-    "replay": replay.add_parser,
-    "scenario": scenario.add_parser,
     "envtest": envtest.add_parser,
     "completion": completion.add_parser,
 }

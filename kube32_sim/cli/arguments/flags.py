@@ -39,8 +39,3 @@ def add_serve_flags(container: argparse._ActionsContainer, *names: str) -> None:
     """Add the flags of some `serve` options to another command."""
     for name in names:
         add_flag(container, name, SERVE_OPTIONS[name])
-
-
-def add_override_flag(container: argparse._ActionsContainer, name: str, help_text: str) -> None:
-    """Add the flag of a `serve` option with its own help and a default of None, which means "do not override"."""
-    add_flag(container, name, SERVE_OPTIONS[name]._replace(help=help_text, default=None, default_text=""))

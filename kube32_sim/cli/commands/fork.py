@@ -52,7 +52,7 @@ def _create_fork(parsed: argparse.Namespace, access: Access) -> None:
     if parsed.kubeconfig:
         _check_kubeconfig_path(Path(parsed.kubeconfig), access)
     fork = _request(access, _build_create_call(parsed.name, parsed.port))
-    child_access = build_fork_access(access, fork)
+    child_access = _build_fork_access(access, fork)
     path = Path(parsed.kubeconfig) if parsed.kubeconfig else get_default_kubeconfig_path(fork["metadata"]["name"])
     try:
         path = write_kubeconfig(path, child_access)
@@ -66,7 +66,7 @@ def get_default_kubeconfig_path(name: str) -> Path:
     return KUBECONFIG.with_name(f"{KUBECONFIG.name}-{name}").expanduser()
 
 
-def build_fork_access(access: Access, fork: JsonObject) -> Access:
+def _build_fork_access(access: Access, fork: JsonObject) -> Access:
     """Return the connection settings for a fork: its parent's host and credentials with the fork's port."""
     parent_url = urlsplit(access.server)
     fork_url = urlsplit(fork["status"]["server"])
@@ -86,7 +86,7 @@ def _remove_kubeconfig(name: str, access: Access, fork: JsonObject) -> None:
     """Delete a fork's default kubeconfig, unless it now points to another server."""
     path = get_default_kubeconfig_path(name)
     try:
-        if read_server_url(path) == build_fork_access(access, fork).server:
+        if read_server_url(path) == _build_fork_access(access, fork).server:
             path.unlink()
     except (KubeconfigError, OSError):
         pass  # not a file that this command wrote

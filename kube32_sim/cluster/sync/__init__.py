@@ -12,7 +12,7 @@ from __future__ import annotations
 from kube32_sim.cluster.sync.event_loop import acquire_loop, release_loop
 from kube32_sim.cluster.sync.handle import AsyncCluster, BlockingCluster
 from kube32_sim.cluster.sync.matching import Matching, matching
-from kube32_sim.features.replay.request_log import ClientRequest
+from kube32_sim.features.request_log import ClientRequest
 from kube32_sim.kubelet.runtime.exec_functions import ExecRequest, ExecResult
 
 __all__ = [

@@ -106,14 +106,14 @@ def choose_name(existing: Iterable[str]) -> str:
     return f"behavior-{min(numbers, default=1_000_000) - 1:06}"
 
 
-def to_camel_case(name: str) -> str:
+def _to_camel_case(name: str) -> str:
     return re.sub(r"_([a-z])", lambda match: match[1].upper(), name)
 
 
 def _to_json(value: Any, field: str = "") -> Any:
     """Convert Python's spelling of field names and durations to the API's."""
     if isinstance(value, Mapping):
-        fields = {to_camel_case(str(key)): item for key, item in value.items()}
+        fields = {_to_camel_case(str(key)): item for key, item in value.items()}
         return {key: _to_json(item, key) for key, item in fields.items()}
     if isinstance(value, list | tuple):
         return [_to_json(item) for item in value]

@@ -49,7 +49,7 @@ from kube32_sim.cluster.sync.wait import (
     poll_real_time,
 )
 from kube32_sim.features.faults.named import build_rule
-from kube32_sim.features.replay.request_log import ClientRequest
+from kube32_sim.features.request_log import ClientRequest
 from kube32_sim.features.strict import surface
 from kube32_sim.kubelet.runtime.exec_functions import ExecFunction
 

@@ -23,7 +23,7 @@ from kube32_sim.client.kubeconfig import Access
 from kube32_sim.client.references import Reference
 from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.faults.resource import FaultScenarioResource
-from kube32_sim.features.replay.request_log import RequestLog
+from kube32_sim.features.request_log import RequestLog
 from kube32_sim.features.why.diagnosis import PodDiagnoser
 from kube32_sim.kubelet.admission import is_wasm_container
 from kube32_sim.kubelet.runtime.exec import ContainerExecutor

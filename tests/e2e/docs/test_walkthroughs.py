@@ -1,16 +1,14 @@
 """Run the commands of each documentation page in order, and compare their output with the page.
 
 In `sh` blocks, a `python3 run.py serve` line kills the previous server and starts a new one. Operators (lines that
-start with `KUBECONFIG=`) and `record` run in the background. Other `sh` lines are not run.
+start with `KUBECONFIG=`) run in the background. Other `sh` lines are not run.
 """
 
 from __future__ import annotations
 
 import re
 import shlex
-import signal
 import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from itertools import count
@@ -38,26 +36,12 @@ def running_operator(command: str, environment: dict[str, str]) -> Iterator[None
             process.terminate()
 
 
-@contextmanager
-def running_recorder(arguments: list[str], environment: dict[str, str]) -> Iterator[None]:
-    command = [sys.executable, "-m", "kube32_sim", *arguments]
-    with subprocess.Popen(command, env=environment, stderr=subprocess.PIPE, text=True) as process:
-        try:
-            assert process.stderr is not None
-            assert any("Ctrl-C" in line for line in process.stderr), "recording did not start"
-            yield
-        finally:
-            process.send_signal(signal.SIGINT)
-            process.communicate()
-    assert process.returncode == 0
-
-
 @pytest.mark.parametrize("path", PAGES)
 def test_commands_print_documented_output(path: Path, tmp_path: Path) -> None:
     page, indexes, normalize = Page(path), count(), normalize_virtual
     environment = user_environment(tmp_path, tmp_path / "kubeconfig")
     (tmp_path / ".kube").mkdir()
-    with ExitStack() as processes, ExitStack() as recorder:
+    with ExitStack() as processes:
         for language, block in re.findall(r"^```(sh|console)\n(.*?)^```$", page.text, re.M | re.S):
             for line in block.splitlines() if language == "sh" else ():
                 local_line = re.sub(r"~|\$HOME", str(tmp_path), line).replace("0.0.0.0", "127.0.0.1")
@@ -66,12 +50,8 @@ def test_commands_print_documented_output(path: Path, tmp_path: Path) -> None:
                     processes.close()
                     processes.enter_context(killable_server(tmp_path, *words[3:]))
                     normalize = normalize_virtual if "virtual" in words else normalize_real
-                elif line.startswith("python3 run.py record"):
-                    recorder.enter_context(running_recorder(words[2:], environment))
                 elif line.startswith("KUBECONFIG="):
                     processes.enter_context(running_operator(local_line, environment))
             for command in commands(block):
-                if command.text.startswith("python3 run.py replay"):
-                    recorder.close()
                 page.check_output(next(indexes), run(command.text, environment), normalize)
     assert next(indexes) == len(commands(page.text))

@@ -138,7 +138,7 @@ def test_plugin_errors_end_the_command_with_a_message(
     plugin: FakePlugin, capsys: pytest.CaptureFixture[str], config: Any, status: Any, message: str
 ) -> None:
     plugin.set_status(**status)
-    assert main.run(["top", "--kubeconfig", str(plugin.write_config(**config))]) == 1
+    assert main.run(["clock", "--kubeconfig", str(plugin.write_config(**config))]) == 1
     assert message in capsys.readouterr().err
 
 
@@ -182,17 +182,13 @@ def test_context_selects_cluster_user_and_namespace(tmp_path: Path, monkeypatch:
     "command",
     [
         "clock show",
-        "diff . .",
-        "diff config .",
         "faults show",
         "fork",
         "kubelet --name n",
         "preview -f x",
         "preview --explain p",
-        "record x",
         "snapshot save x",
         "snapshot load x",
-        "top",
         "why p",
     ],
 )

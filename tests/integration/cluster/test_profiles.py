@@ -1,4 +1,4 @@
-"""Test that API rules follow the profile, and that stores, forks, snapshots and recordings remember it."""
+"""Test that API rules follow the profile, and that stores, forks and snapshots remember it."""
 
 from __future__ import annotations
 
@@ -10,12 +10,9 @@ import pytest
 
 from kube32_sim.client import NAMESPACES, NODES, PODS, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.features.replay.files import Recording, read_recording
-from kube32_sim.features.replay.player import build_replay_options
-from kube32_sim.options import CommandError, OptionError
+from kube32_sim.options import CommandError
 from kube32_sim.storage.interface import StoreError
 from kube32_sim.testing.options import build_options
-from tests.integration.features.replay.helpers import record_to
 from tests.support.objects import container, node, pod, service
 from tests.support.snapshots import config_map, load_objects, save_all
 
@@ -82,17 +79,6 @@ async def test_snapshot_of_another_profile_is_rejected() -> None:
             with pytest.raises(CommandError, match="start the server with --profile kube32"):
                 await load_objects(cluster, [config_map("c")], dict(header))
         assert (await load_objects(cluster, [config_map("c")], {"foreign": True})).loaded == 1
-
-
-async def test_recording_preserves_profile(tmp_path: Path) -> None:
-    async with Cluster(profile="kubernetes", **BARE) as cluster, record_to(cluster, tmp_path / "file"):
-        pass
-    recording = read_recording(str(tmp_path / "file"))
-    assert build_replay_options(recording).profile == "kubernetes"
-    with pytest.raises(OptionError, match="conflicts with the recorded profile"):
-        build_replay_options(recording, profile="kube32")
-    options = build_replay_options(Recording({"strict": "True"}))
-    assert (options.profile, options.strict) == ("kube32", True)
 
 
 def test_pytest_marker_overrides_profile_setting(tmp_path: Path) -> None:

@@ -1,13 +1,12 @@
 """Files written by an earlier version must remain readable.
 
-Commit ec6e2b6 wrote the three fixtures from one two-node cluster with a Deployment, a DaemonSet, a ConfigMap, a CRD and
+Commit ec6e2b6 wrote the two fixtures from one two-node cluster with a Deployment, a DaemonSet, a ConfigMap, a CRD and
 a custom object. The store omits the token signing key. Do not regenerate them; add new files when a format changes.
 """
 
 from __future__ import annotations
 
 import gzip
-import json
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -15,7 +14,6 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.cli.main import run
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS, Resource
 from tests.support.snapshots import load_files
 
@@ -76,13 +74,3 @@ async def test_restored_objects_keep_their_content_and_schema(restored: Cluster)
     assert (await restored.client.get(WIDGETS, "default", "sample"))["spec"] == {"size": 3}
     with pytest.raises(ApiError, match="greater than or equal to 1"):
         await restored.client.patch(WIDGETS, "default", "sample", {"spec": {"size": 0}})
-
-
-def test_recording_replays_with_the_same_placements(capsys: pytest.CaptureFixture[str]) -> None:
-    assert run(["replay", str(FIXTURES / "recording.jsonl.gz"), "--output", "json"]) == 0
-    status = json.loads(capsys.readouterr().out)["status"]
-    assert (status["requests"], status["refused"]) == (6, [])
-    bound = {
-        step["name"].removeprefix("default/"): step["node"] for step in status["placements"] if step["what"] == "Bound"
-    }
-    assert bound == {**PLACEMENTS, "web-7c9f4c6556-vwjvt": "esp32-1"}  # The extra pod is deleted during the recording.

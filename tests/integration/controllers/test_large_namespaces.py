@@ -99,8 +99,6 @@ async def test_requests_about_all_pods_decode_few_at_a_time(monkeypatch):
         level = {"metadata": {"labels": {"pod-security.kubernetes.io/enforce": "baseline"}}}
         await run_in_small_steps(cluster, client.patch(NAMESPACES, "", "large", level))
         await run_in_small_steps(cluster, client.list(Resource("metrics.k8s.io", "v1beta1", "pods")))
-        recordings = Resource("sim.kube32.io", "v1alpha1", "recordings")
-        await run_in_small_steps(cluster, client.create(recordings, "", {"metadata": {"name": "r"}, "spec": {}}))
 
 
 async def test_pod_security_checks_one_pod_of_each_owner_first(monkeypatch):

@@ -10,9 +10,7 @@ import yaml
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.cluster.wiring import get_placement_options
 from kube32_sim.options import OptionError, ServeOptions
-from kube32_sim.options.serve import SERVE_OPTIONS
 from kube32_sim.scheduler.kubernetes.config import parse_scheduler_config
 from tests.integration.controllers.scheduler_harness import SchedulerHarness, build_scheduler_config, scheduling_message
 
@@ -64,16 +62,13 @@ async def test_pod_uses_profile_of_its_scheduler_name(scheduler: str, expected: 
         assert [event["source"]["component"] for event in events] == [scheduler for node in expected if node]
 
 
-async def test_fork_and_recording_keep_config_after_file_is_deleted(tmp_path: Path) -> None:
+async def test_fork_keeps_config_after_file_is_deleted(tmp_path: Path) -> None:
     path = tmp_path / "scheduler.yaml"
     path.write_text(yaml.safe_dump(build_scheduler_config(with_plugins("score", disabled="*"))))
     async with Cluster(**OPTIONS, scheduler_config=path) as cluster:
         path.unlink()
         async with cluster.fork() as fork:
             assert await place_two_pods(fork) == ["n1", "n1"]
-        recorded = get_placement_options(cluster.options)["scheduler_config"]
-    async with Cluster(**OPTIONS, scheduler_config=SERVE_OPTIONS["scheduler_config"].type.parse(recorded)) as replay:
-        assert await place_two_pods(replay) == ["n1", "n1"]
 
 
 async def test_disabled_plugins_neither_filter_nor_preempt() -> None:

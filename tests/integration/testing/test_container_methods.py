@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from datetime import timedelta
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -13,8 +12,6 @@ from kube32_sim.client import ApiError
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.testing import Kube32
 from kube32_sim.testing.report import describe_cluster
-from kube32_sim.testing.scenarios.parser import ScenarioValidationError, parse_scenario
-from kube32_sim.testing.scenarios.runner import run
 from tests.support.objects import container, pod, with_kind
 
 JOB = {
@@ -100,39 +97,6 @@ def test_logs_follow_the_attempts_of_a_crash_loop(profile: str) -> None:
         assert (cluster.logs("p"), cluster.logs("p", previous=True)) == ("2\n", "1\n")
         cluster.wait_for("pod/p", "jsonpath={.status.containerStatuses[0].state.waiting.reason}=CrashLoopBackOff")
         assert (cluster.logs("p"), cluster.logs("p", previous=True)) == ("2\n", "2\n")
-
-
-def build_scenario(*steps: Any) -> Any:
-    spec = {"cluster": {"profile": "kubernetes", "nodes": 1}, "steps": list(steps)}
-    return parse_scenario({"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Scenario", "spec": spec}, Path("a.yaml"))
-
-
-async def test_scenario_sets_a_behavior_and_checks_logs() -> None:
-    scenario = build_scenario(
-        {"behavior": {"image": "etl:*", "runs": [{"exitCode": 1, "log": "no\n"}, {"exitCode": 0, "log": "yes\n"}]}},
-        {"create": JOB},
-        {"wait": {"object": "job/etl", "for": "condition=Complete"}},
-        {"assert": {"logs": "job/etl", "equals": "yes\n", "contains": "es"}},
-        {"assert": {"logs": "job/etl", "contains": ["yes", "no"]}},
-    )
-    failures = [outcome.failure_message for outcome in (await run(scenario)).outcomes]
-    assert not any(failures[:4])
-    assert failures[4] == "logs of job/etl: the log does not contain 'no'; found 'yes\\n'"
-
-
-@pytest.mark.parametrize(
-    ("step", "message"),
-    [
-        ({"behavior": {"exitcode": 1}}, "behavior.exitcode: unknown field; did you mean exitCode?"),
-        ({"behavior": {"runs": [], "log": "a"}}, "behavior: runs cannot be combined with log"),
-        ({"assert": {"logs": "pod/p"}}, "assert: nothing to check"),
-        ({"assert": {"logs": "pod/p", "equals": 1}}, "assert.equals: must be a string"),
-    ],
-)
-def test_invalid_scenario_step_is_rejected(step: dict[str, Any], message: str) -> None:
-    with pytest.raises(ScenarioValidationError) as caught:
-        build_scenario(step)
-    assert message in str(caught.value)
 
 
 def test_report_names_a_behavior_that_matches_no_container(cluster: Kube32) -> None:

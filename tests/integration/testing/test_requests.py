@@ -5,13 +5,17 @@ from __future__ import annotations
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
+from http.client import HTTPConnection
 
 import pytest
 from kubernetes import client, config, watch
 
-from kube32_sim.features.replay import request_log
-from kube32_sim.testing import Kube32
+from kube32_sim.apimachinery.serializer import protobuf
+from kube32_sim.features import request_log
+from kube32_sim.testing import Kube32, matching
+
+PROTOBUF = "application/vnd.kubernetes.protobuf"
 
 pytestmark = pytest.mark.kube32(clock="virtual")
 
@@ -55,6 +59,34 @@ def test_requests_hold_the_body_and_outcome_of_reads_and_writes(kube32: Kube32, 
     assert (str(create), create.code, create.body) == ("create configmaps/a in default", 201, config_map("a"))
     assert patch.body == {"data": {"color": "blue"}}
     assert (get.subresource, get.code, get.message) == ("status", 404, 'pods "gone" not found')
+
+
+def send(kube32: Kube32, method: str, path: str, body: bytes, content_type: str) -> int:
+    """Send a body as it is, and return the status code."""
+    with closing(HTTPConnection("127.0.0.1", kube32.port)) as connection:
+        headers = {"Content-Type": content_type, "User-Agent": "not-utf-8-\xff"}
+        connection.request(method, f"/api/v1/namespaces/default/{path}", body, headers)
+        return connection.getresponse().status
+
+
+def test_protobuf_and_yaml_bodies_are_logged_as_json(kube32: Kube32) -> None:
+    token = protobuf.encode("authentication.k8s.io/v1", "TokenRequest", {"spec": {"expirationSeconds": 700}})
+    options = protobuf.encode("v1", "DeleteOptions", {"gracePeriodSeconds": 7})
+    assert send(kube32, "POST", "serviceaccounts/default/token", token, PROTOBUF) == 201
+    assert send(kube32, "POST", "configmaps", b"metadata: {name: a}", "application/yaml") == 201
+    assert send(kube32, "DELETE", "configmaps/a", options, PROTOBUF) == 200
+    assert [request.body for request in kube32.requests()] == [
+        matching({"kind": "TokenRequest", "spec": {"expirationSeconds": 700}}),
+        {"metadata": {"name": "a"}},
+        matching({"gracePeriodSeconds": 7}),
+    ]
+
+
+@pytest.mark.parametrize("body", [b"\xff", b"a: [", b"[" * 5000], ids=["binary", "unclosed", "deep"])
+def test_malformed_patch_is_rejected_and_logged_without_a_body(kube32: Kube32, body: bytes) -> None:
+    kube32.create(config_map("a"))
+    assert send(kube32, "PATCH", "configmaps/a", body, "application/merge-patch+json") == 400
+    assert [(request.code, request.body) for request in kube32.requests()] == [(400, None)]
 
 
 def test_requests_are_filtered_and_cleared(kube32: Kube32, api: client.CoreV1Api) -> None:

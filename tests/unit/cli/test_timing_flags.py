@@ -5,10 +5,6 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.cli.arguments import build_parser
-from kube32_sim.cluster.controller_manager import build_node_timeouts
-from kube32_sim.cluster.wiring import get_placement_options
-from kube32_sim.features.replay.files import Recording
-from kube32_sim.features.replay.player import build_replay_options
 from kube32_sim.options import OptionError, ServeOptions, format_flag_name
 
 
@@ -27,23 +23,12 @@ def test_unitless_duration_is_milliseconds_and_has_a_minimum(name: str, capsys: 
     ("interval", "duration", "expected"),
     [(None, None, (5, 15)), (1, None, (1, 15)), (10, None, (10, 30)), (None, 3, (1, 3)), (2, 60, (2, 60))],
 )
-def test_lease_interval_and_duration_default_to_each_other_and_are_recorded(interval, duration, expected) -> None:
+def test_lease_interval_and_duration_default_to_each_other(interval, duration, expected) -> None:
     options = ServeOptions(lease_interval=interval, node_lease_duration_seconds=duration)
     assert (options.heartbeat.renew_interval, options.heartbeat.lease_seconds) == expected
-    replayed = build_replay_options(Recording(options=get_placement_options(options)))
-    assert (replayed.heartbeat, build_node_timeouts(replayed)) == (options.heartbeat, build_node_timeouts(options))
 
 
 @pytest.mark.parametrize("interval", [0, 1e12])
 def test_lease_interval_out_of_range_is_rejected(interval: float) -> None:
     with pytest.raises(OptionError, match="--lease-interval: must be between"):
         ServeOptions(lease_interval=interval)
-
-
-@pytest.mark.parametrize(("recorded", "unknown"), [({}, 15), ({"not_ready_timeout": "40.0"}, 40)])
-def test_older_recording_keeps_its_timing(recorded: dict[str, str], unknown: int) -> None:
-    options = build_replay_options(
-        Recording(options={"eviction_timeout": "7.0", "node_lease_duration_seconds": "15", **recorded})
-    )
-    assert (options.heartbeat.renew_interval, options.heartbeat.lease_seconds) == (5, unknown)
-    assert build_node_timeouts(options).eviction == 7

@@ -81,9 +81,6 @@ async def test_kubelet_clears_rolled_back_fault(tmp_path: Path, monkeypatch: pyt
         await eventually(lambda: not kubelet._node.fault.kind, "the kubelet clears the fault")
 
 
-RECORDINGS = Resource("sim.kube32.io", "v1alpha1", "recordings")
-
-
 @asynccontextmanager
 async def rolled_back(cluster: Cluster) -> AsyncIterator[None]:
     """Roll back all writes made in the block."""
@@ -124,19 +121,3 @@ async def test_rolled_back_writes_are_excluded_from_explanations(
         ]
         async with cluster.fork() as fork:
             assert len(list(fork.journal)) == len(list(cluster.journal)) < len(cluster.journal)
-
-
-async def test_rolled_back_placements_are_not_recorded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
-    async with Cluster(port=0, nodes=1, controllers="scheduler", store=f"sqlite:{tmp_path / 'store'}") as cluster:
-
-        async def recorded() -> str:
-            recording = await cluster.client.create(RECORDINGS, "", {"metadata": {"name": "r"}})
-            return str(recording["status"]["lines"])
-
-        assert await recorded() == ""
-        await cluster.client.create(PODS, "default", pod("one", labels={"app": "web"}))
-        assert "default/one" in await recorded()
-        async with rolled_back(cluster):
-            await cluster.client.create(PODS, "default", pod("two", labels={"app": "web"}))
-        assert "default/two" not in await recorded()

@@ -9,7 +9,6 @@ import yaml
 from kube32_sim import Cluster
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.cli import main
-from kube32_sim.cli.top.cache import ClusterCache
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.kubelet.resume import iter_running_nodes
 from kube32_sim.scheduler.algorithms import load_algorithm
@@ -110,10 +109,6 @@ async def test_live_scheduler_and_previews_subtract_running_pods(tmp_path: Path,
         await cluster.advance(12)
         node = await client.get(NODES, "", "linux-0")
         assert node["status"]["allocatable"]["memory"] == "15Gi"
-        top = ClusterCache()
-        top.replace_nodes([node])
-        top.replace_pods((await client.list(PODS)).items)
-        assert top.build_node_rows()[0].free["memory"] == 5 << 30
         for pod, expected in ((make_pod("large", "6Gi"), None), (make_pod("small", "5Gi"), "linux-0")):
             for previewed in ("kube32", "kestrel"):
                 preview = await client.create(PREVIEWS, "", {"spec": {"objects": [pod], "profile": previewed}})

@@ -1,6 +1,6 @@
 """Keep the API requests of external clients in memory, so that tests can assert on them and failures can cite them.
 
-Unlike a recording, the log includes reads, and requests that were rejected before they reached the registry.
+The log includes reads, and requests that were rejected before they reached the registry.
 """
 
 from __future__ import annotations
@@ -17,12 +17,11 @@ from aiohttp import hdrs, web
 from kube32_sim.apimachinery import paths
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.paths import RequestInfo
-from kube32_sim.apimachinery.resources import ResourceTable
-from kube32_sim.apimachinery.serializer import negotiation
+from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
+from kube32_sim.apimachinery.serializer import field_validation, jsontext, negotiation, yamltext
 from kube32_sim.apimachinery.util.clock import Clock, RealClock
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.request_context import sanitize_text
-from kube32_sim.features.replay.middleware import decode_request_body
 
 MAX_REQUESTS = 100_000
 MAX_BODY_BYTES = 64 << 20  # in total
@@ -183,7 +182,7 @@ class RequestLog:
         except (ApiError, web.HTTPException, web.RequestPayloadError):
             return
         content_type = request.headers.get(hdrs.CONTENT_TYPE, "")
-        body, _ = decode_request_body(data, content_type, info, resource_type)
+        body = _decode_request_body(data, content_type, info, resource_type)
         entry.request.body = body
         if not info.name and isinstance(body, dict) and isinstance(body.get("metadata"), dict):
             entry.request.name = str(body["metadata"].get("name") or "")
@@ -199,6 +198,34 @@ class RequestLog:
         request.warnings = tuple(re.sub(r"\\(.)", r"\1", match[1]) for match in headers if match)
         for text in request.warnings:
             self.add_warning(str(request), text)
+
+
+def _decode_request_body(data: bytes, content_type: str, info: RequestInfo, resource_type: ResourceType) -> Any:
+    """Return a request body as a JSON value, or None if it is empty or malformed."""
+    if not data:
+        return None
+    try:
+        if info.verb == "patch":
+            return _decode_patch(data)
+        encoding = negotiation.get_body_encoding(sanitize_text(content_type))
+        if encoding == "protobuf" and info.verb in ("create", "update"):
+            if (subresource := resource_type.get_subresource(info.subresource)) is not None:
+                resource_type = bodies.get_subresource_body_type(resource_type, subresource, data)
+            obj, _ = bodies.decode_body(data, encoding, resource_type, field_validation.IGNORE)
+            return {"apiVersion": resource_type.api_version, "kind": resource_type.kind, **obj}
+        return bodies.decode_untyped(data, encoding)
+    except (ApiError, ValueError):  # The server rejected the malformed body too.
+        return None
+
+
+def _decode_patch(data: bytes) -> Any:
+    """Decode a JSON or YAML patch into a JSON-serializable value. Raises JsonError or YamlError."""
+    try:
+        value = jsontext.loads(data)
+    except jsontext.JsonError:
+        value = yamltext.loads(data)[0]
+    jsontext.encode_within_limits(value)
+    return value
 
 
 def _read_error_message(response: web.StreamResponse) -> str:

@@ -1,1 +1,0 @@
-"""`kube32-sim top`: a live terminal view of nodes and their pods."""

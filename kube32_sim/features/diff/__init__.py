@@ -1,1 +1,0 @@
-"""Compare the placements, nodes and objects of two cluster states."""

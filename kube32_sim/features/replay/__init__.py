@@ -1,1 +1,0 @@
-"""Record client writes and pod placements, and replay them in a private cluster."""
