@@ -8,16 +8,15 @@ from contextlib import asynccontextmanager
 from dataclasses import replace
 from datetime import timedelta
 from functools import partial
-from inspect import isawaitable
 from typing import TYPE_CHECKING, Any, TypeVar, Unpack, cast
 
 from kube32_controllers.common.scheduler import Scheduler, build_creation_events
 
 from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.group_resources import CLUSTER_ROLES, CRDS
-from kube32_sim.apimachinery.types import GroupResource
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.users import build_service_account_user
-from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
+from kube32_sim.apimachinery.util.durations import to_seconds
 from kube32_sim.apimachinery.util.hosts import format_url_host, get_client_host
 from kube32_sim.apimachinery.util.metrics import ClusterMetrics
 from kube32_sim.apis.builtin import enable_leniency, remove_kube32_types
@@ -42,6 +41,7 @@ from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.apiserver.server.exposure import check_exposure
 from kube32_sim.apiserver.server.handler import ApiHandler
 from kube32_sim.client.kubeconfig import Access, write_kubeconfig
+from kube32_sim.client.references import DEFAULT_NAMESPACE
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.cluster.behavior_file import apply_behaviors, read_behavior_file
 from kube32_sim.cluster.controller_manager import ControllerManager, MeteredBinder, create_recorder, create_scheduler
@@ -503,37 +503,23 @@ class Cluster:
         """
         await self.store.persist_time(await self.clock.advance(to_seconds(duration)))
 
-    async def run_until(
+    async def wait_for(
         self,
-        condition: Callable[[], T | Awaitable[T]],
-        limit: str | float | timedelta,
-        description: str = "the condition",
-    ) -> T:
-        """Run until `condition` returns a truthy value, and return that value.
-
-        A virtual or ticking clock is advanced only up to the time when the condition is first met.
-
-        Args:
-            condition: A regular or async function without arguments.
-            limit: Maximum duration on the cluster's clock.
-            description: Names the condition in the error message.
+        reference: str,
+        condition: str | Callable[[JsonObject], object],
+        namespace: str = DEFAULT_NAMESPACE,
+        *,
+        timeout: str | float | timedelta | None = None,
+        labels: str = "",
+    ) -> list[JsonObject]:
+        """Wait for a condition and return the matching objects, like the fixtures' `wait_for`.
 
         Raises:
-            TimeoutError: The condition is not met within `limit`.
+            TimeoutError: The condition was not met. The message shows the last observed state and related events.
         """
-        deadline = self.clock.now() + to_seconds(limit)
-        await self.settle()
-        while True:
-            result = condition()
-            value = await result if isawaitable(result) else result
-            if value:
-                await self.store.persist_time(self.clock.now())
-                return value
-            if not await self.clock.step(deadline):
-                raise TimeoutError(
-                    f"timed out after {format_duration(to_seconds(limit))} waiting for {description}; "
-                    f"last value: {value!r}"
-                )
+        from kube32_sim.cluster.sync.operations import ClusterOperations  # `serve` never needs it.
+
+        return await ClusterOperations(self).wait_for(reference, condition, namespace, timeout=timeout, labels=labels)
 
     async def __aenter__(self) -> Cluster:
         await self.start()

@@ -12,6 +12,8 @@ from collections.abc import Awaitable, Callable
 from inspect import iscoroutine
 from typing import TypeVar
 
+from kube32_sim.apimachinery.util.clock import Clock
+
 T = TypeVar("T")
 
 WAIT_TIMEOUT = 60
@@ -61,6 +63,18 @@ async def eventually(condition: Callable[[], T | Awaitable[T]], description: str
             return result
         assert not stopwatch.reached(timeout), f"timed out after {timeout:.0f} s: {description} (got {result!r})"
         await asyncio.sleep(interval)
+
+
+async def step_until(clock: Clock, condition: Callable[[], Awaitable[T]], description: str, within: float) -> T:
+    """Fire one timer at a time until `condition` returns a true result, or fail the test after `within` seconds.
+
+    Unlike `Cluster.wait_for`, this skips no heartbeats, so the condition can be about anything.
+    """
+    deadline = clock.now() + within
+    await clock.settle()
+    while not (result := await condition()):
+        assert await clock.step(deadline), f"timed out after {within:g} s: {description} (got {result!r})"
+    return result
 
 
 def observe_for(seconds: float) -> None:

@@ -474,7 +474,9 @@ class ClusterOperations:
         await self._wait_until_idle()
         _check_selectors(labels=labels)
         target = parse_reference(self.cluster.registry.table, reference, namespace)
-        return await ConditionWaiter(self.cluster, target, condition, labels).wait(timeout)
+        objects = await ConditionWaiter(self.cluster, target, condition, labels).wait(timeout)
+        await self.cluster.registry.store.persist_time(self.cluster.clock.now())
+        return objects
 
     async def wait_for_watch(self, kind: str, timeout: str | float | timedelta = 10.0) -> None:
         """Wait until an external client, such as a newly started operator, watches a resource type.

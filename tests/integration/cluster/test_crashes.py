@@ -50,7 +50,7 @@ async def test_crash_is_logged_fails_readiness_and_is_raised(
         inject(cluster)
         await cluster.client.create(CONFIG_MAPS, "default", {"metadata": {"name": "a"}})
         with pytest.raises(BackgroundTaskError, match="crashed with LookupError: broken") as raised:
-            await cluster.run_until(lambda: False, "30s")
+            await cluster.wait_for("pod/none", "create", timeout="30s")
         assert isinstance(raised.value.__cause__, LookupError)
         assert "LookupError: broken" in caplog.text
         with pytest.raises(BackgroundTaskError):

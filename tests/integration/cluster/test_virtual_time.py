@@ -1,4 +1,4 @@
-"""`advance`, `settle` and `run_until` with virtual and real clocks."""
+"""`advance`, `settle` and `wait_for` with virtual and real clocks."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest
 import pytest_asyncio
 
 from kube32_sim.apimachinery.util.clock import EPOCH, MAX_TIME, ClockNotVirtualError, format_rfc3339
-from kube32_sim.client import NODES, PODS
+from kube32_sim.client import PODS
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import pod
 from tests.support.waiting import WAIT_TIMEOUT
@@ -82,69 +82,53 @@ async def test_settle_waits_until_idle_with_real_clock(real_cluster: Cluster) ->
     assert (await real_cluster.client.get(PODS, "default", "p"))["status"]["phase"] == "Running"
 
 
-async def test_run_until_stops_when_condition_becomes_true(virtual_cluster: Cluster) -> None:
+async def test_wait_for_stops_when_condition_becomes_true(virtual_cluster: Cluster) -> None:
     await virtual_cluster.client.create(PODS, "default", pod("p", annotations=READY_LATER))
-
-    async def ready() -> bool:
-        return await is_ready(virtual_cluster, "p")
-
-    assert await virtual_cluster.run_until(ready, "1m") is True
+    (ready,) = await virtual_cluster.wait_for("pod/p", "condition=Ready", timeout=timedelta(minutes=1))
+    assert ready == await virtual_cluster.client.get(PODS, "default", "p")
     assert elapsed(virtual_cluster) == 20
-    await virtual_cluster.run_until(ready, 0)
+    await virtual_cluster.wait_for("pod/p", "condition=Ready", timeout=0)
     assert elapsed(virtual_cluster) == 20
 
 
-async def test_run_until_returns_first_truthy_value_of_sync_condition(virtual_cluster: Cluster) -> None:
-    def late() -> list[float]:
-        return [elapsed(virtual_cluster)] if elapsed(virtual_cluster) > 30 else []
-
-    (moment,) = await virtual_cluster.run_until(late, timedelta(minutes=1))
-    assert 30 < moment < 40
-    assert elapsed(virtual_cluster) == moment
-
-
-async def test_run_until_times_out_and_reports_last_value(virtual_cluster: Cluster) -> None:
-    async def nodes() -> list[Any]:
-        return [node for node in (await virtual_cluster.client.list(NODES)).items if "gone" in node]
-
-    with pytest.raises(TimeoutError) as caught:
-        await virtual_cluster.run_until(nodes, 90, "a node that is gone")
-    assert str(caught.value) == "timed out after 1m30s waiting for a node that is gone; last value: []"
-    assert elapsed(virtual_cluster) == 90
-    with pytest.raises(TimeoutError, match=r"^timed out after 500ms waiting for the condition; last value: None$"):
-        await virtual_cluster.run_until(lambda: None, "500ms")
+async def test_wait_for_skips_idle_time_until_its_timeout(virtual_cluster: Cluster) -> None:
+    checks = []
+    with pytest.raises(TimeoutError, match="was not met within 6h"):
+        await virtual_cluster.wait_for("namespace/default", checks.append, timeout="6h")
+    assert elapsed(virtual_cluster) == 6 * 3600
+    assert len(checks) < 100  # The nodes send more than 8,000 heartbeats in that time.
 
 
-async def test_run_until_propagates_condition_exception(virtual_cluster: Cluster) -> None:
-    def failing_condition() -> bool:
-        raise LookupError("there is none")
+async def test_wait_for_propagates_condition_exception(virtual_cluster: Cluster) -> None:
+    def failing_condition(_: object) -> bool:
+        raise RuntimeError("there is none")
 
-    with pytest.raises(LookupError, match="there is none"):
-        await virtual_cluster.run_until(failing_condition, "1m")
+    with pytest.raises(RuntimeError, match="there is none"):
+        await virtual_cluster.wait_for("namespace/default", failing_condition)
     await virtual_cluster.advance("1s")
     assert elapsed(virtual_cluster) == 1
 
 
-@pytest.mark.parametrize("limit", ["soon", -1, float("nan"), float("inf")])
-async def test_run_until_rejects_invalid_timeout(virtual_cluster: Cluster, limit: Any) -> None:
+@pytest.mark.parametrize("timeout", ["soon", -1, float("nan"), float("inf")])
+async def test_wait_for_rejects_invalid_timeout(virtual_cluster: Cluster, timeout: Any) -> None:
     with pytest.raises(ValueError, match="invalid duration"):
-        await virtual_cluster.run_until(lambda: False, limit)
+        await virtual_cluster.wait_for("pod/none", "create", timeout=timeout)
     assert elapsed(virtual_cluster) == 0
 
 
-async def test_run_until_stops_at_maximum_time() -> None:
+async def test_wait_for_stops_at_maximum_time() -> None:
     async with Cluster(nodes=0, controllers="none", clock="virtual") as cluster:
         with pytest.raises(TimeoutError):
-            await cluster.run_until(lambda: False, MAX_TIME)
+            await cluster.wait_for("pod/none", "create", timeout=MAX_TIME)
         assert cluster.clock.now() == MAX_TIME
         await cluster.client.create(PODS, "default", pod("p"))
 
 
-async def test_run_until_works_with_real_clock(real_cluster: Cluster) -> None:
+async def test_wait_for_works_with_real_clock(real_cluster: Cluster) -> None:
     annotations = {"sim.kube32.io/ready-after-seconds": "0.1"}
     started = real_cluster.clock.now()
     await real_cluster.client.create(PODS, "default", pod("p", annotations=annotations))
-    await real_cluster.run_until(lambda: is_ready(real_cluster, "p"), WAIT_TIMEOUT)
+    await real_cluster.wait_for("pod/p", "condition=Ready", timeout=WAIT_TIMEOUT)
     assert real_cluster.clock.now() - started >= 0.09
-    with pytest.raises(TimeoutError, match="last value: False"):
-        await real_cluster.run_until(lambda: False, "50ms")
+    with pytest.raises(TimeoutError, match="was not met within 50ms"):
+        await real_cluster.wait_for("pod/none", "create", timeout="50ms")

@@ -257,12 +257,9 @@ async def test_external_kubelet_follows_behaviors() -> None:
         await pods.set_behavior(runs=[{"duration": "0s", "exitCode": 3}])
         await pods.create(nodeName="remote", restartPolicy="Never")
 
-        async def has_failed() -> bool:
-            return bool((await pods.get_status())["phase"] == "Failed")
-
         kubelets = asyncio.create_task(run_kubelets([cluster.access], ["remote"], "linux", HeartbeatConfig()))
         try:
-            await cluster.run_until(has_failed, "60s")
+            await cluster.wait_for("pods", "jsonpath={.status.phase}=Failed", timeout="60s")
         finally:
             kubelets.cancel()
             await asyncio.gather(kubelets, return_exceptions=True)

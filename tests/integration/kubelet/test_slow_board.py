@@ -43,14 +43,10 @@ async def test_pods_start_sequentially_with_delay(fault: str, delay: int) -> Non
             await create(cluster, name)
         await cluster.settle()
         assert await count_running(cluster) == 0
-        await cluster.run_until(lambda: count_running(cluster), "1m")
+        await step_until(cluster.clock, lambda: count_running(cluster), "a pod runs", within=60)
         assert delay <= cluster.clock.now() - started <= 2 * delay  # A status report may have been in progress.
         first = cluster.clock.now()
-
-        async def all_run() -> bool:
-            return await count_running(cluster) == 3
-
-        await cluster.run_until(all_run, "1m")
+        await cluster.wait_for("pods", "jsonpath={.status.phase}=Running", timeout="1m")
         assert cluster.clock.now() - first == 2 * delay
 
 

@@ -35,11 +35,11 @@ async def test_virtual_clock_resumes_from_last_advance(tmp_path: Path, mode: Res
             assert cluster.clock.now() == EPOCH + step * 3601
 
 
-async def test_time_reached_by_run_until_is_persisted(tmp_path: Path) -> None:
+async def test_time_reached_by_wait_for_is_persisted(tmp_path: Path) -> None:
     async with RestartableCluster(tmp_path, **BARE) as server:
         clock = server.cluster.clock
         clock.call_at(EPOCH + 100, lambda: None)
-        await server.cluster.run_until(lambda: clock.now() >= EPOCH + 100, "200s")
+        await server.cluster.wait_for("namespace/default", lambda _: clock.now() >= EPOCH + 100, timeout="200s")
         assert (await server.restart()).clock.now() == EPOCH + 100
 
 

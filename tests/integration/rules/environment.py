@@ -13,7 +13,7 @@ from typing import Protocol, TypeVar
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import EVENTS, NODES, PODS, Client, Resource
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.waiting import WAIT_TIMEOUT
+from tests.support.waiting import WAIT_TIMEOUT, step_until
 
 T = TypeVar("T")
 
@@ -77,7 +77,7 @@ class VirtualEnv:
         await self.cluster.advance(seconds)
 
     async def until(self, condition: Callable[[], Awaitable[T]], description: str, within: float) -> T:
-        return await self.cluster.run_until(condition, within, description)
+        return await step_until(self.cluster.clock, condition, description, within)
 
     async def unplug(self, node: str) -> None:
         await self._fault(node, "partitioned")
