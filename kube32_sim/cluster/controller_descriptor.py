@@ -81,13 +81,15 @@ class ControllerDescriptor:
     Attributes:
         name: Name in `--controllers`, logs and metrics. Two rows may share a name if their profiles differ.
         create: Factory of the controller. None if another component does its work, and looks up whether it is enabled.
+            Rows with the same factory share the controller of the first enabled one, which does the work of all.
         profiles: The profiles that have this controller.
         aliases: Further names, such as those of kube-controller-manager.
         service_account: The kube-system ServiceAccount that the controller writes as, which webhooks and policies can
             match. Without one, it writes as `system:kube-controller-manager`.
         triggers: The controller is imported and started when a matching object exists. If empty, it starts at once.
         interval: Returns the seconds between passes. If that is None, the controller reacts to each change at once.
-        enabled: The default, or the name of an earlier row with which this controller is enabled and disabled.
+        enabled: The default, or the name of an earlier row with which this controller is enabled and disabled. The
+            latter is only for work that kube-controller-manager does not list as a controller of its own.
     """
 
     name: str
@@ -129,7 +131,7 @@ def select_controllers(
     `unsimulated` holds the controllers that have no row in `table`.
 
     Raises:
-        OptionError: A name is unknown, or a controller is enabled without the one that does its work.
+        OptionError: A name is unknown.
     """
     words = [word.strip() for word in selection.split(",") if word.strip()]
     if words == ["none"]:
@@ -150,11 +152,8 @@ def select_controllers(
     rows = [row for row in table if profile in row.profiles]
     for row in rows:
         by_default = defaults.get(row.enabled, row.enabled in enabled)
-        if not explicit.get(row.name, by_default):
-            continue
-        if row.create is None and isinstance(row.enabled, str) and row.enabled not in enabled:
-            raise OptionError(f"--controllers: {row.name} runs as part of {row.enabled}; enable {row.enabled} too")
-        enabled[row.name] = row
+        if explicit.get(row.name, by_default):
+            enabled[row.name] = row
     unavailable = tuple(name for name, wanted in explicit.items() if wanted and name not in enabled)
     return ControllerSelection(tuple(enabled.values()), unavailable)
 

@@ -186,9 +186,11 @@ class ControllerManager:
             log.warning("--controllers disables endpoints, but the %s profile always computes Endpoints", profile.name)
 
         self._runners: list[ControllerRunner | OnDemandController] = []
+        factories = set()
         for row in self._select_rows(profile):
-            if row.create is None:
+            if row.create is None or row.create in factories:
                 continue
+            factories.add(row.create)
             create_runner = partial(self._create_runner, row)
             if row.triggers:
                 self._runners.append(OnDemandController(row.name, row.triggers, store, clock, create_runner))

@@ -203,7 +203,9 @@ def _create_endpoints(context: ControllerContext) -> Controller:
     from kube32_controllers.upstream.endpoints import EndpointsController
 
     return EndpointsController(
-        writes_slices="endpointslice" in context.enabled, mirrors="endpointslice-mirroring" in context.enabled
+        writes_endpoints="endpoints" in context.enabled,
+        writes_slices="endpointslice" in context.enabled,
+        mirrors="endpointslice-mirroring" in context.enabled,
     )
 
 
@@ -360,7 +362,6 @@ CONTROLLERS = (
         name="serviceaccount-token",
         create=lambda context: ServiceAccountTokenController(context.ca, context.signing_key),
         aliases=("serviceaccount-token-controller",),
-        enabled="serviceaccount",
     ),
     # kube32's control loops, apart from the scheduler
     ControllerDescriptor(
@@ -490,7 +491,6 @@ CONTROLLERS = (
         aliases=("ttl-after-finished-controller",),
         service_account="ttl-after-finished-controller",
         triggers={JOBS: (b'"ttlSecondsAfterFinished"',)},
-        enabled="job",
     ),
     ControllerDescriptor(
         name="cronjob",
@@ -530,7 +530,6 @@ CONTROLLERS = (
         profiles=UPSTREAM,
         aliases=("taint-eviction-controller",),
         service_account="node-controller",
-        enabled="node-lifecycle",
     ),
     ControllerDescriptor(
         name="ttl",
@@ -559,17 +558,19 @@ CONTROLLERS = (
     ),
     ControllerDescriptor(
         name="endpointslice",
-        create=None,
+        create=_create_endpoints,
         profiles=UPSTREAM,
         aliases=("endpointslice-controller",),
-        enabled="endpoints",
+        service_account="endpointslice-controller",
+        triggers={SERVICES: ()},
     ),
     ControllerDescriptor(
         name="endpointslice-mirroring",
-        create=None,
+        create=_create_endpoints,
         profiles=UPSTREAM,
         aliases=("endpointslice-mirroring-controller", "endpointslicemirroring"),
-        enabled="endpoints",
+        service_account="endpointslicemirroring-controller",
+        triggers={SERVICES: ()},
     ),
     ControllerDescriptor(
         name="service-lb",

@@ -50,6 +50,8 @@ _OMITTED_CONTROLLERS = frozenset(
     (
         *("cronjob", "endpoints", "event-ttl", "ingress", "metrics-apiservice", "namespace", "pod-garbage-collector"),
         *(
+            "endpointslice",
+            "endpointslice-mirroring",
             "service-lb",
             "serviceaccount-token",
             "ttl-after-finished",

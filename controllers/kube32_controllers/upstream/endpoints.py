@@ -128,8 +128,9 @@ class EndpointsController(Controller):
 
     watches = (SERVICES, PODS, ENDPOINTS, ENDPOINT_SLICES)
 
-    def __init__(self, *, writes_slices: bool = True, mirrors: bool = True) -> None:
-        """Create the controller. The flags stand for upstream's EndpointSlice and mirroring controllers."""
+    def __init__(self, *, writes_endpoints: bool = True, writes_slices: bool = True, mirrors: bool = True) -> None:
+        """Create the controller. The flags stand for upstream's Endpoints, EndpointSlice and mirroring controllers."""
+        self._writes_endpoints = writes_endpoints
         self._writes_slices = writes_slices
         self._mirrors = mirrors
         self._selections: dict[str, dict[str, _ServiceEndpointCache]] = {}  # by namespace and name
@@ -168,15 +169,17 @@ class EndpointsController(Controller):
             def is_taken(slice_name: str) -> bool:
                 return lister.get(ENDPOINT_SLICES, namespace, slice_name) is not None
 
-            entries, actions = selection.add_hints(service, selection.list_entries(lister), lister)
+            entries = selection.list_entries(lister)
             if self._writes_slices:
+                entries, actions = selection.add_hints(service, entries, lister)
                 slices = _list_owned_slices(service, MANAGER, lister)
                 listed = entries if service["spec"].get("publishNotReadyAddresses") else _drop_nodeless(entries, lister)
                 if len(listed) < len(entries):  # Nodes are not watched. The pod garbage collector ends the retries.
                     requeue_at = now + MISSING_NODE_RETRY
                 actions += _plan_writes(ENDPOINT_SLICES, slices, build_slices(service, listed, slices, is_taken))
-            existing = [endpoints] if endpoints else []
-            actions += _plan_writes(ENDPOINTS, existing, [_build_endpoints(service, entries, endpoints)])
+            if self._writes_endpoints:
+                existing = [endpoints] if endpoints else []
+                actions += _plan_writes(ENDPOINTS, existing, [_build_endpoints(service, entries, endpoints)])
         if endpoints is not None and self._mirrors:
             # A Service that gains a selector loses its mirrored slices.
             mirrored = () if service["spec"].get("selector") else _build_mirrored_slices(endpoints)
@@ -193,7 +196,7 @@ class EndpointsController(Controller):
         existed = selections.pop(name, None) is not None
         if not selections:
             self._selections.pop(namespace, None)
-        if not endpoints:
+        if not endpoints or not self._writes_endpoints:
             return ReconcileResult()
         # A user may create Endpoints before their Service. Those must be kept.
         is_managed = get_labels(endpoints).get("endpoints.kubernetes.io/managed-by") == "endpoint-controller"

@@ -334,7 +334,7 @@ async def test_writes_to_computed_endpoints_return_405(cluster: Cluster, resourc
 @pytest.mark.parametrize("resource", [ENDPOINTS, SLICES], ids=["endpoints", "slices"])
 async def test_endpoints_are_writable_when_controller_is_disabled(resource: Any) -> None:
     async with Cluster(
-        ServeOptions(port=0, nodes=0, controllers="*,-endpoints", profile="kubernetes", clock="virtual")
+        ServeOptions(port=0, nodes=0, controllers="*,-endpoints,-endpointslice", profile="kubernetes", clock="virtual")
     ) as cluster:
         client = cluster.client
         await client.create(SERVICES, "default", service("s", {"app": "x"}))
@@ -357,7 +357,7 @@ class CallCounter:
             "handle_pod_event",
             self._counted("handle_pod_event", computed_endpoints.ServiceState.handle_pod_event),
         )
-        cluster.store.subscribe(self._on_write, [("", "endpoints"), computed_endpoints.SLICES])
+        cluster.store.subscribe(self._on_write, [ENDPOINTS.group_resource, SLICES.group_resource])
 
     def _counted(self, name: str, real: Any) -> Any:
         def call(*arguments: Any) -> Any:

@@ -7,7 +7,7 @@ import re
 import pytest
 
 from kube32_sim import Cluster, ServeOptions
-from kube32_sim.client import JOBS, SERVICES, Resource
+from kube32_sim.client import ENDPOINT_SLICES, ENDPOINTS, JOBS, SERVICES, Resource
 from kube32_sim.cluster.controller_table import CONTROLLERS, UNSIMULATED_CONTROLLERS
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.options import PROFILES, OptionError
@@ -33,6 +33,12 @@ def test_every_controller_can_be_disabled_by_its_name_and_aliases(profile: str) 
             assert select(f"*,-{name}", profile) == select("*", profile) - {row.name} - dependents
 
 
+def test_controllers_of_kube_controller_manager_are_selected_independently() -> None:
+    for row in CONTROLLERS:
+        has_upstream_name = any(alias.endswith("-controller") for alias in row.aliases)
+        assert not (has_upstream_name and isinstance(row.enabled, str)), row.name
+
+
 def test_simulated_controllers_are_not_listed_as_unsimulated() -> None:
     unsimulated = {name for row in UNSIMULATED_CONTROLLERS for name in (row.name, *row.aliases)}
     assert not {name for row in CONTROLLERS for name in (row.name, *row.aliases)} & unsimulated
@@ -44,7 +50,8 @@ def test_empty_selection_only_expires_events(controllers: str) -> None:
 
 
 def test_list_enables_its_names_and_their_dependents() -> None:
-    assert select("scheduler, job") - select("scheduler") == {"job", "ttl-after-finished"}
+    assert select("scheduler, job") - select("scheduler") == {"job"}
+    assert select("scheduler,node-lifecycle") - select("scheduler") == {"node-lifecycle", "node-taint"}
     assert {"disruption", "resourcequota"} <= select("scheduler")
     assert "deployment" not in select("scheduler")
 
@@ -59,7 +66,6 @@ def test_enabling_takes_precedence_over_disabling() -> None:
     [
         ({"controllers": "scheduler,jobs"}, 'invalid value "jobs" for --controllers: must be one of assumed-secrets, '),
         ({"controllers": "*,-jobs"}, 'did you mean "job"?'),
-        ({"controllers": "endpointslice"}, "endpointslice runs as part of endpoints; enable endpoints too"),
         (
             {"scheduler_profile": "kestrel", "controllers": "job"},
             "--scheduler-profile kestrel requires the scheduler, which --controllers disables",
@@ -108,3 +114,37 @@ async def test_job_expiry_can_be_disabled_without_jobs(controllers: str, jobs: i
         await cluster.client.create(JOBS, "default", job)
         await cluster.advance("1m")
         assert len(cluster.store.list(("batch", "jobs"))) == jobs
+
+
+async def test_finished_job_expires_without_the_job_controller() -> None:
+    async with Cluster(profile="kubernetes", clock="virtual", controllers="*,-job") as cluster:
+        pod = {"spec": {"restartPolicy": "Never", "containers": [{"name": "main", "image": "etl:1"}]}}
+        job = {"metadata": {"name": "etl"}, "spec": {"ttlSecondsAfterFinished": 5, "template": pod}}
+        await cluster.client.create(JOBS, "default", job)
+        now = cluster.clock.now_rfc3339()
+        conditions = [
+            {"type": name, "status": "True", "lastTransitionTime": now} for name in ("FailureTarget", "Failed")
+        ]
+        status = {"startTime": now, "conditions": conditions}
+        await cluster.client.patch(JOBS, "default", "etl", {"status": status}, subresource="status")
+        await cluster.wait_for("job/etl", "delete", timeout="6s")
+
+
+@pytest.mark.parametrize(
+    ("controllers", "has_endpoints", "has_slice"),
+    [
+        ("*", True, True),
+        ("*,-endpoints", False, True),
+        ("*,-endpointslice", True, False),
+        ("endpointslice", False, True),
+    ],
+)
+async def test_endpoints_and_slices_are_enabled_separately(
+    controllers: str, has_endpoints: bool, has_slice: bool
+) -> None:
+    async with Cluster(profile="kubernetes", nodes=0, clock="virtual", controllers=controllers) as cluster:
+        service = {"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}}
+        await cluster.client.create(SERVICES, "kube-public", service)
+        await cluster.settle()
+        assert len((await cluster.client.list(ENDPOINTS, "kube-public")).items) == has_endpoints
+        assert len((await cluster.client.list(ENDPOINT_SLICES, "kube-public")).items) == has_slice

@@ -26,7 +26,7 @@ DAY = 86400
 
 @pytest.fixture
 async def cluster() -> AsyncIterator[Cluster]:
-    controllers = "ttl,service-cidr,serviceaccount,legacy-service-account-token-cleaner"
+    controllers = "ttl,service-cidr,serviceaccount,serviceaccount-token,legacy-service-account-token-cleaner"
     async with Cluster(profile="kubernetes", clock="virtual", nodes=0, controllers=controllers) as started:
         yield started
 

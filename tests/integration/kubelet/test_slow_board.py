@@ -9,6 +9,7 @@ import pytest
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.client import LEASES, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
+from tests.support.waiting import step_until
 
 FAULT = "sim.kube32.io/fault"
 

@@ -27,7 +27,7 @@ ACCOUNTS = Resource("", "v1", "serviceaccounts")
 SECRETS = Resource("", "v1", "secrets")
 REVIEWS = Resource("authentication.k8s.io", "v1", "selfsubjectreviews")
 YEAR = 365 * 86400.0
-BARE: JsonObject = {"nodes": 0, "controllers": "serviceaccount", "clock": "real"}
+BARE: JsonObject = {"nodes": 0, "controllers": "serviceaccount,serviceaccount-token", "clock": "real"}
 
 
 async def get_username(access: Access) -> str:

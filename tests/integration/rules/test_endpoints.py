@@ -150,7 +150,7 @@ async def test_writes_to_computed_endpoints_return_405(bare: VirtualEnv, path: s
 
 @pytest.mark.rule("E1")
 async def test_endpoints_are_writable_when_controller_is_disabled(make_env: MakeEnv) -> None:
-    env = await make_env(nodes=0, controllers="*,-endpoints", profile="kubernetes")
+    env = await make_env(nodes=0, controllers="*,-endpoints,-endpointslice", profile="kubernetes")
     await create_service(env)
     await start_pod(env, "p", "10.0.0.1")
     assert await slices(env) == []

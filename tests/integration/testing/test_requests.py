@@ -69,6 +69,7 @@ def send(kube32: Kube32, method: str, path: str, body: bytes, content_type: str)
         return connection.getresponse().status
 
 
+@pytest.mark.kube32(profile="kubernetes")
 def test_protobuf_and_yaml_bodies_are_logged_as_json(kube32: Kube32) -> None:
     token = protobuf.encode("authentication.k8s.io/v1", "TokenRequest", {"spec": {"expirationSeconds": 700}})
     options = protobuf.encode("v1", "DeleteOptions", {"gracePeriodSeconds": 7})
