@@ -67,7 +67,7 @@ COMMANDS = "serve, kubelet, preview, clock, snapshot, fork, diff"
             'invalid value "kestral" for --profile: must be one of kube32, kestrel, kubernetes; '
             'did you mean "kestrel"?',
         ),
-        ("--context dev top", f"--context must come after the subcommand ({COMMAND_LIST})"),
+        ("--context dev why", f"--context must come after the subcommand ({COMMAND_LIST})"),
         ("clock --kubeconfig=file show", "--kubeconfig must come after the subcommand (show, advance)"),
         ("clock show -o wide", 'invalid value "wide" for --output: must be one of json, yaml'),
     ],

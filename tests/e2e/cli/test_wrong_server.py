@@ -20,7 +20,6 @@ COMMANDS = [
     "fork",
     "fork --list",
     "fork --delete x",
-    "record FILE --for 1s",
 ]
 
 
@@ -71,7 +70,7 @@ def test_command_reports_cluster_without_sim_api(
     assert "it is not kube32-sim, or " in run_failing_command(command, server, tmp_path / "x", capsys)
 
 
-@pytest.mark.parametrize("command", [*COMMANDS, "snapshot save FILE", "preview --explain x", "top --once"])
+@pytest.mark.parametrize("command", [*COMMANDS, "snapshot save FILE", "preview --explain x"])
 def test_command_reports_non_kubernetes_json_response(
     command: str, server: ThreadingHTTPServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -138,7 +138,7 @@ def test_plugin_errors_end_the_command_with_a_message(
     plugin: FakePlugin, capsys: pytest.CaptureFixture[str], config: Any, status: Any, message: str
 ) -> None:
     plugin.set_status(**status)
-    assert main.run(["clock", "--kubeconfig", str(plugin.write_config(**config))]) == 1
+    assert main.run(["why", "p", "--kubeconfig", str(plugin.write_config(**config))]) == 1
     assert message in capsys.readouterr().err
 
 
