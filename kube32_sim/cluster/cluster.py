@@ -1,42 +1,30 @@
-"""Assemble a cluster's store, registry, controllers, kubelets and API server from `ServeOptions`."""
+"""Start and stop a cluster: its store, API server, controllers and kubelets."""
 
 from __future__ import annotations
 
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from datetime import timedelta
-from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar, Unpack, cast
 
-from kube32_controllers.common.scheduler import Scheduler, build_creation_events
-
-from kube32_sim.apimachinery.authorization import Authorizer
-from kube32_sim.apimachinery.group_resources import CLUSTER_ROLES, CRDS
+from kube32_sim.apimachinery.group_resources import CLUSTER_ROLES
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.users import build_service_account_user
 from kube32_sim.apimachinery.util.durations import to_seconds
 from kube32_sim.apimachinery.util.hosts import format_url_host, get_client_host
-from kube32_sim.apimachinery.util.metrics import ClusterMetrics
-from kube32_sim.apis.builtin import enable_leniency, remove_kube32_types
 from kube32_sim.apiserver.bootstrap import (
     API_SERVER_MANAGER,
     bootstrap,
-    create_rules_writer,
     ensure_config_maps,
     ensure_default_roles,
     ensure_endpoints,
     ensure_storage_class,
     update_server_address,
 )
-from kube32_sim.apiserver.loopback import LocalClient
-from kube32_sim.apiserver.registry.custom_types import CRDController
-from kube32_sim.apiserver.registry.kinds.pods import PodBindingHook
 from kube32_sim.apiserver.registry.policies import (
     sync_policy_statuses,
 )
-from kube32_sim.apiserver.registry.rbac import AGGREGATION_MANAGER, ClusterRoleAggregator, build_authorizer
 from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.apiserver.server.exposure import check_exposure
 from kube32_sim.apiserver.server.handler import ApiHandler
@@ -44,32 +32,22 @@ from kube32_sim.client.kubeconfig import Access, write_kubeconfig
 from kube32_sim.client.references import DEFAULT_NAMESPACE
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.cluster.behavior_file import apply_behaviors, read_behavior_file
-from kube32_sim.cluster.controller_manager import ControllerManager, MeteredBinder, create_recorder, create_scheduler
+from kube32_sim.cluster.components import ClusterCallbacks, Components, build_components
+from kube32_sim.cluster.controller_manager import ControllerManager
 from kube32_sim.cluster.dependencies import ClusterDependencies, build_dependencies, build_fork_dependencies
-from kube32_sim.cluster.handler_factory import build_handlers
 from kube32_sim.cluster.leadership import LazyComponents, LeaderCandidate, LocalKubelets
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.cluster.quiet import DEFAULT_TIMEOUT, wait_until_quiet
-from kube32_sim.cluster.registry_factory import build_registry
 from kube32_sim.cluster.store_factory import to_startup_error
 from kube32_sim.cluster.wiring import (
-    LazyForkResource,
-    SimApiDependencies,
     Stoppable,
-    load_faults,
-    register_virtual_resources,
 )
-from kube32_sim.kubelet.runtime.exec import ContainerExecutor
-from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.options import OptionKeywords, ServeOptions
 from kube32_sim.storage.interface import StoreUnavailableError
-from kube32_sim.storage.watch import WatchBroadcaster
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.sync import BlockingCluster
     from kube32_sim.features.fork.fork import Fork, ForkState
-    from kube32_sim.features.fork.resource import ForkQuota
-    from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlane, ControlPlaneSpec
     from kube32_sim.features.request_log import RequestLog
 
 log = logging.getLogger(__name__)
@@ -118,7 +96,7 @@ class Cluster:
             StoreError: The store cannot be opened or written.
         """
         try:
-            await self._build()
+            await self._start()
         except StoreUnavailableError as error:
             await self.stop()
             raise to_startup_error(error, self.options.store_config) from error
@@ -126,112 +104,48 @@ class Cluster:
             await self.stop()
             raise
 
-    async def _build(self) -> None:
+    async def _start(self) -> None:
         # Read the file first, so that an invalid one leaves the store unchanged.
         behaviors = read_behavior_file(self.options.container_behaviors)
         deps = await self._open_dependencies()
-        self._adopt_dependencies(deps)
-        self.broadcaster = WatchBroadcaster(self.store, self.clock.task_counter)
-        http_broadcaster = self._build_http_broadcaster()
-        scheduler = await self._create_scheduler()
-        self._metrics = ClusterMetrics(scheduler)
-
-        self.registry = build_registry(
-            options=self.options,
-            profile=self.profile,
-            deps=deps,
-            authorizer=self._build_authorizer(),
-            broadcasters={self.broadcaster, http_broadcaster},
-            pod_binding=self._build_pod_binding(scheduler),
-            has_scheduler=scheduler is not None,
+        self._stop_stack += deps.closers
+        if self.options.profile is None:  # An existing store remembers its profile.
+            self.options = replace(self.options, profile=deps.profile)
+            self.profile = resolve_profile(self.options)
+        callbacks = ClusterCallbacks(
+            create_fork=self._create_fork,
+            run_exclusive=self._run_exclusive,
+            is_ready=lambda: self._ready,
+            is_leader=self._is_leader,
         )
-        self._stop_stack.append(self.registry.dynamic_admission)
-        self.logs = self.registry.logs
-        if deps.logs:
-            self.logs.restore(deps.logs)
-        self.runtime = ContainerRuntime(self.clock, self.logs, strict=self.profile.api.strict)
-        self.runtime.follow_store(self.store)
-        self.executor = ContainerExecutor(self.runtime)
-        virtual_resources = self._register_virtual_resources(scheduler, deps.fork_quota)
-        self.client = LocalClient(self.registry, self.broadcaster)
-        self.recorder = create_recorder(self.client, self.clock)
+        self._expose(deps, await build_components(self.options, self.profile, deps, callbacks))
 
         # The default objects contain the server's port, which is not known until the server listens.
-        self._server = await self._start_server(deps, http_broadcaster)
+        server = await self._start_server()
         await self._bootstrap()
         await apply_behaviors(self.client, behaviors)
-        self._aggregation = self._create_role_aggregator()
-        await self._resume_unfinished_work()
+        await self._start_background_work()
+        await self._finish_startup(server)
 
-        self.recorder.start()
-        self._stop_stack.append(self.recorder)
-        await self._start_components(scheduler)
-        # The server is already on the stack in case startup fails. Push it again, so that a normal shutdown
-        # disconnects the clients before it stops the controllers and kubelets.
-        self._stop_stack += [self._server, *virtual_resources]
-        await self._finish_startup()
-        # Start last, so that a slow startup does not use up simulated time.
-        self.clock.start()
-        self._stop_stack.append(self.clock)
-
-    async def _open_dependencies(self) -> ClusterDependencies:
-        return await build_dependencies(self.options)
-
-    def _adopt_dependencies(self, deps: ClusterDependencies) -> None:
-        """Take ownership of the store, and apply its profile."""
-        self._stop_stack += deps.closers
+    def _expose(self, deps: ClusterDependencies, components: Components) -> None:
+        """Set the attributes that are available once the cluster has started."""
         self.clock = deps.clock
         self.store = deps.store
         self.ids = deps.ids
         self.journal = deps.journal
+        self.registry = components.backend.registry
+        self.broadcaster = components.backend.broadcaster
+        self.client = components.backend.client
+        self.recorder = components.backend.recorder
+        self.logs = components.backend.registry.logs
+        self.runtime = components.runtime
+        self.executor = components.executor
+        self.faults = components.faults
         self._credentials = deps.credentials
-        if self.options.profile is None:  # An existing store remembers its profile.
-            self.options = replace(self.options, profile=deps.profile)
-            self.profile = resolve_profile(self.options)
-        if not self.profile.api.kube32_group:
-            remove_kube32_types(deps.table)
-        if self.profile.api.lenient:
-            enable_leniency(deps.table)
+        self._components = components
 
-    def _build_http_broadcaster(self) -> WatchBroadcaster:
-        """Return the source of HTTP watches, whose clients must not see a write that can still be rolled back."""
-        if not self.store.defers_durability:
-            return self.broadcaster
-        return WatchBroadcaster(self.store, self.clock.task_counter, durable_only=True)
-
-    async def _create_scheduler(self) -> Scheduler | None:
-        return await create_scheduler(self.options, self.profile, self.store)
-
-    def _build_pod_binding(self, scheduler: Scheduler | None) -> PodBindingHook | None:
-        if scheduler is None or scheduler.algorithm.event_driven:
-            return None
-        binder = MeteredBinder(scheduler, self._metrics.scheduling)
-        return PodBindingHook(self.store, binder, self._record_scheduling_events)
-
-    def _register_virtual_resources(
-        self, scheduler: Scheduler | None, fork_quota: ForkQuota | None
-    ) -> Sequence[Stoppable]:
-        """Register the simulator's API group, and return the resources that must be stopped."""
-        self._forks = LazyForkResource(factory=self._create_fork, registry=self.registry, quota=fork_quota)
-        self.faults = load_faults(self.options, self.registry)
-        return register_virtual_resources(
-            SimApiDependencies(
-                control_plane_factory=self._create_preview_control_plane,
-                options=self.options,
-                registry=self.registry,
-                scheduler=scheduler,
-                run_exclusive=self._run_exclusive,
-                forks=self._forks,
-                faults=self.faults,
-                journal=self.journal,
-                runtime=self.runtime,
-            )
-        )
-
-    def _create_preview_control_plane(self, spec: ControlPlaneSpec) -> ControlPlane:
-        from kube32_sim.cluster.preview import PreviewControlPlane  # Most clusters never simulate a preview.
-
-        return PreviewControlPlane(spec, self.options)
+    async def _open_dependencies(self) -> ClusterDependencies:
+        return await build_dependencies(self.options)
 
     async def _bootstrap(self) -> None:
         await self._ensure_default_objects()
@@ -255,45 +169,20 @@ class Cluster:
         if "persistentvolume-binder" in self.profile.controllers:
             await ensure_storage_class(client, self.store)
 
-    def _create_role_aggregator(self) -> ClusterRoleAggregator:
-        user = build_service_account_user("kube-system", AGGREGATION_MANAGER)
-        client = self.client.with_identity(AGGREGATION_MANAGER, user)
-        aggregator = ClusterRoleAggregator(self.store, create_rules_writer(client))
-        if "clusterrole-aggregation" in self.profile.controllers:
-            self.registry.add_post_write_hook(CLUSTER_ROLES, aggregator.sync)
-        return aggregator
-
-    def _record_scheduling_events(self, pod: dict[str, object]) -> None:
-        for event in build_creation_events(pod):
-            self.recorder.record(event)
-
-    async def _start_server(self, deps: ClusterDependencies, broadcaster: WatchBroadcaster) -> ApiServer:
-        """Start serving, and set `port`, `url` and `access`. `broadcaster` feeds the watches of HTTP clients."""
-        handler, non_resource_handler = build_handlers(
-            options=self.options,
-            profile=self.profile,
-            deps=deps,
-            registry=self.registry,
-            broadcaster=broadcaster,
-            commands=self.executor,
-            cluster_metrics=self._metrics,
-            faults=self.faults,
-            record_event=self.recorder.record,
-            is_ready=lambda: self._ready,
-            is_leader=self._is_leader,
-        )
-        self._handler = handler
-        self._streams = handler.streams
+    async def _start_server(self) -> ApiServer:
+        """Start serving, and set `port`, `url` and `access`."""
+        crd_controller = self._components.crd_controller
+        self._stop_stack += [self.registry.dynamic_admission, crd_controller.recovery]
         # Register the stored CRDs first, so that no request for a custom resource gets a 404 after a restart.
-        await self._start_crd_controller()
-        server = await self._listen(handler)
+        await crd_controller.start()
+        server = await self._listen(self._components.handler)
         check_exposure(self.options, server.addresses)
 
         self.port = server.port
         scheme = "https" if self._credentials.context is not None else "http"
         address = f"{format_url_host(self.options.host)}:{self.port}"
         self.url = f"{scheme}://{address}"
-        non_resource_handler.discovery.address = address
+        self._components.non_resource_handler.discovery.address = address
         client_url = f"{scheme}://{get_client_host(self.options.host)}:{self.port}"
         self.access = Access(client_url, self._credentials.token, self._credentials.ca)
         return server
@@ -304,28 +193,16 @@ class Cluster:
         await server.start(self.options.host, self.options.port, self._credentials.context)
         return server
 
-    async def _start_crd_controller(self) -> None:
-        self._crd_controller = CRDController(self.registry, self._streams.stop_for_resource)
-        self.registry.add_post_write_hook(CRDS, self._crd_controller.after_write)
-        if self.store.is_optimistic:  # Other replicas' writes do not call this replica's hooks.
-            self.store.subscribe(self._crd_controller.handle_event, [CRDS])
-        self._crd_recovery = self._crd_controller.recovery
-        if self.store.defers_durability:  # A rollback can undo part of a CRD's deletion.
-            self.store.subscribe(self._crd_recovery.handle_event, [CRDS])
-        self._stop_stack.append(self._crd_recovery)
-        await self._crd_controller.start()
+    async def _start_background_work(self) -> None:
+        if "clusterrole-aggregation" in self.profile.controllers:
+            # Add the hook only now, so that the default roles are aggregated once instead of after each write.
+            self.registry.add_post_write_hook(CLUSTER_ROLES, self._components.role_aggregator.sync)
+        await self._resume_unfinished_work()
+        self.recorder.start()
+        self._stop_stack.append(self.recorder)
+        await self._start_controllers()
 
-    def _build_authorizer(self) -> Authorizer:
-        """Build the authorizer that `--authorization-mode` selects.
-
-        If that option is not set, users with a static token or a client certificate have full access.
-        """
-        options = self.options
-        allow_all = not options.authorization_mode
-        superusers = [user.name for user in (self._credentials.users_by_token or {}).values()] if allow_all else []
-        return build_authorizer(options.authorization_modes, self.store, superusers, allow_certificates=allow_all)
-
-    async def _start_components(self, scheduler: Scheduler | None) -> None:
+    async def _start_controllers(self) -> None:
         """Start the controllers and kubelets, or defer them until this replica leads."""
         if self.options.leader_election_enabled:
             self.candidate = LeaderCandidate(
@@ -337,20 +214,18 @@ class Cluster:
                 recorder=self.recorder,
                 port=self.port,
                 on_start=self._on_started_leading,
-                background=self._crd_recovery.run,
-                factory=partial(self._create_components, scheduler),
+                background=self._components.crd_controller.recovery.run,
+                factory=self._create_controllers,
             )
             self.candidate.start()
             self._stop_stack.append(self.candidate)
             return
-        self.controller_manager, kubelets = self._create_components(scheduler, self.recorder)
+        self.controller_manager, kubelets = self._create_controllers(self.recorder)
         self.controller_manager.start()
         self._stop_stack += [self.controller_manager, kubelets]
         await kubelets.start()
 
-    def _create_components(
-        self, scheduler: Scheduler | None, recorder: EventRecorder
-    ) -> tuple[ControllerManager, LocalKubelets]:
+    def _create_controllers(self, recorder: EventRecorder) -> tuple[ControllerManager, LocalKubelets]:
         """Create the controllers and kubelets without starting them. Each leadership term gets new ones."""
         kubelets = LocalKubelets(
             options=self.options,
@@ -363,7 +238,7 @@ class Cluster:
         )
         manager = ControllerManager(
             options=self.options,
-            scheduler=scheduler,
+            scheduler=self._components.backend.scheduler,
             table=self.registry.table,
             store=self.store,
             client=self.client,
@@ -373,17 +248,23 @@ class Cluster:
             key=self._credentials.key,
             authority=self._credentials.authority,
             authorizer=self.registry.authorizer,
-            cluster_metrics=self._metrics,
+            cluster_metrics=self._components.backend.metrics,
             find_local_lease=kubelets.find_lease,
         )
         return manager, kubelets
 
-    async def _finish_startup(self) -> None:
+    async def _finish_startup(self, server: ApiServer) -> None:
+        # The server is already on the stack in case startup fails. Push it again, so that a normal shutdown
+        # disconnects the clients before it stops the controllers and kubelets.
+        self._stop_stack += [server, *self._components.virtual_resources]
         # This also makes all earlier writes durable, which they must be before a client is told to connect.
         await self.store.persist_time(self.clock.now())
         if self.options.kubeconfig is not None:
             write_kubeconfig(self.options.kubeconfig, self.access)
         self._ready = True
+        # Start last, so that a slow startup does not use up simulated time.
+        self.clock.start()
+        self._stop_stack.append(self.clock)
 
     async def _run_exclusive(self, work: Callable[[], Awaitable[T]]) -> T:
         """Run `work` and return its result, pausing the leader's controllers if leader election is enabled."""
@@ -393,7 +274,7 @@ class Cluster:
         return None if self.candidate is None else self.candidate.elector.is_leader
 
     async def _on_started_leading(self) -> None:
-        await self._crd_controller.start()
+        await self._components.crd_controller.start()
         await self._ensure_default_objects()
         await self._resume_unfinished_work()
 
@@ -403,7 +284,7 @@ class Cluster:
         Unless the API is in strict mode, also publish the API server's endpoints.
         """
         if "clusterrole-aggregation" in self.profile.controllers:
-            await self._aggregation.start()
+            await self._components.role_aggregator.start()
         if "validatingadmissionpolicy-status" in self.profile.controllers:
             await sync_policy_statuses(self.registry)  # custom resource types are registered by now
         now = self.clock.now_rfc3339()
@@ -424,7 +305,7 @@ class Cluster:
             journal=self.journal,
             logs=self.logs,
             credentials=self._credentials,
-            quota=self._forks.quota,
+            quota=self._components.forks.quota,
             port=port,
             cluster_factory=_ForkedCluster,
         )
@@ -440,7 +321,7 @@ class Cluster:
         Raises:
             ApiError: The name or port is invalid or in use, or the fork limit is reached.
         """
-        async with self._forks.open_temporary_fork(name, port) as handle:
+        async with self._components.forks.open_temporary_fork(name, port) as handle:
             fork = await handle.ensure_started()
             yield fork
             fork.clock.crashes.raise_if_crashed()
@@ -452,7 +333,8 @@ class Cluster:
 
     def watchers(self, group_resource: GroupResource | None = None) -> int:
         """Return the number of open HTTP watches and log streams, in total or for one resource."""
-        return len(self._streams) if group_resource is None else self._streams.count_streams(group_resource)
+        streams = self._components.handler.streams
+        return len(streams) if group_resource is None else streams.count_streams(group_resource)
 
     def log_requests(self) -> RequestLog:
         """Return the log of clients' requests. Logging begins with the first call."""
@@ -460,7 +342,7 @@ class Cluster:
 
         if self._request_log is None:
             self._request_log = RequestLog(self.registry.table, self.clock)
-            self._handler.observer = self._request_log
+            self._components.handler.observer = self._request_log
             self.runtime.on_warning = self._request_log.add_warning
         return self._request_log
 
@@ -485,7 +367,7 @@ class Cluster:
         quiet_seconds = to_seconds(quiet)
         await wait_until_quiet(
             settle=self.clock.settle,
-            has_undelivered_events=self._streams.has_unsent_events,
+            has_undelivered_events=self._components.handler.streams.has_unsent_events,
             requests=self.log_requests(),
             quiet=quiet_seconds,
             timeout=quiet_seconds + DEFAULT_TIMEOUT if timeout is None else to_seconds(timeout),
@@ -549,10 +431,6 @@ class _ForkedCluster(Cluster):
     async def _open_dependencies(self) -> ClusterDependencies:
         return build_fork_dependencies(self._state)
 
-    async def _create_scheduler(self) -> Scheduler | None:
-        # The parent serves requests on the same event loop, so loading a large store must not block that loop.
-        return await create_scheduler(self.options, self.profile, self.store, may_yield=True)
-
     async def _listen(self, handler: ApiHandler) -> ApiServer:
         server = self._state.server  # has been listening since the fork was created
         self._stop_stack.append(server)
@@ -564,8 +442,8 @@ class _ForkedCluster(Cluster):
         client = self.client.with_identity(API_SERVER_MANAGER)
         await update_server_address(client, self.store, network=self.options.service_network, port=self.port)
 
-    async def _start_components(self, scheduler: Scheduler | None) -> None:
-        self.controller_manager, kubelets = self._create_components(scheduler, self.recorder)
+    async def _start_controllers(self) -> None:
+        self.controller_manager, kubelets = self._create_controllers(self.recorder)
         kubelets.resumes_ready_nodes = self._state.is_parent_ticking
         components = LazyComponents(self.controller_manager, kubelets, self.store, self.clock)
         self._stop_stack.append(components)

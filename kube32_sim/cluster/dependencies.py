@@ -63,6 +63,10 @@ class ClusterDependencies:
     closers: Sequence[Stoppable] = ()
     profile: str | None = None
 
+    @property
+    def is_fork(self) -> bool:
+        return self.fork_quota is not None
+
 
 class _StoreCloser:
     """Shutdown step that persists the virtual time and closes the store."""

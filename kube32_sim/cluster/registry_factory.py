@@ -133,8 +133,7 @@ def _attach_features(registry: Registry, profile: Profile) -> None:
 
 def _build_board_hooks(profile: Profile, deps: ClusterDependencies, *, has_scheduler: bool) -> list[KindHook]:
     hooks: list[KindHook] = []
-    is_fork = deps.fork_quota is not None
-    if not is_fork:  # A fork simulates the kubelets of all nodes.
+    if not deps.is_fork:  # A fork simulates the kubelets of all nodes.
         hooks.append(UnsupportedFaultHook())
     if profile.api.warn_about_boards and profile.has_controllers:
         blobs = BlobStore(deps.store, deps.clock, deps.ids)

@@ -96,8 +96,6 @@ def build_admission_config(options: ServeOptions) -> AdmissionConfig:
     )
 
 
-
-
 def load_faults(options: ServeOptions, registry: Registry) -> FaultScenarioResource:
     """Create the FaultScenario resource and load `--faults`, if set. Raise OptionError if the file is invalid."""
     faults = FaultScenarioResource(registry.clock, registry.table)

@@ -43,9 +43,6 @@ def usage_error(arguments: str, capsys: pytest.CaptureFixture[str]) -> str:
     return run_invalid(arguments.split(), capsys).splitlines()[-1].partition("error: ")[2]
 
 
-COMMANDS = "serve, kubelet, preview, clock, snapshot, fork, diff"
-
-
 @pytest.mark.parametrize(
     ("typed", "problem"),
     [

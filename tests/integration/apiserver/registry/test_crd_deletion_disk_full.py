@@ -25,7 +25,7 @@ async def test_crd_deletion_is_retried_after_rollback(tmp_path: Path, monkeypatc
     async with Cluster(port=0, nodes=0, store=f"sqlite:{tmp_path / 'store'}") as cluster:
         store = cluster.store
         assert isinstance(store, SqliteStore)
-        disk, controller = Disk(store), cluster._crd_controller
+        disk, controller = Disk(store), cluster._components.crd_controller
         release = controller._remove_finalizer
 
         async def release_on_full_disk(name: str) -> None:
@@ -50,5 +50,5 @@ async def test_crd_deletion_is_retried_after_rollback(tmp_path: Path, monkeypatc
 
 
 def _is_recovery_done(cluster: Cluster) -> bool:
-    task = cluster._crd_recovery._task
+    task = cluster._components.crd_controller.recovery._task
     return task is not None and task.done()

@@ -122,7 +122,7 @@ async def test_standard_process_metrics_are_reported(wire: RawConnection) -> Non
 
 
 async def test_inflight_requests_are_reported_by_kind(wire: RawConnection, bare: Cluster) -> None:
-    inflight = bare._server._handler.inflight
+    inflight = bare._components.handler.inflight
     inflight.writes.free_seats -= 2
     page = await scrape(wire)
     assert page.sum("apiserver_current_inflight_requests", request_kind="mutating") == 2
@@ -244,7 +244,7 @@ def _extract_identifiers(expression: str) -> list[str]:
 
 
 async def test_metrics_reference_lists_all_metrics(virtual_cluster: Cluster) -> None:
-    virtual_cluster._server._handler.rejections.counts[429] += 1
+    virtual_cluster._components.handler.rejections.counts[429] += 1
     async with connected(virtual_cluster.port) as wire:
         await wire("POST", PODS, pod("one"))
         text = (await wire("GET", "/metrics")).body.decode()

@@ -68,7 +68,7 @@ async def test_deleting_fork_fails_pending_advance() -> None:
             await fork_client.create(PODS, "default", restarting_pod())
             advance = {"spec": {"duration": "8760h"}}
             task = asyncio.create_task(fork_client.create(CLOCKS, "", advance, name="cluster", subresource="advance"))
-            handle = cluster._forks._forks.get_handle("one")
+            handle = cluster._components.forks._forks.get_handle("one")
             clock = (await handle.ensure_started()).clock
             await eventually(lambda: clock.now() > handle.forked_at, "the clock of the fork moves")
             await client.delete(FORKS, "", "one")
@@ -90,7 +90,7 @@ class HangingCluster:
 async def test_request_to_starting_fork_gets_503_if_fork_is_deleted() -> None:
     async with Cluster(nodes=0, clock="virtual") as cluster:
         created = await cluster.client.create(FORKS, "", {"metadata": {"name": "one"}})
-        handle = cluster._forks._forks.get_handle("one")
+        handle = cluster._components.forks._forks.get_handle("one")
         handle._cluster = HangingCluster()  # type: ignore[assignment]
         async with HttpClient(access_of(cluster, created)) as fork_client:
             request = asyncio.create_task(fork_client.list(PODS))
@@ -100,7 +100,7 @@ async def test_request_to_starting_fork_gets_503_if_fork_is_deleted() -> None:
                 (error,) = await asyncio.gather(pending, return_exceptions=True)
                 assert isinstance(error, ApiError)
                 assert (error.code, error.message) == (503, "the fork is stopping")
-        assert cluster._forks.quota.remaining == MAX_FORKS
+        assert cluster._components.forks.quota.remaining == MAX_FORKS
 
 
 async def test_concurrent_creates_generate_unique_names() -> None:

@@ -194,7 +194,7 @@ async def test_fork_can_be_deleted_during_advance() -> None:
             body = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "ClockAdvance", "spec": {"duration": "87600h"}}
             path = "/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance"
             advance = asyncio.ensure_future(fork_client.request("POST", path, body=body))
-            forked = cluster._forks._forks.get_handle("one")._cluster
+            forked = cluster._components.forks._forks.get_handle("one")._cluster
             await eventually(lambda: forked.clock.now() > cluster.clock.now(), "the fork's time moves")
             await client.delete(FORKS, "", "one")
             with pytest.raises((ApiError, UnreachableError)):

@@ -1,0 +1,226 @@
+"""Build the parts of a cluster and connect them to each other. `Cluster` then starts them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING
+
+from kube32_controllers.common.scheduler import Scheduler, build_creation_events
+
+from kube32_sim.apimachinery.authorization import Authorizer
+from kube32_sim.apimachinery.group_resources import CRDS
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.users import build_service_account_user
+from kube32_sim.apimachinery.util.metrics import ClusterMetrics
+from kube32_sim.apis.builtin import enable_leniency, remove_kube32_types
+from kube32_sim.apiserver.bootstrap import create_rules_writer
+from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler
+from kube32_sim.apiserver.loopback import LocalClient
+from kube32_sim.apiserver.registry.custom_types import CRDController
+from kube32_sim.apiserver.registry.kinds.pods import PodBindingHook
+from kube32_sim.apiserver.registry.rbac import AGGREGATION_MANAGER, ClusterRoleAggregator, build_authorizer
+from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.apiserver.server.handler import ApiHandler
+from kube32_sim.client.runtime.recorder import EventRecorder
+from kube32_sim.cluster.controller_manager import MeteredBinder, create_recorder, create_scheduler
+from kube32_sim.cluster.dependencies import ClusterDependencies
+from kube32_sim.cluster.handler_factory import build_handlers
+from kube32_sim.cluster.profile import Profile
+from kube32_sim.cluster.registry_factory import build_registry
+from kube32_sim.cluster.wiring import (
+    ExclusiveRunner,
+    ForkFactory,
+    LazyForkResource,
+    SimApiDependencies,
+    Stoppable,
+    load_faults,
+    register_virtual_resources,
+)
+from kube32_sim.features.faults.resource import FaultScenarioResource
+from kube32_sim.kubelet.runtime.exec import ContainerExecutor
+from kube32_sim.kubelet.runtime.manager import ContainerRuntime
+from kube32_sim.options import ServeOptions
+from kube32_sim.storage.interface import Store
+from kube32_sim.storage.watch import WatchBroadcaster
+
+if TYPE_CHECKING:
+    from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlane, ControlPlaneSpec
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ClusterCallbacks:
+    """What the components ask of the running cluster. `is_leader` returns None without leader election."""
+
+    create_fork: ForkFactory
+    run_exclusive: ExclusiveRunner
+    is_ready: Callable[[], bool]
+    is_leader: Callable[[], bool | None]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ApiBackend:
+    """The registry, and the parts that use it without HTTP. `scheduler` is None if scheduling is disabled."""
+
+    registry: Registry
+    broadcaster: WatchBroadcaster
+    http_broadcaster: WatchBroadcaster
+    client: LocalClient
+    recorder: EventRecorder
+    scheduler: Scheduler | None
+    metrics: ClusterMetrics
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Components:
+    """The parts that exist for as long as a cluster runs, unlike its controllers and kubelets."""
+
+    backend: ApiBackend
+    runtime: ContainerRuntime
+    executor: ContainerExecutor
+    faults: FaultScenarioResource
+    forks: LazyForkResource
+    virtual_resources: Sequence[Stoppable]
+    handler: ApiHandler
+    non_resource_handler: NonResourceHandler
+    crd_controller: CRDController
+    role_aggregator: ClusterRoleAggregator
+
+
+async def build_components(
+    options: ServeOptions, profile: Profile, deps: ClusterDependencies, callbacks: ClusterCallbacks
+) -> Components:
+    """Build a cluster's components. This starts no task and writes nothing to the store.
+
+    Raises:
+        OptionError: The file of `--faults` is invalid.
+    """
+    backend = await _build_backend(options, profile, deps)
+    registry = backend.registry
+    faults = load_faults(options, registry)
+    runtime = _build_runtime(profile, deps, registry)
+    executor = ContainerExecutor(runtime)
+    forks = LazyForkResource(factory=callbacks.create_fork, registry=registry, quota=deps.fork_quota)
+    virtual_resources = register_virtual_resources(
+        SimApiDependencies(
+            control_plane_factory=partial(_create_preview_control_plane, options),
+            options=options,
+            registry=registry,
+            scheduler=backend.scheduler,
+            run_exclusive=callbacks.run_exclusive,
+            forks=forks,
+            faults=faults,
+            journal=deps.journal,
+            runtime=runtime,
+        )
+    )
+    handler, non_resource_handler = build_handlers(
+        options=options,
+        profile=profile,
+        deps=deps,
+        registry=registry,
+        broadcaster=backend.http_broadcaster,
+        commands=executor,
+        cluster_metrics=backend.metrics,
+        faults=faults,
+        record_event=backend.recorder.record,
+        is_ready=callbacks.is_ready,
+        is_leader=callbacks.is_leader,
+    )
+    return Components(
+        backend=backend,
+        runtime=runtime,
+        executor=executor,
+        faults=faults,
+        forks=forks,
+        virtual_resources=virtual_resources,
+        handler=handler,
+        non_resource_handler=non_resource_handler,
+        crd_controller=_build_crd_controller(registry, handler),
+        role_aggregator=_build_role_aggregator(deps.store, backend.client),
+    )
+
+
+async def _build_backend(options: ServeOptions, profile: Profile, deps: ClusterDependencies) -> ApiBackend:
+    store = deps.store
+    if not profile.api.kube32_group:
+        remove_kube32_types(deps.table)
+    if profile.api.lenient:
+        enable_leniency(deps.table)
+    broadcaster = WatchBroadcaster(store, deps.clock.task_counter)
+    http_broadcaster = broadcaster
+    if store.defers_durability:  # HTTP clients must not see a write that can still be rolled back.
+        http_broadcaster = WatchBroadcaster(store, deps.clock.task_counter, durable_only=True)
+    # A fork's parent serves requests on the same event loop, so loading a large store must not block that loop.
+    scheduler = await create_scheduler(options, profile, store, may_yield=deps.is_fork)
+    metrics = ClusterMetrics(scheduler)
+
+    def record_scheduling_events(pod: JsonObject) -> None:
+        # The recorder writes through the registry, so it is created after this hook.
+        for event in build_creation_events(pod):
+            recorder.record(event)
+
+    pod_binding = None
+    if scheduler is not None and not scheduler.algorithm.event_driven:
+        pod_binding = PodBindingHook(store, MeteredBinder(scheduler, metrics.scheduling), record_scheduling_events)
+    registry = build_registry(
+        options=options,
+        profile=profile,
+        deps=deps,
+        authorizer=_build_authorizer(options, deps),
+        broadcasters={broadcaster, http_broadcaster},
+        pod_binding=pod_binding,
+        has_scheduler=scheduler is not None,
+    )
+    client = LocalClient(registry, broadcaster)
+    recorder = create_recorder(client, deps.clock)
+    return ApiBackend(
+        registry=registry,
+        broadcaster=broadcaster,
+        http_broadcaster=http_broadcaster,
+        client=client,
+        recorder=recorder,
+        scheduler=scheduler,
+        metrics=metrics,
+    )
+
+
+def _build_authorizer(options: ServeOptions, deps: ClusterDependencies) -> Authorizer:
+    """Build the authorizer that `--authorization-mode` selects.
+
+    If that option is not set, users with a static token or a client certificate have full access.
+    """
+    allow_all = not options.authorization_mode
+    superusers = [user.name for user in (deps.credentials.users_by_token or {}).values()] if allow_all else []
+    return build_authorizer(options.authorization_modes, deps.store, superusers, allow_certificates=allow_all)
+
+
+def _build_runtime(profile: Profile, deps: ClusterDependencies, registry: Registry) -> ContainerRuntime:
+    if deps.logs:
+        registry.logs.restore(deps.logs)
+    runtime = ContainerRuntime(deps.clock, registry.logs, strict=profile.api.strict)
+    runtime.follow_store(deps.store)
+    return runtime
+
+
+def _create_preview_control_plane(options: ServeOptions, spec: ControlPlaneSpec) -> ControlPlane:
+    from kube32_sim.cluster.preview import PreviewControlPlane  # Most clusters never simulate a preview.
+
+    return PreviewControlPlane(spec, options)
+
+
+def _build_crd_controller(registry: Registry, handler: ApiHandler) -> CRDController:
+    controller = CRDController(registry, handler.streams.stop_for_resource)
+    registry.add_post_write_hook(CRDS, controller.after_write)
+    store = registry.store
+    if store.is_optimistic:  # Other replicas' writes do not call this replica's hooks.
+        store.subscribe(controller.handle_event, [CRDS])
+    if store.defers_durability:  # A rollback can undo part of a CRD's deletion.
+        store.subscribe(controller.recovery.handle_event, [CRDS])
+    return controller
+
+
+def _build_role_aggregator(store: Store, client: LocalClient) -> ClusterRoleAggregator:
+    user = build_service_account_user("kube-system", AGGREGATION_MANAGER)
+    return ClusterRoleAggregator(store, create_rules_writer(client.with_identity(AGGREGATION_MANAGER, user)))
