@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.group_resources import CLAIMS, PODS, RESOURCE_CLAIM
 from kube32_sim.apimachinery.quantity import NANO, Quantity, add, from_nanos, parse, parse_resource_list
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
+from kube32_sim.apis.core.pod.requests import get_resized_resources
 from kube32_sim.apis.core.pod.resources import ResourceList, compute_pod_requests_and_limits
 from kube32_sim.apis.default_classes import get_storage_class
 from kube32_sim.apis.resource.pod_claims import MAX_DEVICES_PER_CLAIM, list_alternatives
@@ -134,8 +135,24 @@ def compute_object_usage(group_resource: GroupResource, obj: JsonObject) -> Reso
 def _compute_pod_usage(pod: JsonObject, usage: ResourceList) -> ResourceList:
     if pod.get("status", {}).get("phase") in ("Succeeded", "Failed"):
         return {name: amount for name, amount in usage.items() if name.startswith("count/")}
-    requests, limits = compute_pod_requests_and_limits(pod["spec"])
+    requests, limits = compute_pod_requests_and_limits(_build_resized_spec(pod))
     return usage | _compute_request_and_limit_usage(requests, limits)
+
+
+def _build_resized_spec(pod: JsonObject) -> JsonObject:
+    """Return the pod's spec with the resources that its containers and sidecars hold during an in-place resize."""
+    status = pod.get("status", {})
+    statuses = (*status.get("containerStatuses", ()), *status.get("initContainerStatuses", ()))
+    by_name = {entry.get("name"): entry for entry in statuses}
+
+    def resize(container: JsonObject) -> JsonObject:
+        return {**container, "resources": get_resized_resources(container, by_name.get(container["name"], {}), status)}
+
+    spec = pod["spec"]
+    init_containers = [
+        resize(item) if item.get("restartPolicy") == "Always" else item for item in spec.get("initContainers", ())
+    ]
+    return {**spec, "containers": list(map(resize, spec.get("containers", ()))), "initContainers": init_containers}
 
 
 def _compute_request_and_limit_usage(requests: Mapping[str, Any], limits: Mapping[str, Any]) -> dict[str, Any]:
@@ -201,6 +218,11 @@ def _iter_claim_usage(claim: JsonObject) -> Iterator[tuple[str, Quantity]]:
         yield "requests.storage", size
         if class_prefix:
             yield f"{class_prefix}requests.storage", size
+
+
+def is_claim_usage_changed(claim: JsonObject, old: JsonObject) -> bool:
+    """Return whether an update changes a PersistentVolumeClaim's usage, or the quota scopes that it is in."""
+    return _summarize_usage(CLAIMS, claim) != _summarize_usage(CLAIMS, old)
 
 
 def _compute_device_usage(claim: JsonObject) -> ResourceList:

@@ -27,6 +27,7 @@ from kube32_sim.apimachinery.group_resources import (
 )
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import reports_free_resources
+from kube32_sim.apis.core.pod.requests import get_resized_resources
 from kube32_sim.apis.resource.pod_claims import ClaimReference, list_claim_references
 from kube32_sim.kestrel.models import Node, PodSpec, Taint, Toleration, build_request
 from kube32_sim.kestrel.policies import SchedulingPolicy
@@ -47,7 +48,6 @@ from kube32_sim.scheduler.kubernetes.requests import (
     MAX_AMOUNT,
     SCORING_DEFAULTS,
     compute_pod_requests,
-    get_resized_resources,
     parse_amounts,
 )
 

@@ -29,25 +29,6 @@ def compute_pod_requests(spec: JsonObject, defaults: Mapping[str, str] | None = 
     return _round_up(compute_effective_pod_requests(spec, compute_container_nanos, {}))
 
 
-def get_resized_resources(container: JsonObject, container_status: JsonObject, status: JsonObject) -> JsonObject | None:
-    """Return a container's effective `resources`, taking an in-place resize into account.
-
-    During a resize, each request is the maximum of the actual, allocated and desired amounts. The desired amount is
-    ignored if the resize is infeasible.
-    """
-    if container_status.get("resources") is None:
-        return container.get("resources")
-    desired = get_container_requests_or_limits(container)
-    sources = [container_status["resources"].get("requests") or {}, container_status.get("allocatedResources") or {}]
-    if sources[0] == desired and sources[1] in (desired, {}):
-        return container.get("resources")
-    conditions = {(condition.get("type"), condition.get("reason")) for condition in status.get("conditions") or ()}
-    if ("PodResizePending", "Infeasible") not in conditions:
-        sources.append(desired)
-    ascending = sorted(item for source in sources for item in _parse_nanos(source).items())
-    return {"requests": {name: f"{nanos}n" for name, nanos in ascending}}
-
-
 def _parse_nanos(quantities: Mapping[str, object]) -> dict[str, int]:
     """Parse quantities into billionths, so that sums are rounded only once. An invalid quantity counts as 0."""
     nanos = dict.fromkeys(quantities, 0)

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
 from typing import Any
 
+from kube32_sim.apimachinery.quantity import QuantityError, parse
 from kube32_sim.apimachinery.types import JsonObject
 
 Amounts = dict[str, int]
@@ -18,6 +20,37 @@ def get_container_requests_or_limits(container: JsonObject) -> Mapping[str, Any]
     if not resources:
         return {}
     return {**(resources.get("limits") or {}), **(resources.get("requests") or {})}
+
+
+def get_resized_resources(container: JsonObject, container_status: JsonObject, status: JsonObject) -> JsonObject | None:
+    """Return a container's effective `resources`, taking an in-place resize into account.
+
+    During a resize, each request and limit is the maximum of the actual, allocated and desired amounts. The desired
+    amount is ignored if the resize is infeasible. `status` is the pod's status.
+    """
+    actual = container_status.get("resources")
+    desired = container.get("resources")
+    allocated = container_status.get("allocatedResources")
+    if actual is None or (actual == (desired or {}) and allocated in (None, actual.get("requests"))):
+        return desired
+    requests = [actual.get("requests"), allocated]
+    limits = [actual.get("limits")]
+    conditions = {(condition.get("type"), condition.get("reason")) for condition in status.get("conditions") or ()}
+    if ("PodResizePending", "Infeasible") not in conditions:
+        requests.insert(0, get_container_requests_or_limits(container))
+        limits.insert(0, (desired or {}).get("limits"))
+    return {"requests": _select_largest(requests), "limits": _select_largest(limits)}
+
+
+def _select_largest(resource_lists: Iterable[Mapping[str, Any] | None]) -> dict[str, Any]:
+    """Return the largest quantity of each resource, ignoring invalid ones."""
+    largest: dict[str, Any] = {}
+    for resources in filter(None, resource_lists):
+        for name, text in resources.items():
+            with suppress(QuantityError):
+                if parse(str(text)).nanos > parse(str(largest.get(name, -1))).nanos:
+                    largest[name] = text
+    return largest
 
 
 def compute_effective_pod_requests(

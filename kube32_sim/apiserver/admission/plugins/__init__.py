@@ -127,7 +127,7 @@ def build_chain(resource_type: ResourceInfo, verb: str, subresource: str, config
             checks_namespace=checks_namespace,
             mutators=[limit_ranger.mutate] if is_resize and "LimitRanger" in config.plugins else [],
             validators=validators,
-            enforces_quota=is_resize and has_quota,
+            enforces_quota=has_quota and (is_resize or group_resource == CLAIMS),
         )
     return PluginChain(
         verb,

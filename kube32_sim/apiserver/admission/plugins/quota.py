@@ -21,6 +21,7 @@ from kube32_sim.apis.core.quota_usage import (
     find_group_resource,
     find_missing_resources,
     get_usage_summarizer,
+    is_claim_usage_changed,
     matches_scopes,
     parse_hard_limits,
 )
@@ -66,11 +67,11 @@ def check(
 def is_charged_update(group_resource: GroupResource, subresource: str, obj: JsonObject, old: JsonObject) -> bool:
     """Return whether an update must be checked against quotas.
 
-    This is true for updates of Services and PersistentVolumeClaims, for pod resizes, and for adding
+    This is true for updates of Services, claims and claims' status, for pod resizes, and for adding
     activeDeadlineSeconds to a pod, which moves the pod into the Terminating scope.
     """
     if subresource:
-        return subresource == "resize"
+        return subresource == "resize" or (group_resource == CLAIMS and is_claim_usage_changed(obj, old))
     if group_resource == PODS:
         return "activeDeadlineSeconds" in obj["spec"] and "activeDeadlineSeconds" not in old["spec"]
     return group_resource in (SERVICES, CLAIMS)

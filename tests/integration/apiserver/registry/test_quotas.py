@@ -163,3 +163,11 @@ async def test_only_first_violated_limit_range_is_reported(cluster: Cluster) -> 
         'pods "p" is forbidden: [maximum cpu usage per Pod is 2, but limit is 3, maximum cpu usage per Container is 2, '
         "but limit is 3]"
     )
+
+
+async def test_storage_allocated_to_claim_cannot_exceed_quota(quota_cluster: Cluster) -> None:
+    await create_quota(quota_cluster, **{"requests.storage": "2Gi"})
+    await create(quota_cluster, CLAIMS, "c", accessModes=["ReadWriteOnce"], resources={"requests": {"storage": "1Gi"}})
+    patch = {"status": {"allocatedResources": {"storage": "3Gi"}}}
+    message = await forbidden_message(quota_cluster.client.patch(CLAIMS, "default", "c", patch, subresource="status"))
+    assert "requested: requests.storage=2Gi" in message
