@@ -114,7 +114,7 @@ def reconcile_daemonset(
         cause = build_creation_cause(owner, node)
         actions.append(build_pod_creation(pod, reference, COMPONENT, emit_success=True, cause=cause))
     for pod, reason in to_delete[:BURST]:
-        actions += build_pod_deletion_with_event(pod, reference, COMPONENT, build_deletion_cause(owner, reason))
+        actions.append(build_pod_deletion_with_event(pod, reference, COMPONENT, build_deletion_cause(owner, reason)))
     status = {
         "desiredNumberScheduled": len(eligible),
         "currentNumberScheduled": sum(pod["spec"].get("nodeName") == node for node, pod in by_node.items()),

@@ -73,10 +73,10 @@ def reconcile_deployment(deployment: JsonObject, pods: Iterable[JsonObject], now
         # Unready pods go first, then outdated ones.
         order.sort(key=lambda pod: (is_running_and_ready(pod), has_hash(pod, HASH_LABEL, current_hash)))
         for number, pod in enumerate(order[: min(-missing, BURST)]):
-            deletion, event = build_pod_deletion_with_event(pod, reference, COMPONENT, cause)
-            actions.append(deletion)
             if number < MAX_EVENTS:
-                actions.append(event)
+                actions.append(build_pod_deletion_with_event(pod, reference, COMPONENT, cause))
+            else:
+                actions.append(build_pod_deletion(pod, cause))
     elif stale:
         message = f"the pod has an outdated template, and Deployment {name} is replacing it"
         actions.append(build_pod_deletion(stale[0], Cause(COMPONENT, "OldTemplate", message, cause.trigger)))

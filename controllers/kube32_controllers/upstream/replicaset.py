@@ -26,7 +26,7 @@ from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.apimachinery.util.integers import parse_int64
 from kube32_sim.apis.core.pod.state import find_true_ready_condition, is_finished, is_ready, is_terminating
 from kube32_sim.client import PODS, REPLICA_SETS, REPLICATION_CONTROLLERS, Resource
-from kube32_sim.client.runtime.controller import Action, Emit, Lister, Patch, ReconcileResult, build_object_reference
+from kube32_sim.client.runtime.controller import Action, Lister, Patch, ReconcileResult, build_object_reference
 
 REPLICA_FAILURE = "ReplicaFailure"  # condition type, set while the API rejects pod creations or deletions
 DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
@@ -101,12 +101,7 @@ class ReplicaSetController(AdoptingController):
     def _plan_pod_deletions(self, owner: JsonObject, active: int, pods: Iterable[JsonObject]) -> list[Action]:
         reference = build_object_reference(self.api_version, self.kind, owner)
         cause = self._build_cause(owner, "ScaledDown", active)
-        failed = Emit(reference, "Warning", "FailedDelete", "Error deleting: {error}", self.component)
-        deletions = (build_pod_deletion_with_event(pod, reference, self.component, cause) for pod in pods)
-        return [
-            replace(delete, continue_on_error=True, success_event=event, failure_event=failed)
-            for delete, event in deletions
-        ]
+        return [build_pod_deletion_with_event(pod, reference, self.component, cause) for pod in pods]
 
     def _build_cause(self, owner: JsonObject, reason: str, active: int) -> Cause:
         name = owner["metadata"]["name"]

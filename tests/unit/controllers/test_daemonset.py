@@ -97,8 +97,7 @@ def test_misscheduled_pods_and_pending_pods_of_deleted_nodes_are_deleted():
     pods = [daemon_pod("a"), daemon_pod("b"), daemon_pod("gone"), daemon_pod("also-gone", bound=False)]
     result = reconcile_daemonset(make_daemonset(update="OnDelete", nodeSelector={"board": "s3"}), pods, fleet, NOW)
     assert deleted(result) == ["web-b", "web-also-gone"]
-    messages = [event.message for event in actions_of(result, Emit) if event.reason == "SuccessfulDelete"]
-    assert messages[0] == "Deleted pod: web-b"
+    assert actions_of(result, Delete)[0].success_event.message == "Deleted pod: web-b"
 
 
 def test_pods_stay_on_unreachable_nodes():

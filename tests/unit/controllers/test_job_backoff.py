@@ -1,7 +1,7 @@
 """Tests for the backoff before a Job replaces failed pods."""
 
 import pytest
-from kube32_controllers.common.job.policies import WHOLE_JOB, compute_backoff_deadlines
+from kube32_controllers.common.job.policies import FAILURE_COUNT_ANNOTATION, WHOLE_JOB, compute_backoff_deadlines
 
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.client.runtime.controller import Create
@@ -63,3 +63,25 @@ def test_job_is_requeued_after_backoff():
     result = step(job, pods)
     assert (actions_of(result, Create), result.requeue_at) == ([], NOW + 10)
     assert len(actions_of(step(job, pods, NOW + 10), Create)) == 1
+
+
+def test_index_that_backs_off_keeps_its_slot():
+    job = make_job(completionMode="Indexed", completions=3, parallelism=2, backoffLimit=99, backoffLimitPerIndex=9)
+    result = step(job, [finished_pod(job, "Failed", 0, index=0)])
+    assert [create.obj["metadata"]["generateName"] for create in actions_of(result, Create)] == ["sum-1-"]
+    assert result.requeue_at == NOW + 10
+
+
+def test_per_index_backoff_counts_failures_of_deleted_pods():
+    job = make_job(completionMode="Indexed", completions=1, backoffLimit=99, backoffLimitPerIndex=9)
+    pod = finished_pod(job, "Failed", 0, index=0)
+    pod["metadata"]["annotations"][FAILURE_COUNT_ANNOTATION] = "2"
+    assert compute_backoff_deadlines(job, [pod], NOW) == {0: NOW + 40}
+
+
+def test_pod_with_container_that_never_ran_backs_off_from_becoming_unready():
+    job = make_job()
+    pod = finished_pod(job, "Failed", 0)
+    pod["status"]["containerStatuses"].append({"name": "other", "state": {"waiting": {}}})
+    pod["status"]["conditions"] = [{"type": "Ready", "status": "False", "lastTransitionTime": format_rfc3339(NOW - 2)}]
+    assert compute_backoff_deadlines(job, [pod], NOW) == {WHOLE_JOB: NOW + 8}

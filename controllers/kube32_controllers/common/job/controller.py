@@ -168,7 +168,7 @@ def _plan_active_pod_deletions(
         yield from plan_uncounted_deletions(observed.active, reference, cause)
         return
     for pod in observed.active[:BURST]:
-        yield from build_pod_deletion_with_event(pod, reference, COMPONENT, cause)
+        yield build_pod_deletion_with_event(pod, reference, COMPONENT, cause)
 
 
 def _plan_pod_actions(
@@ -191,8 +191,9 @@ def _plan_pod_actions(
     backoffs = compute_backoff_deadlines(job, pods, now) if missing else {}
     if WHOLE_JOB in backoffs:
         missing = 0
-    skipped = done | to_index_set(backoffs)
-    indexes = _find_first_pending_indexes(job, existing, number=min(budget.pods, missing), done=skipped)
+    pending = _find_first_pending_indexes(job, existing, number=min(budget.pods, missing), done=done)
+    # As upstream does, leave the slot of an index that is backing off empty instead of starting a later index.
+    indexes = [index for index in pending if index not in backoffs]
     summary = f"Job {reference['name']} wants {desired} pod{'s' if desired != 1 else ''} to run and has {len(running)}"
     details = f"{summary} ({counts.succeeded} succeeded, {counts.failed} failed)"
     create_cause = _build_job_cause(job, "Missing", details)
@@ -271,6 +272,9 @@ def _calculate_status(
     if outcome is not None and not observed.active and not observed.terminating:
         final = "Failed" if outcome.kind == "FailureTarget" else "Complete"
         conditions = ensure_condition(conditions, final, "True", outcome.reason, outcome.message, now)
+        if final == "Complete" and tally.succeeded > job["spec"].get("completions", tally.succeeded):
+            message = "Too many succeeded pods running after completion count reached"
+            events.append(Emit(reference, "Warning", "TooManySucceededPods", message, COMPONENT))
         events.append(_build_finished_event(reference, outcome))
         if final == "Complete":
             status["completionTime"] = format_rfc3339(now)

@@ -114,7 +114,7 @@ def plan_uncounted_deletions(
     for pod in islice(pods, BURST):
         if has_tracking_finalizer(pod):
             yield build_remove_finalizer_patch(pod)
-        yield from build_pod_deletion_with_event(pod, reference, COMPONENT, cause)
+        yield build_pod_deletion_with_event(pod, reference, COMPONENT, cause)
 
 
 def sort_for_deletion(pods: Sequence[JsonObject]) -> list[JsonObject]:

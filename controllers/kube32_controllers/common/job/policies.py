@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from kube32_controllers.common.job.indexes import NO_INDEXES, IndexSet, parse_indexes, to_index_set
 from kube32_controllers.common.job.pods import JobPods, classify_pods, get_completion_index, is_indexed
 from kube32_controllers.common.util.pod_control import get_creation_time
-from kube32_sim.apimachinery.meta import get_nested, parse_int_annotation
+from kube32_sim.apimachinery.meta import get_conditions, get_nested, parse_int_annotation
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apimachinery.util.integers import MAX_INT32
@@ -157,19 +157,19 @@ def compute_backoff_deadlines(job: JsonObject, pods: Sequence[JsonObject], now: 
     Without backoffLimitPerIndex, all pods share one backoff under the key `WHOLE_JOB`.
     """
     failed = [pod for pod in pods if _has_failed(job, pod)]
-    if not failed:
-        return {}
-    succeeded = [pod for pod in pods if _get_phase(pod) == "Succeeded"]
-    per_index = has_backoff_limit_per_index(job)
-    last_success = _find_last_finish_times(succeeded, per_index)
-    failures: dict[int, list[float]] = {}
-    for pod in failed:
-        index = _get_backoff_key(pod, per_index)
-        at = get_finish_time(pod)
+    until: dict[int, float] = {}
+    if has_backoff_limit_per_index(job):
+        for pod in sorted(failed, key=_count_earlier_failures):
+            if (index := get_completion_index(pod)) is not None:
+                until[index] = get_finish_time(pod) + _compute_backoff_delay(_count_earlier_failures(pod) + 1)
+    elif failed:
+        last_success = max((get_finish_time(pod) for pod in pods if _get_phase(pod) == "Succeeded"), default=0.0)
         # Also count pods created in the same second as the last success, or they would be replaced without a backoff.
-        if at > last_success.get(index, 0.0) or get_creation_time(pod) == last_success.get(index):
-            failures.setdefault(index, []).append(at)
-    until = {index: max(times) + _compute_backoff_delay(len(times)) for index, times in failures.items()}
+        recent = [
+            pod for pod in failed if get_finish_time(pod) > last_success or get_creation_time(pod) == last_success
+        ]
+        if recent:
+            until[WHOLE_JOB] = max(map(get_finish_time, recent)) + _compute_backoff_delay(len(recent))
     return {index: at for index, at in until.items() if at > now}
 
 
@@ -177,39 +177,29 @@ def _compute_backoff_delay(failures: int) -> float:
     return min(MAX_BACKOFF, INITIAL_BACKOFF * 2.0 ** min(failures - 1, 10))  # A larger exponent could overflow.
 
 
-def _find_last_finish_times(pods: Iterable[JsonObject], per_index: bool) -> dict[int, float]:
-    latest: dict[int, float] = {}
-    for pod in pods:
-        index = _get_backoff_key(pod, per_index)
-        latest[index] = max(latest.get(index, 0.0), get_finish_time(pod))
-    return latest
-
-
-def _get_backoff_key(pod: JsonObject, per_index: bool) -> int:
-    index = get_completion_index(pod) if per_index else None
-    return WHOLE_JOB if index is None else index
-
-
 def _get_phase(pod: JsonObject) -> str:
     return str(pod.get("status", {}).get("phase", ""))
 
 
 def get_finish_time(pod: JsonObject) -> float:
-    """Return the Unix time of the pod's most recent container exit.
+    """Return the Unix time at which the last of a pod's containers and sidecars exited.
 
-    If no container has terminated, return the time at which deletion was requested for a terminating pod, and the
-    creation time for any other pod.
+    If one of them reports no exit, fall back as upstream does: to the time at which the pod became unready, then to
+    the time at which its deletion was requested, and then to its creation time.
     """
-    metadata = pod["metadata"]
-    fallback = get_creation_time(pod)
-    if is_terminating(pod):
-        fallback = parse_time(metadata["deletionTimestamp"]) - metadata.get("deletionGracePeriodSeconds", 0)
-    return max(_iter_container_finish_times(pod), default=fallback)
-
-
-def _iter_container_finish_times(pod: JsonObject) -> Iterator[float]:
     status = pod.get("status", {})
-    for container in (*status.get("containerStatuses", ()), *status.get("initContainerStatuses", ())):
-        timestamp = container.get("state", {}).get("terminated", {}).get("finishedAt")
-        if timestamp:
-            yield parse_time(timestamp)
+    sidecars = {item["name"] for item in pod["spec"].get("initContainers", ()) if item.get("restartPolicy") == "Always"}
+    containers = [
+        *status.get("containerStatuses", ()),
+        *(item for item in status.get("initContainerStatuses", ()) if item["name"] in sidecars),
+    ]
+    exits = [get_nested(container, "state.terminated.finishedAt") for container in containers]
+    if exits and all(exits):
+        return max(map(parse_time, exits))
+    for condition in get_conditions(pod):
+        if condition["type"] == "Ready" and condition.get("status") == "False" and condition.get("lastTransitionTime"):
+            return parse_time(condition["lastTransitionTime"])
+    if is_terminating(pod):
+        metadata = pod["metadata"]
+        return parse_time(metadata["deletionTimestamp"]) - int(metadata.get("deletionGracePeriodSeconds", 0))
+    return get_creation_time(pod)

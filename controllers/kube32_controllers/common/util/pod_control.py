@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from functools import lru_cache
 from itertools import islice
 from typing import NamedTuple
@@ -260,9 +261,16 @@ def build_pod_creation(
 
 def build_pod_deletion_with_event(
     pod: JsonObject, reference: JsonObject, component: str, cause: Cause | None = None
-) -> tuple[Delete, Emit]:
-    message = f"Deleted pod: {pod['metadata']['name']}"
-    return build_pod_deletion(pod, cause), Emit(reference, "Normal", "SuccessfulDelete", message, component)
+) -> Delete:
+    """Build the action that deletes a pod and records the outcome. A rejection does not stop later actions."""
+    return replace(
+        build_pod_deletion(pod, cause),
+        continue_on_error=True,
+        success_event=Emit(
+            reference, "Normal", "SuccessfulDelete", f"Deleted pod: {pod['metadata']['name']}", component
+        ),
+        failure_event=Emit(reference, "Warning", "FailedDelete", "Error deleting: {error}", component),
+    )
 
 
 def create_merge_patch(old: JsonObject, new: JsonObject) -> JsonObject:

@@ -233,9 +233,8 @@ class _DaemonSetSync:
                 location = f"{owner.namespace}/{get_name(pod)} on node {get_target_node(pod)}"
                 message = f"Found {phase.lower()} daemon pod {location}, will try to {verb} it"
                 actions.append(Emit(self._reference, event_type, f"{phase}DaemonPod", message, COMPONENT))
-            actions += build_pod_deletion_with_event(
-                pod, self._reference, COMPONENT, build_deletion_cause(owner, reason)
-            )
+            cause = build_deletion_cause(owner, reason)
+            actions.append(build_pod_deletion_with_event(pod, self._reference, COMPONENT, cause))
         return actions
 
     def _build_status_patch(self) -> Patch:
