@@ -9,7 +9,7 @@ from __future__ import annotations
 from kube32_controllers.common.disruption import DisruptionController
 from kube32_controllers.common.event_ttl import EventTTLController
 from kube32_controllers.common.garbage_collector import GarbageCollector
-from kube32_controllers.common.namespace import NamespaceController
+from kube32_controllers.common.namespace import UPSTREAM_DELAY, NamespaceController
 from kube32_controllers.common.pod_garbage_collector import CHECK_PERIOD, PodGarbageCollector
 from kube32_controllers.common.resource_quota import ResourceQuotaController
 from kube32_controllers.common.serviceaccount import ServiceAccountController, ServiceAccountTokenController
@@ -60,7 +60,6 @@ KUBE32 = ("kube32",)
 UPSTREAM = ("kubernetes",)
 ATTACHABLE_SOURCES = tuple(f'"{source}":'.encode() for source in ("csi", *MIGRATED_SOURCES))
 EVENT_TTL_INTERVAL = 60.0  # seconds between checks for expired events
-NAMESPACE_DELETION_DELAY = 5.0  # seconds that upstream waits before it empties a deleted namespace
 
 
 def _get_scheduler(context: ControllerContext) -> Controller:
@@ -184,7 +183,13 @@ def _create_autoscaler(context: ControllerContext) -> Controller:
 def _create_node_monitor(context: ControllerContext) -> Controller:
     from kube32_controllers.upstream.node_lifecycle import NodeMonitor
 
-    return NodeMonitor(context.clock.now, context.node_timeouts)
+    return NodeMonitor(context.clock.now, context.node_timeouts, context.store.list(NODES))
+
+
+def _create_upstream_disruption(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.disruption import UpstreamDisruptionController
+
+    return UpstreamDisruptionController(context.table)
 
 
 def _create_node_taint(context: ControllerContext) -> Controller:
@@ -340,7 +345,16 @@ CONTROLLERS = (
     ),
     ControllerDescriptor(
         name="disruption",
+        create=_create_upstream_disruption,
+        profiles=UPSTREAM,
+        aliases=("disruption-controller",),
+        service_account="disruption-controller",
+        enabled=Enabled.WITH_ANY_OTHER,
+    ),
+    ControllerDescriptor(
+        name="disruption",
         create=lambda context: DisruptionController(context.table),
+        profiles=KUBE32,
         aliases=("disruption-controller",),
         service_account="disruption-controller",
         enabled=Enabled.WITH_ANY_OTHER,
@@ -750,7 +764,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="namespace",
         create=lambda context: NamespaceController(
-            context.store, context.table, context.computed_resources, NAMESPACE_DELETION_DELAY, pods_first=True
+            context.store, context.table, context.computed_resources, UPSTREAM_DELAY, pods_first=True
         ),
         profiles=UPSTREAM,
         aliases=("namespace-controller",),

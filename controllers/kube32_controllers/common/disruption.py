@@ -6,7 +6,8 @@ controller recounts.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from functools import lru_cache
 from typing import NamedTuple
 
@@ -21,6 +22,7 @@ from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.apis.autoscaling.scale import to_scale
 from kube32_sim.apis.core.pod.state import is_ready, is_terminating
 from kube32_sim.apis.kube32 import RESTORE_FROM
+from kube32_sim.apis.printers.access import format_go_selector
 from kube32_sim.client import BUDGETS, DEPLOYMENTS, PODS, REPLICA_SETS, REPLICATION_CONTROLLERS, STATEFUL_SETS, Resource
 from kube32_sim.client.runtime.controller import (
     Controller,
@@ -122,12 +124,12 @@ def reconcile_budget(budget: JsonObject, pods: Sequence[PodSummary], scales: Sca
         requeue_at = None
     else:
         if expected.unmanaged:
-            message = _UNMANAGED_MESSAGE.format(compile_label_selector(budget["spec"].get("selector")).text)
+            message = _UNMANAGED_MESSAGE.format(format_go_selector(budget["spec"]["selector"]))
             events.append(Emit(reference, "Warning", "UnmanagedPods", message, COMPONENT))
         healthy = sum(pod.ready and not pod.terminating and pod.name not in disrupted for pod in pods)
         status = calculate_status(budget, expected, healthy, disrupted, now)
-    if status == old:  # The events are dropped too, or every pod change would repeat them.
-        return ReconcileResult((), requeue_at)
+    if status == old:
+        return ReconcileResult(tuple(event for event in events if event.type == "Warning"), requeue_at)
     update = Update(BUDGETS, reference["namespace"], {**budget, "status": status}, "status")
     return ReconcileResult((update, *events), requeue_at)
 
@@ -280,7 +282,8 @@ class DisruptionController(Controller):
         pods = [pod.summarize(summarize_pod) for pod in lister.select(PODS, namespace, _parse_selector(budget))]
         owners = filter(None, dict.fromkeys(pod.owner for pod in pods))
         scales = {owner.uid: scale for owner in owners if (scale := self._get_scale(owner, namespace, lister))}
-        return reconcile_budget(budget, pods, scales, now)
+        result = reconcile_budget(budget, pods, scales, now)
+        return replace(result, actions=(*result.actions, *_warn_about_undeleted_pods(budget, pods, lister, now)))
 
     def _get_scale(self, owner: Owner, namespace: str, lister: Lister) -> ControllerScale | str | None:
         group, _, version = owner.api_version.rpartition("/")
@@ -296,6 +299,21 @@ class DisruptionController(Controller):
         if parent is not None and parent.kind == "Deployment":
             return self._get_scale(parent, namespace, lister)
         return ControllerScale(owner.uid, to_scale(resource_type, controller)["spec"].get("replicas", 0))
+
+
+def _warn_about_undeleted_pods(
+    budget: JsonObject, pods: Iterable[PodSummary], lister: Lister, now: float
+) -> Iterator[Emit]:
+    """Yield an Event for each pod that still runs `DELETION_TIMEOUT` seconds after its eviction was allowed."""
+    recorded = (budget.get("status") or {}).get("disruptedPods") or {}
+    namespace = budget["metadata"]["namespace"]
+    # Upstream prints the namespace in place of the budget's name.
+    message = f"Pod was expected by PDB {namespace}/{namespace} to be deleted but it wasn't"
+    for pod in pods:
+        is_expected = pod.name in recorded and not pod.terminating and not pod.moving
+        is_overdue = is_expected and parse_time(recorded[pod.name]) + DELETION_TIMEOUT <= now
+        if is_overdue and (obj := lister.get(PODS, namespace, pod.name)):
+            yield Emit(build_object_reference("v1", "Pod", obj), "Warning", "NotDeleted", message, COMPONENT)
 
 
 def _parse_selector(budget: JsonObject) -> LabelSelector:

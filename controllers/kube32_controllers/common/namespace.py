@@ -29,7 +29,9 @@ from kube32_sim.client.runtime.lister import Event, LazyObject, Store, prefetch_
 
 COMPONENT = "namespace-controller"
 FINALIZER = "kubernetes"
-_METADATA_FIELDS = ("name", "uid", "deletionTimestamp", "finalizers")
+_METADATA_FIELDS = ("name", "uid", "deletionTimestamp", "deletionGracePeriodSeconds", "finalizers")
+_DELETION_FAILED = "Failed to delete all resource types, {} remaining: {}"
+UPSTREAM_DELAY = 5.0  # seconds before kube-controller-manager starts to empty a namespace
 DELETE_BATCH_SIZE = 1000  # objects per type and pass, so that requests are served in between
 
 
@@ -47,8 +49,13 @@ class RemainingObjects:
         return f"{self.resource_type.plural}.{self.resource_type.group}"
 
 
-def reconcile_namespace(namespace: JsonObject, content: Sequence[RemainingObjects], now: float) -> ReconcileResult:
-    """Compute the actions for a terminating namespace, given the objects that remain in it."""
+def reconcile_namespace(
+    namespace: JsonObject, content: Sequence[RemainingObjects], now: float, *, awaits_pods: bool = False
+) -> ReconcileResult:
+    """Compute the actions for a terminating namespace, given the objects that remain in it.
+
+    With `awaits_pods`, `content` holds only pods. Like upstream, the conditions then report errors, but no content.
+    """
     if "deletionTimestamp" not in namespace["metadata"] or FINALIZER not in namespace["spec"].get("finalizers", []):
         return ReconcileResult()
     name = namespace["metadata"]["name"]
@@ -61,19 +68,38 @@ def reconcile_namespace(namespace: JsonObject, content: Sequence[RemainingObject
         COMPONENT, "NamespaceDeleted", f"namespace {name} is being deleted", build_object_ref("Namespace", namespace)
     )
     deletes: list[Action] = []
+    terminating = []  # the types whose deletion has been accepted
     for kind in content:
         resource = to_resource(kind.resource_type)
-        for obj in kind.objects:
-            meta = obj["metadata"]
-            if "deletionTimestamp" not in meta:
-                deletes.append(Delete(resource, name, meta["name"], meta["uid"], continue_on_error=True, cause=cause))
+        undeleted = [obj["metadata"] for obj in kind.objects if "deletionTimestamp" not in obj["metadata"]]
+        for meta in undeleted:
+            deletes.append(Delete(resource, name, meta["name"], meta["uid"], continue_on_error=True, cause=cause))
+        if not undeleted and not awaits_pods:
+            terminating.append(kind)
     if deletes:  # Successful deletions trigger another pass, so only a failure needs to be reported now.
-        on_failure = {"status": {"conditions": calculate_conditions(old, content, now, failed=True)}}
+        failure = _DELETION_FAILED.format(len(content) - len(terminating), "{error}")
+        on_failure = {"status": {"conditions": calculate_conditions(old, terminating, now, failure)}}
         return ReconcileResult((*deletes, Patch(NAMESPACES, "", name, {}, "status", failure_patch=on_failure)))
-    conditions = calculate_conditions(old, content, now)
+    failure = ""
+    overdue_at = _compute_overdue_time(namespace, content[0].objects) if awaits_pods else None
+    if overdue_at is not None and overdue_at <= now:
+        error = f"unexpected items still remain in namespace: {name} for gvr: /v1, Resource=pods"
+        failure = _DELETION_FAILED.format(1, error)
+        overdue_at = None
+    conditions = calculate_conditions(old, terminating, now, failure)
     if conditions == old:
-        return ReconcileResult()
-    return ReconcileResult((Patch(NAMESPACES, "", name, {"status": {"conditions": conditions}}, "status"),))
+        return ReconcileResult(requeue_at=overdue_at)
+    return ReconcileResult((Patch(NAMESPACES, "", name, {"status": {"conditions": conditions}}, "status"),), overdue_at)
+
+
+def _compute_overdue_time(namespace: JsonObject, pods: Sequence[JsonObject]) -> float | None:
+    """Return the Unix time from which terminating pods count as an error, or None if a finalizer explains the wait."""
+    if any(pod["metadata"].get("finalizers") for pod in pods):
+        return None
+    grace: int = max(pod["metadata"].get("deletionGracePeriodSeconds", 0) for pod in pods)
+    # Upstream checks at intervals of just over half the grace period, and complains once that period has passed.
+    interval = grace // 2 + 1
+    return parse_time(namespace["metadata"]["deletionTimestamp"]) + UPSTREAM_DELAY + 2 * interval
 
 
 def _build_finalize_update(namespace: JsonObject) -> Update:
@@ -86,7 +112,7 @@ def _describe_remaining_content(content: Sequence[RemainingObjects]) -> tuple[st
     if not content:
         return "False", "ContentRemoved", "All content successfully removed"
     parts = (f"{kind.type_name} has {len(kind.objects) + kind.omitted} resource instances" for kind in content)
-    return "True", "SomeResourcesRemain", f"Some resources are remaining: {', '.join(parts)}"
+    return "True", "SomeResourcesRemain", f"Some resources are remaining: {', '.join(sorted(parts))}"
 
 
 def _describe_remaining_finalizers(content: Sequence[RemainingObjects]) -> tuple[str, str, str]:
@@ -100,16 +126,8 @@ def _describe_remaining_finalizers(content: Sequence[RemainingObjects]) -> tuple
 _CONTENT_DELETED = ("False", "ContentDeleted", "All content successfully deleted, may be waiting on finalization")
 
 
-def _describe_deletion_failure(content: Sequence[RemainingObjects]) -> tuple[str, str, str]:
-    """Return the (status, reason, message) of the condition that reports a failed deletion.
-
-    The message contains an `{error}` placeholder, which is filled in when the failure patch is applied.
-    """
-    return "True", "ContentDeletionFailed", f"Failed to delete all resource types, {len(content)} remaining: {{error}}"
-
-
 def calculate_conditions(
-    old: Sequence[JsonObject], content: Sequence[RemainingObjects], now: float, *, failed: bool = False
+    old: Sequence[JsonObject], content: Sequence[RemainingObjects], now: float, failure: str = ""
 ) -> list[JsonObject]:
     """Compute the namespace's deletion conditions, preserving conditions of other types."""
     desired = {
@@ -119,7 +137,7 @@ def calculate_conditions(
             "ParsedGroupVersions",
             "All legacy kube types successfully parsed",
         ),
-        "NamespaceDeletionContentFailure": _describe_deletion_failure(content) if failed else _CONTENT_DELETED,
+        "NamespaceDeletionContentFailure": ("True", "ContentDeletionFailed", failure) if failure else _CONTENT_DELETED,
         "NamespaceContentRemaining": _describe_remaining_content(content),
         "NamespaceFinalizersRemaining": _describe_remaining_finalizers(content),
     }
@@ -211,7 +229,8 @@ class NamespaceController(SweepingController):
             RemainingObjects(resource_type, [obj.summarize(_summarize_metadata) for obj in batch], omitted)
             for resource_type, batch, omitted in self._list_batches(key)
         ]
-        return reconcile_namespace(namespace, content, now)
+        awaits_pods = self._pods_first and any(kind.resource_type.group_resource == PODS for kind in content)
+        return reconcile_namespace(namespace, content, now, awaits_pods=awaits_pods)
 
     def _list_batches(self, namespace: str) -> Sequence[tuple[ResourceType, Sequence[LazyObject], int]]:
         """Return the next batch of each type that has objects in a namespace, with the number of omitted objects."""

@@ -16,7 +16,7 @@ from kube32_controllers.upstream.topology_hints import (
     summarize_node,
     with_local_hints,
 )
-from kube32_sim.apimachinery.meta import get_annotations, get_labels
+from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name
 from kube32_sim.apimachinery.selectors import compile_map_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
@@ -52,6 +52,7 @@ _UNMIRRORED_ANNOTATIONS = (
     "kubectl.kubernetes.io/last-applied-configuration",
     "endpoints.kubernetes.io/last-change-trigger-time",
 )
+_Write = Create | Update | Delete
 
 
 @dataclass(slots=True)
@@ -173,17 +174,25 @@ class EndpointsController(Controller):
             if self._writes_slices:
                 entries, actions = selection.add_hints(service, entries, lister)
                 slices = _list_owned_slices(service, MANAGER, lister)
-                listed = entries if service["spec"].get("publishNotReadyAddresses") else _drop_nodeless(entries, lister)
-                if len(listed) < len(entries):  # Nodes are not watched. The pod garbage collector ends the retries.
+                listed = entries
+                publishes_all = service["spec"].get("publishNotReadyAddresses")
+                if not publishes_all and (nodes := _find_missing_nodes(entries, lister)):
+                    listed = [entry for entry in entries if entry.endpoint.get("nodeName") not in nodes]
+                    actions.append(_build_missing_node_event(service, entries, nodes))
+                    # Nodes are not watched. The pod garbage collector ends the retries.
                     requeue_at = now + MISSING_NODE_RETRY
-                actions += _plan_writes(ENDPOINT_SLICES, slices, build_slices(service, listed, slices, is_taken))
+                writes = _plan_writes(ENDPOINT_SLICES, slices, build_slices(service, listed, slices, is_taken))
+                actions += (_with_slice_failure_event(write, service) for write in writes)
             if self._writes_endpoints:
                 existing = [endpoints] if endpoints else []
-                actions += _plan_writes(ENDPOINTS, existing, [_build_endpoints(service, entries, endpoints)])
+                writes = _plan_writes(ENDPOINTS, existing, [_build_endpoints(service, entries, endpoints)])
+                actions += map(_with_endpoints_failure_event, writes)
         if endpoints is not None and self._mirrors:
             # A Service that gains a selector loses its mirrored slices.
-            mirrored = () if service["spec"].get("selector") else _build_mirrored_slices(endpoints)
+            mirrored = [] if service["spec"].get("selector") else list(_build_mirrored_slices(endpoints))
             actions += _plan_writes(ENDPOINT_SLICES, _list_owned_slices(endpoints, MIRRORING_MANAGER, lister), mirrored)
+            if mirrored:
+                actions += _warn_about_unmirrored_addresses(endpoints)
         # Do not recreate what the garbage collector or the namespace controller is deleting.
         owners = (service, endpoints, lister.get(NAMESPACES, "", namespace))
         if any(owner and is_terminating(owner) for owner in owners):
@@ -217,6 +226,42 @@ class EndpointsController(Controller):
         return selections[name]
 
 
+def _get_key(service: JsonObject) -> str:
+    return f"{service['metadata']['namespace']}/{get_name(service)}"
+
+
+def _build_slice_failure_event(service: JsonObject, error: str) -> Emit:
+    message = f"Error updating Endpoint Slices for Service {_get_key(service)}: {error}"
+    reference = build_object_reference("v1", "Service", service)
+    return Emit(reference, "Warning", "FailedToUpdateEndpointSlices", message, "endpoint-slice-controller")
+
+
+def _with_slice_failure_event(write: _Write, service: JsonObject) -> _Write:
+    if isinstance(write, Create):
+        attempt = "create"
+    elif isinstance(write, Update):
+        attempt = f"update {get_name(write.obj)}"
+    else:
+        attempt = f"delete {write.name}"
+    error = f"failed to {attempt} EndpointSlice for Service {_get_key(service)}: {{error}}"
+    return replace(write, failure_event=_build_slice_failure_event(service, error))
+
+
+def _with_endpoints_failure_event(write: _Write) -> _Write:
+    if isinstance(write, Delete):
+        return write
+    key = f"{write.namespace}/{get_name(write.obj)}"
+    reference = build_object_reference("v1", "Endpoints", write.obj)
+    if isinstance(write, Create):
+        del reference["namespace"]  # Upstream omits it, so the Event is in the `default` namespace.
+        reason = "FailedToCreateEndpoint"
+        message = f"Failed to create endpoint for service {key}: {{error}}"
+    else:
+        reason = "FailedToUpdateEndpoint"
+        message = f"Failed to update endpoint {key}: {{error}}"
+    return replace(write, failure_event=Emit(reference, "Warning", reason, message, "endpoint-controller"))
+
+
 def _list_owned_slices(owner: JsonObject, manager: str, lister: Lister) -> list[JsonObject]:
     return [
         obj
@@ -225,11 +270,19 @@ def _list_owned_slices(owner: JsonObject, manager: str, lister: Lister) -> list[
     ]
 
 
-def _drop_nodeless(entries: list[PodEndpoint], lister: Lister) -> list[PodEndpoint]:
-    """Return the endpoints except those of pods whose node does not exist."""
+def _find_missing_nodes(entries: Iterable[PodEndpoint], lister: Lister) -> set[str]:
     nodes = {entry.endpoint.get("nodeName") for entry in entries}
-    missing = {name for name in nodes if name and not lister.exists(NODES, "", name)}
-    return [entry for entry in entries if entry.endpoint.get("nodeName") not in missing] if missing else entries
+    return {name for name in nodes if name and not lister.exists(NODES, "", name)}
+
+
+def _build_missing_node_event(service: JsonObject, entries: Iterable[PodEndpoint], missing_nodes: set[str]) -> Emit:
+    errors = {
+        f"skipping Pod {endpoint['targetRef']['name']} for Service {_get_key(service)}: Node {node} Not Found"
+        for endpoint in (entry.endpoint for entry in entries)
+        if (node := endpoint.get("nodeName")) in missing_nodes
+    }
+    text = ", ".join(sorted(errors))
+    return _build_slice_failure_event(service, f"[{text}]" if len(errors) > 1 else text)
 
 
 def _build_pod_endpoints(service: JsonObject, pod: JsonObject, lister: Lister) -> Iterator[PodEndpoint]:
@@ -325,7 +378,19 @@ def _build_mirrored_slices(endpoints: JsonObject) -> Iterator[JsonObject]:
         yield {"metadata": {"name": name, **metadata}, **group}
 
 
-def _plan_writes(resource: Resource, existing: Sequence[JsonObject], desired: Iterable[JsonObject]) -> Iterator[Action]:
+def _warn_about_unmirrored_addresses(endpoints: JsonObject) -> Iterator[Emit]:
+    subsets = _repack_subsets(endpoints.get("subsets") or [])
+    sizes = (len(subset.get("addresses", ())) + len(subset.get("notReadyAddresses", ())) for subset in subsets)
+    if skipped := sum(max(0, size - MAX_ADDRESSES) for size in sizes):
+        message = (
+            f"A max of {MAX_ADDRESSES} addresses can be mirrored to EndpointSlices per Endpoints subset. "
+            f"{skipped} addresses were skipped"
+        )
+        reference = build_object_reference("v1", "Endpoints", endpoints)
+        yield Emit(reference, "Warning", "TooManyAddressesToMirror", message, "endpoint-slice-mirroring-controller")
+
+
+def _plan_writes(resource: Resource, existing: Sequence[JsonObject], desired: Iterable[JsonObject]) -> Iterator[_Write]:
     """Yield the writes that turn the existing objects into the desired ones."""
     stale = {obj["metadata"]["name"]: obj for obj in existing}
     for obj in desired:

@@ -18,6 +18,7 @@ from kube32_sim.client.runtime.controller import (
     build_object_reference,
 )
 
+COMPONENT = "service-controller"
 NETWORK = IPv4Network("198.18.0.0/15")  # reserved for testing by RFC 2544
 
 
@@ -51,5 +52,7 @@ class LoadBalancerController(Controller):
         address = requested or next(host for host in NETWORK.hosts() if str(host) not in used)
         status = {**service.get("status", {}), "loadBalancer": {"ingress": [{"ip": str(address), "ipMode": "VIP"}]}}
         reference = build_object_reference("v1", "Service", service)
-        event = Emit(reference, "Normal", "EnsuredLoadBalancer", "Ensured load balancer", "service-controller")
-        return ReconcileResult((Update(SERVICES, namespace, {**service, "status": status}, "status"), event))
+        ensuring = Emit(reference, "Normal", "EnsuringLoadBalancer", "Ensuring load balancer", COMPONENT)
+        ensured = Emit(reference, "Normal", "EnsuredLoadBalancer", "Ensured load balancer", COMPONENT)
+        update = Update(SERVICES, namespace, {**service, "status": status}, "status")
+        return ReconcileResult((ensuring, update, ensured))

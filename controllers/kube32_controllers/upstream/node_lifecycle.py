@@ -44,6 +44,7 @@ from kube32_sim.client.runtime.controller import (
     Update,
     build_object_reference,
 )
+from kube32_sim.client.runtime.lister import LazyObject
 
 NOT_READY = "node.kubernetes.io/not-ready"
 UNSCHEDULABLE = "node.kubernetes.io/unschedulable"
@@ -100,11 +101,31 @@ def _build_pod_condition_update(pod: JsonObject, condition: JsonObject) -> Updat
 
 
 class NodeMonitor(NodeMonitorBase):
-    """Marks nodes without heartbeats as Unknown, and their pods as not ready."""
+    """Marks nodes without heartbeats as Unknown, and their pods as not ready.
 
-    def __init__(self, now: Callable[[], float], timeouts: NodeTimeouts) -> None:
+    It also records an Event when a node joins or leaves. The nodes in `existing` get none for joining, because every
+    fork and restart of the cluster would repeat it.
+    """
+
+    def __init__(self, now: Callable[[], float], timeouts: NodeTimeouts, existing: Iterable[LazyObject] = ()) -> None:
         super().__init__(now, timeouts)
         self._reported_at: dict[str, float] = {}
+        self._registered = {node.name for node in existing}
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        old_health = self._nodes.get(key)
+        result = super().reconcile(key, lister, now)
+        if key in self._nodes and key not in self._registered:
+            self._registered.add(key)
+            event = _build_node_event(
+                key, self._nodes[key].uid, "RegisteredNode", f"Registered Node {key} in Controller"
+            )
+        elif old_health is not None and key not in self._nodes:
+            self._registered.discard(key)
+            event = _build_node_event(key, old_health.uid, "RemovingNode", f"Removing Node {key} from Controller")
+        else:
+            return result
+        return replace(result, actions=(event, *result.actions))
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == NODES:  # This method also gets the previous version of a node, so heartbeats can be compared.
@@ -145,6 +166,11 @@ class NodeMonitor(NodeMonitorBase):
             lost_at = parse_optional_time(ready.get("lastTransitionTime")) or now
             actions += _mark_pods_not_ready(observed.pods, lost_at=lost_at, now=now)
         return ReconcileResult(tuple(actions), expires if now < expires else None)
+
+
+def _build_node_event(name: str, uid: str, reason: str, message: str) -> Emit:
+    reference = {"apiVersion": "v1", "kind": "Node", "name": name, "uid": uid}
+    return Emit(reference, "Normal", reason, f"Node {name} event: {message}", COMPONENT)
 
 
 def _mark_pods_not_ready(pods: Iterable[JsonObject], lost_at: float, now: float) -> Iterator[Action]:
@@ -254,11 +280,13 @@ class TaintEvictionController(Controller):
         node = lister.get(NODES, "", key) or {}
         previous = self._first_seen.pop(key, {})
         taints = [taint for taint in _get_taints(node) if taint["effect"] == NO_EXECUTE]
-        pending = self._pending.pop(key, ())
+        pending = {pod["uid"]: pod for pod in self._pending.pop(key, ())}
         if not taints:
             if not node:  # The pod garbage collector deletes the pods of a deleted node.
                 return ReconcileResult()
-            return ReconcileResult(tuple(_build_eviction_event(pod, "Cancelling deletion of") for pod in pending))
+            return ReconcileResult(
+                tuple(_build_eviction_event(pod, "Cancelling deletion of") for pod in pending.values())
+            )
         seen = {
             taint["key"]: min(now, previous.get(taint["key"]) or _get_node_failure_taint_time(taint) or now)
             for taint in taints
@@ -271,6 +299,8 @@ class TaintEvictionController(Controller):
             if pod_state.is_terminating(pod):
                 if out_of_service:
                     actions += _plan_force_deletion(pod, node)
+                if reference := pending.pop(pod["metadata"]["uid"], None):
+                    self._pending.setdefault(key, []).append(reference)
                 continue
             bound_at = min(now, _get_binding_time(pod))
             deadlines = []
@@ -279,11 +309,15 @@ class TaintEvictionController(Controller):
                 tolerated = compute_tolerated_seconds(pod, taint["key"], taint.get("value", ""))
                 deadlines.append((start + tolerated, taint["key"]))
             due, taint_key = min(deadlines)
+            if due < inf:
+                pending.pop(pod["metadata"]["uid"], None)
             if due <= now:
                 actions += _plan_eviction(pod, node, taint_key, now)
             elif due < inf:
                 self._pending.setdefault(key, []).append(build_object_reference("v1", "Pod", pod))
                 requeue_at = min(requeue_at, due)
+        # The other pods that awaited eviction are gone, or now tolerate the taints forever.
+        actions += (_build_eviction_event(pod, "Cancelling deletion of") for pod in pending.values())
         return ReconcileResult(tuple(actions), None if requeue_at == inf else requeue_at)
 
 

@@ -85,11 +85,11 @@ def _format_param_ref(spec: JsonObject) -> str:
     reference = get_nested_map(spec, "paramRef")
     if name := reference.get("name"):
         return f"{reference.get('namespace') or '*'}/{name}"
-    return _format_go_selector(reference["selector"]) if "selector" in reference else "<unset>"
+    return format_go_selector(reference["selector"]) if "selector" in reference else "<unset>"
 
 
-def _format_go_selector(selector: JsonObject) -> str:
-    """Format a label selector as a Go struct, as upstream does in the ParamRef column of a policy binding."""
+def format_go_selector(selector: JsonObject) -> str:
+    """Format a label selector as a Go struct, as upstream does in some columns and Events."""
     labels = get_nested_map(selector, "matchLabels")
     pairs = "".join(f"{key}: {labels[key]}," for key in sorted(labels))
     expressions = "".join(

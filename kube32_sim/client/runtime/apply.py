@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.client import Client, Resource
 from kube32_sim.client.runtime.controller import Action, Create, Delete, Emit, Patch, Update
 
-ActionKey = tuple[Resource, str, str]  # resource, namespace, and the created subresource or "delete"
+ActionKey = tuple[Resource, str, str]  # resource, namespace, and the created subresource or the verb
 
 YIELD_EVERY = 8  # actions between yields; the in-process client may never yield by itself
 
@@ -30,9 +30,9 @@ async def apply(actions: Iterable[Action], client: Client, recorder: EventSink) 
     """Apply actions in order, and return whether the controller saw stale state and must reconcile again.
 
     If a Create is rejected, later Creates for the same resource, subresource and namespace are skipped, but other
-    actions, such as status updates, still run. A rejected Delete with `continue_on_error` skips nothing. The first of
-    these errors is raised at the end. Any other error is raised immediately, because later actions may depend on the
-    action that failed.
+    actions, such as status updates, still run. A rejected Delete with `continue_on_error`, or Update with
+    `failure_event`, skips nothing. The first of these errors is raised at the end. Any other error is raised
+    immediately, because later actions may depend on the action that failed.
 
     Raises:
         ApiError: An action was rejected.
@@ -66,7 +66,13 @@ async def _apply(actions: Iterable[Action], client: Client, recorder: EventSink)
                     raise
                 failures.setdefault((action.resource, action.namespace, "delete"), error)
         elif isinstance(action, Update):
-            await client.update(action.resource, action.namespace, action.obj, subresource=action.subresource)
+            try:
+                await _update(action, client, recorder)
+            except ApiError as error:
+                if action.failure_event is None or error.reason == "Conflict":
+                    raise
+                recorder.record(_format_event(action.failure_event, "", error.message))
+                failures.setdefault((action.resource, action.namespace, "update"), error)
         elif isinstance(action, Patch):
             await _patch(action, client, next(iter(failures.values()), None))
     for failure in failures.values():
@@ -84,12 +90,19 @@ async def _create(action: Create, client: Client, recorder: EventSink) -> bool:
     except ApiError as error:
         if error.reason == "AlreadyExists":
             return True
-        if action.failure_event is not None:
-            recorder.record(_format_event(action.failure_event, action.obj["metadata"].get("name", ""), error.message))
+        events = (action.failure_event,) if isinstance(action.failure_event, Emit) else action.failure_event
+        for event in events or ():
+            recorder.record(_format_event(event, action.obj["metadata"].get("name", ""), error.message))
         raise
     if action.success_event is not None:
         recorder.record(_format_event(action.success_event, created.get("metadata", {}).get("name", ""), ""))
     return False
+
+
+async def _update(action: Update, client: Client, recorder: EventSink) -> None:
+    await client.update(action.resource, action.namespace, action.obj, subresource=action.subresource)
+    if action.success_event is not None:
+        recorder.record(action.success_event)
 
 
 async def _patch(action: Patch, client: Client, failure: ApiError | None) -> None:

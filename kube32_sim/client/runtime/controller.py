@@ -27,7 +27,7 @@ class Create:
 
     Attributes:
         success_event: Event to record on success. `{name}` in its message is replaced with the object's name.
-        failure_event: Event to record on failure. `{error}` is replaced with the error message.
+        failure_event: Event or events to record on failure. `{error}` is replaced with the error message.
         subresource: A subresource to create, such as `binding`, on the object `name`.
         rejection: If set, the action sends no request and fails with this message.
     """
@@ -36,7 +36,7 @@ class Create:
     namespace: str
     obj: JsonObject
     success_event: Emit | None = None
-    failure_event: Emit | None = None
+    failure_event: Emit | tuple[Emit, ...] | None = None
     subresource: str = ""
     name: str = ""
     rejection: str = ""
@@ -67,20 +67,25 @@ class Delete:
 
 @dataclass(frozen=True, slots=True)
 class Update:
-    """An action that replaces an object, provided that its resourceVersion is still current."""
+    """An action that replaces an object, provided that its resourceVersion is still current.
+
+    If it has a `failure_event`, a rejection records that event, as for `Create`, and later actions are still applied.
+    """
 
     resource: Resource
     namespace: str
     obj: JsonObject
     subresource: str = ""
     cause: Cause | None = field(default=None, compare=False)
+    success_event: Emit | None = None
+    failure_event: Emit | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class Patch:
     """An action that merge-patches an object or a subresource. An empty patch is skipped.
 
-    If `failure_patch` is set and an earlier Create or Delete failed, `failure_patch` is sent instead of `patch`. The
+    If `failure_patch` is set and an earlier action was rejected, `failure_patch` is sent instead of `patch`. The
     placeholder `{error}` in its string values is replaced with the message of the first error.
     """
 

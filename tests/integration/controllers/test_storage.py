@@ -59,6 +59,7 @@ async def test_released_volume_follows_reclaim_policy(sim, policy, path, phase):
     await sim.delete(CLAIMS, "first")
     assert (await sim.phases(VOLUMES)).get("disk") == phase
     assert await sim.phases(CLAIMS) == {"second": "Bound" if policy == "Recycle" else "Pending"}
+    assert ("VolumeRecycled" in await sim.reasons()) == (policy == "Recycle")
 
 
 async def test_delayed_claim_binds_for_its_pod_and_is_lost_with_its_volume(sim):

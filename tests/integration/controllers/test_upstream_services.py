@@ -8,7 +8,17 @@ import pytest
 import pytest_asyncio
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import CONFIG_MAPS, ENDPOINT_SLICES, ENDPOINTS, NAMESPACES, NODES, PODS, SERVICES, Resource
+from kube32_sim.client import (
+    CONFIG_MAPS,
+    ENDPOINT_SLICES,
+    ENDPOINTS,
+    EVENTS,
+    NAMESPACES,
+    NODES,
+    PODS,
+    SERVICES,
+    Resource,
+)
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import container, pod, service
 
@@ -135,3 +145,12 @@ async def test_namespace_deletion_removes_pods_before_other_objects(cluster: Clu
     assert len(await settled(cluster, CONFIG_MAPS)) == 1
     await cluster.client.patch(PODS, "n", "p", {"metadata": {"finalizers": None}})
     assert await settled(cluster, CONFIG_MAPS) == []
+
+
+async def test_mirroring_warns_about_skipped_addresses(cluster: Cluster) -> None:
+    addresses = [{"ip": f"10.1.{number // 250}.{number % 250 + 1}"} for number in range(1002)]
+    await cluster.client.create(SERVICES, "n", service("s", None))
+    await cluster.client.create(ENDPOINTS, "n", {"metadata": {"name": "s"}, "subsets": [{"addresses": addresses}]})
+    (event,) = await settled(cluster, EVENTS)
+    assert event["reason"] == "TooManyAddressesToMirror"
+    assert event["message"].endswith("2 addresses were skipped")

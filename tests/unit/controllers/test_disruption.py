@@ -165,7 +165,7 @@ def test_unmanaged_pods_are_excluded_from_expected_count_and_emit_event():
     status, events, _ = reconcile(budget(maxUnavailable=1), [*pods(4), unmanaged])
     assert counts(status) == (4, 5, 3, 2)
     assert [reason for reason, _ in events] == ["UnmanagedPods"]
-    assert "(selector: app=web)" in events[0][1]
+    assert "(selector: &LabelSelector{MatchLabels:map[string]string{app: web,}" in events[0][1]
 
 
 def test_budget_without_pods_allows_nothing_and_emits_event():

@@ -4,6 +4,7 @@ from kube32_controllers.common import namespace as namespace_controller
 from kube32_controllers.common.namespace import RemainingObjects, reconcile_namespace
 from kube32_controllers.common.serviceaccount import SERVICE_ACCOUNTS, ServiceAccountController
 
+from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import NAMESPACES, PODS
 from kube32_sim.client.runtime.controller import Create, Delete, Patch, Update
@@ -81,7 +82,7 @@ def test_remaining_content_is_reported_in_conditions_once():
     assert by_type["NamespaceContentRemaining"] == (
         "True",
         "SomeResourcesRemain",
-        "Some resources are remaining: pods. has 2 resource instances, deployments.apps has 1 resource instances",
+        "Some resources are remaining: deployments.apps has 1 resource instances, pods. has 2 resource instances",
     )
     assert by_type["NamespaceFinalizersRemaining"] == (
         "True",
@@ -91,6 +92,23 @@ def test_remaining_content_is_reported_in_conditions_once():
     assert by_type["NamespaceDeletionContentFailure"][:2] == ("False", "ContentDeleted")
     namespace["status"]["conditions"] = conditions
     assert reconcile_namespace(namespace, content, NOW + 60).actions == ()
+
+
+def test_pods_are_reported_only_once_they_outlast_their_grace_period():
+    namespace = make_namespace()
+    deleted = parse_time(namespace["metadata"]["deletionTimestamp"])
+    pod = item("p", deleting=True)
+    pod["metadata"]["deletionGracePeriodSeconds"] = 30
+
+    def list_true_conditions(now):
+        result = reconcile_namespace(namespace, [RemainingObjects(POD_TYPE, [pod])], now, awaits_pods=True)
+        conditions = result.actions[0].patch["status"]["conditions"]
+        return [condition["reason"] for condition in conditions if condition["status"] == "True"], result.requeue_at
+
+    assert list_true_conditions(deleted + 36) == ([], deleted + 37)
+    assert list_true_conditions(deleted + 37) == (["ContentDeletionFailed"], None)
+    pod["metadata"]["finalizers"] = ["x.example/y"]
+    assert list_true_conditions(deleted + 37) == ([], None)
 
 
 def test_every_active_namespace_gets_a_default_service_account():
@@ -117,9 +135,9 @@ async def test_large_namespace_is_emptied_in_batches(monkeypatch):
     monkeypatch.setattr(namespace_controller, "DELETE_BATCH_SIZE", 20)
     batch_sizes = []
 
-    def record_batch(namespace, content, now):
+    def record_batch(namespace, content, now, **options):
         batch_sizes.append(sum(len(kind.objects) for kind in content))
-        return reconcile_namespace(namespace, content, now)
+        return reconcile_namespace(namespace, content, now, **options)
 
     monkeypatch.setattr(namespace_controller, "reconcile_namespace", record_batch)
     async with Cluster(nodes=0, clock="virtual") as cluster:

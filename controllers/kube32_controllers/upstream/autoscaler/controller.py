@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from kube32_controllers.common.util.pod_conditions import with_condition
 from kube32_controllers.common.util.source import to_resource
@@ -32,8 +32,8 @@ from kube32_sim.client.runtime.controller import (
     Controller,
     Emit,
     Lister,
-    Patch,
     ReconcileResult,
+    Update,
     build_object_reference,
 )
 from kube32_sim.client.runtime.lister import LazyObject, prefetch_summaries
@@ -45,6 +45,7 @@ _MESSAGES = {
     "FailedGetScale": "the HPA controller was unable to get the target's current scale: {}",
     "SucceededGetScale": "the HPA controller was able to get the target's current scale",
     "SucceededRescale": "the HPA controller was able to update the target scale to {}",
+    "FailedUpdateScale": "the HPA controller was unable to update the target scale: {}",
     "ReadyForNewScale": "recommended size matches current size",
     "ScaleDownStabilized": (
         "recent recommendations were higher than current one, applying the highest recent recommendation"
@@ -53,7 +54,7 @@ _MESSAGES = {
         "recent recommendations were lower than current one, applying the lowest recent recommendation"
     ),
     "ScalingDisabled": "scaling is disabled since the replica count of the target is zero",
-    "InvalidSelector": "the HPA target's scale is missing a selector",
+    "InvalidSelector": "{}",
     "AmbiguousSelector": "{}",
     "ValidMetricFound": "the HPA was able to successfully calculate a replica count from {}",
     "DesiredWithinRange": "the desired count is within the acceptable range",
@@ -63,17 +64,22 @@ _MESSAGES = {
     "ScaleDownLimit": "the desired replica count is decreasing faster than the maximum scale rate",
 }
 _USAGE_HINT = f"; simulated pods use 100% of their requests unless {CPU_USAGE} or {MEMORY_USAGE} is set"
+_COMPUTATION_FAILED = "FailedComputeMetricsReplicas"
 _METRIC_ERROR_MSG = "the HPA was unable to compute the replica count: {}"
 
 
 class ScalingError(Exception):
-    """An autoscaler cannot be evaluated. The attributes describe the status condition to set to False."""
+    """An autoscaler cannot be evaluated. The attributes describe the status condition to set to False.
 
-    def __init__(self, condition_type: str, reason: str, detail: str) -> None:
+    `warnings` holds the (reason, message) of each Event to record. By default, one Event repeats the condition.
+    """
+
+    def __init__(self, condition_type: str, reason: str, detail: str, *warnings: tuple[str, str]) -> None:
         super().__init__(detail)
         self.condition_type = condition_type
         self.reason = reason
         self.detail = detail
+        self.warnings = warnings or ((reason, detail),)
 
 
 @dataclass(slots=True)
@@ -88,6 +94,7 @@ class AutoscalerEvaluation:
     selector: LabelSelector | None = None
     target: Resource | None = None
     is_paused: bool = False
+    status_if_rejected: JsonObject | None = None  # replaces `status` if the API rejects the new scale
 
     def resume(self, now: float) -> None:
         """End a pause, as if this evaluation had been repeated every `SYNC_PERIOD` seconds until `now`."""
@@ -103,9 +110,12 @@ class AutoscalerEvaluation:
         condition = {"type": kind, "status": str(value), "reason": reason, "message": message}
         self.status = with_condition(self.status, {**condition, "lastTransitionTime": format_rfc3339(self.now)})
 
-    def emit(self, event_type: str, reason: str, message: str) -> None:
+    def build_event(self, event_type: str, reason: str, message: str) -> Emit:
         reference = build_object_reference("autoscaling/v2", KIND, self.autoscaler)
-        self.actions.append(Emit(reference, event_type, reason, message, COMPONENT))
+        return Emit(reference, event_type, reason, message, COMPONENT)
+
+    def warn(self, reason: str, message: str) -> None:
+        self.actions.append(self.build_event("Warning", reason, message))
 
 
 class AutoscalerController(Controller):
@@ -174,11 +184,15 @@ class AutoscalerController(Controller):
             self._evaluate(run, lister)
         except ScalingError as error:
             run.set_condition(error.condition_type, False, error.reason, error.detail)
-            run.emit("Warning", error.reason, error.detail)
+            for reason, message in error.warnings:
+                run.warn(reason, message)
         if self._has_seen_change:
             self._has_seen_change = False
             self._last_change = now
         status_patch = build_status_patch(AUTOSCALERS, autoscaler, **run.status)
+        if run.status_if_rejected is not None:
+            failure = build_status_patch(AUTOSCALERS, autoscaler, **run.status_if_rejected)
+            status_patch = replace(status_patch, failure_patch=failure.patch)
         if not run.actions and not status_patch.patch and self._can_pause(run):
             run.is_paused = True
             self._paused[key] = None
@@ -215,18 +229,29 @@ class AutoscalerController(Controller):
             proposal = self._propose_replicas(run, self._select_pods(run, scale, lister), current, lister)
             desired = _normalize_desired_replicas(run, current, proposal.replicas)
             reason = f"{proposal.description} above target" if desired > current else "All metrics below target"
-        run.status["desiredReplicas"] = desired
         if desired != current:
             message = f"{KIND} {metadata['name']} wants {desired} instead of {current} replicas ({reason})"
             if desired > current >= spec["minReplicas"]:  # caused by a metric
                 message += _USAGE_HINT
             cause = Cause(COMPONENT, "Rescaled", message, build_object_ref(KIND, run.autoscaler))
-            patch = {"spec": {"replicas": desired}}
-            run.actions.append(Patch(resource, metadata["namespace"], get_name(scale), patch, "scale", cause=cause))
-            run.emit("Normal", "SuccessfulRescale", f"New size: {desired}; reason: {reason}")
+            summary = f"New size: {desired}; reason: {reason}"
+            update = Update(
+                resource,
+                metadata["namespace"],
+                {"metadata": {"name": get_name(scale)}, "spec": {"replicas": desired}},
+                "scale",
+                cause,
+                success_event=run.build_event("Normal", "SuccessfulRescale", summary),
+                failure_event=run.build_event("Warning", "FailedRescale", f"{summary}; error: {{error}}"),
+            )
+            run.actions.append(update)
+            rejected = replace(run)
+            rejected.set_condition("AbleToScale", False, "FailedUpdateScale", "{error}")
+            run.status_if_rejected = {"desiredReplicas": 0} | rejected.status
             run.set_condition("AbleToScale", True, "SucceededRescale", desired)
             run.status["lastScaleTime"] = format_rfc3339(run.now)
             run.history.changes.append((run.now, desired - current))
+        run.status["desiredReplicas"] = desired
 
     def _get_scale(self, target: JsonObject, namespace: str, lister: Lister) -> tuple[Resource, JsonObject]:
         group, _, version = target.get("apiVersion", "v1").rpartition("/")
@@ -260,8 +285,8 @@ class AutoscalerController(Controller):
         )
         if len(owners) > 1:
             detail = f"pods by selector {text} are controlled by multiple HPAs: [{' '.join(owners)}]"
-            run.emit("Warning", "FailedComputeMetricsReplicas", detail)
-            raise ScalingError("ScalingActive", "AmbiguousSelector", detail)
+            warnings = ("AmbiguousSelector", detail), (_COMPUTATION_FAILED, detail)
+            raise ScalingError("ScalingActive", "AmbiguousSelector", detail, *warnings)
         return pods
 
     def _propose_replicas(
@@ -300,21 +325,25 @@ class AutoscalerController(Controller):
             summary = f"invalid metrics ({len(failures)} invalid out of {len(statuses)}), first error is"
             reason, detail = failures[0]
             message = f"{summary}: failed to get {metric} metric value: {detail}"
-            run.emit("Warning", "FailedComputeMetricsReplicas", message)
-            raise ScalingError("ScalingActive", reason, detail)
+            raise ScalingError("ScalingActive", reason, detail, *failures, (_COMPUTATION_FAILED, message))
         for reason, detail in failures:
-            run.emit("Warning", reason, detail)
+            run.warn(reason, detail)
         run.set_condition("ScalingActive", True, "ValidMetricFound", best.description)
         return best
 
 
 def _parse_selector(scale: JsonObject) -> LabelSelector:
     if not (text := scale["status"].get("selector")):
-        raise ScalingError("ScalingActive", "InvalidSelector", "selector is required")
+        warnings = ("SelectorRequired", "selector is required"), (_COMPUTATION_FAILED, "selector is required")
+        raise ScalingError(
+            "ScalingActive", "InvalidSelector", "the HPA target's scale is missing a selector", *warnings
+        )
     try:
         return parse_label_selector(text)
     except ApiError as error:
-        raise ScalingError("ScalingActive", "InvalidSelector", error.message) from None
+        detail = f"couldn't convert selector into a corresponding internal selector object: {error.message}"
+        warnings = ("InvalidSelector", detail), (_COMPUTATION_FAILED, detail)
+        raise ScalingError("ScalingActive", "InvalidSelector", detail, *warnings) from None
 
 
 def _describe_metric(metric: JsonObject) -> str:

@@ -8,7 +8,7 @@ from dataclasses import replace
 from itertools import islice
 
 from kube32_controllers.common.util.history import RevisionHistory, get_revision_template
-from kube32_controllers.common.util.ownership import MIN_AGE, AdoptingController, get_controller_of
+from kube32_controllers.common.util.ownership import MIN_AGE, AdoptingController, get_controller_of, is_controlled_by
 from kube32_controllers.common.util.pod_control import (
     BURST,
     build_pod_deletion,
@@ -239,7 +239,21 @@ class _StatefulSetSync:
         cause = self._build_cause(
             "Missing" if revision == self._current else "RolledOut", f"has no pod with ordinal {ordinal}"
         )
-        return [Create(PODS, self._namespace, pod, succeeded, failed, rejection=rejection, cause=cause)]
+        create = Create(PODS, self._namespace, pod, succeeded, failed, rejection=rejection, cause=cause)
+        return [create, *self._warn_about_foreign_claims(existing)]
+
+    def _warn_about_foreign_claims(self, claims: Iterable[JsonObject]) -> Iterator[Emit]:
+        """Yield an Event for each claim that the retention policy would delete, but that has another controller."""
+        if "Delete" not in self._owner["spec"].get("persistentVolumeClaimRetentionPolicy", {}).values():
+            return
+        about = build_object_reference("apps/v1", "StatefulSet", self._owner)
+        for claim in claims:
+            if get_controller_of(claim) and not is_controlled_by(claim, self._owner):
+                message = (
+                    f"PersistentVolumeClaim {claim['metadata']['name']} has a conflicting OwnerReference that acts as "
+                    "a manging controller, the retention policy is ignored for this claim"  # upstream's spelling
+                )
+                yield Emit(about, "Warning", "ConflictingController", message, COMPONENT)
 
     def _plan_claim_creations(self, pod: str) -> Iterator[Action]:
         for volume, template in get_claim_templates(self._owner).items():
@@ -248,7 +262,10 @@ class _StatefulSetSync:
                 # Upstream words the two events differently.
                 succeeded, _ = self._build_events("Create", f"Claim {name} Pod {pod}", "success")
                 _, failed = self._build_events("Create", f"Claim {name} for Pod {pod}")
-                yield Create(CLAIMS, self._namespace, build_claim(self._owner, template, name), succeeded, failed)
+                _, pod_failed = self._build_events("Create", f"Pod {pod}")
+                message = pod_failed.message.replace("{error}", f"failed to create PVC {name}: {{error}}")
+                failures = failed, replace(pod_failed, message=message)
+                yield Create(CLAIMS, self._namespace, build_claim(self._owner, template, name), succeeded, failures)
 
     def _list_claims(self, pod: str) -> list[JsonObject]:
         names = (f"{volume}-{pod}" for volume in get_claim_templates(self._owner))

@@ -5,14 +5,15 @@ The keys are `NAMESPACE/NAME` for a claim and `/NAME` for a volume.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
+from kube32_controllers.common.util.pod_control import get_creation_time
 from kube32_controllers.common.util.status import build_status_patch
 from kube32_controllers.common.volume_protection import PodsByClaim, iter_pod_claim_names
 from kube32_controllers.upstream.volume.provisioner import PROVISIONED_BY, plan_provisioning, plan_volume_deletion
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.apis.csi import format_provisioner_remedy, get_driver_name, is_simulated
 from kube32_sim.apis.default_classes import (
     BETA_STORAGE_CLASS_ANNOTATION,
@@ -41,24 +42,30 @@ from kube32_sim.scheduler.kubernetes.volume_matching import (
 )
 
 COMPONENT = "persistentvolume-controller"
+RESYNC_PERIOD = 15.0  # seconds; --pvclaimbinder-sync-period
 _PROVISIONER_KEYS = ("volume.kubernetes.io/storage-provisioner", "volume.beta.kubernetes.io/storage-provisioner")
 
 
 class PersistentVolumeBinder(Controller):
-    """Reconciles claims and volumes when they or the StorageClasses change.
+    """Reconciles claims and volumes when they, the StorageClasses or the pods of unbound claims change.
 
     It also provisions and deletes volumes for the simulated provisioners. `provisioners` is `--storage-provisioner`.
     """
 
-    watches: tuple[Resource, ...] = (VOLUMES, CLAIMS, STORAGE_CLASSES)
+    watches: tuple[Resource, ...] = (VOLUMES, CLAIMS, STORAGE_CLASSES, PODS)
 
     def __init__(self, provisioners: Collection[str] = ()) -> None:
         self._provisioners = provisioners
         self._pending: dict[str, None] = {}  # keys of the unbound claims, oldest first
+        self._pods = PodsByClaim()
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == STORAGE_CLASSES:
             return tuple(self._pending)
+        if resource == PODS:
+            self._pods.observe(obj, lister)
+            keys = (f"{obj['metadata']['namespace']}/{name}" for name in iter_pod_claim_names(obj))
+            return [key for key in keys if key in self._pending]
         key = _get_reference_key(obj["metadata"])
         spec = obj["spec"]
         if resource == VOLUMES and spec.get("claimRef"):
@@ -80,6 +87,7 @@ class PersistentVolumeBinder(Controller):
         if obj is None:
             self._pending.pop(key, None)
             return ReconcileResult()
+        requeue_at = None
         if not namespace:
             actions = _sync_volume(obj, lister, self._provisioners)
         elif BIND_COMPLETED in get_annotations(obj):
@@ -87,12 +95,30 @@ class PersistentVolumeBinder(Controller):
         elif obj["spec"].get("volumeName"):
             actions = _sync_prebound_claim(obj, lister)
         else:
-            actions = _sync_unbound_claim(obj, lister, self._find_consumer_node(obj, lister), self._provisioners)
+            waiting_events, requeue_at = self._describe_wait(key, obj, lister, now)
+            node = self._find_consumer_node(obj, lister)
+            actions = _sync_unbound_claim(obj, lister, node, waiting_events, self._provisioners)
         if namespace and _get_phase(obj) != "Bound":
             self._pending[key] = None
         else:
             self._pending.pop(key, None)
-        return ReconcileResult(tuple(actions))
+        return ReconcileResult(tuple(actions), requeue_at)
+
+    def _describe_wait(
+        self, key: str, claim: JsonObject, lister: Lister, now: float
+    ) -> tuple[list[Emit], float | None]:
+        """Return the Events to record if the claim waits for its first consumer, and when to check again."""
+        pods = self._pods.iter_pods(claim["metadata"]["namespace"], get_name(claim), lister)
+        unscheduled = [pod for pod in pods if not pod["spec"].get("nodeName") and not is_finished(pod)]
+        if not unscheduled:
+            message = "waiting for first consumer to be created before binding"
+            return [_build_event(claim, "Normal", "WaitForFirstConsumer", message)], None
+        # Upstream notices a pod that was created after its claim only when it next resyncs.
+        noticed_at = min(map(get_creation_time, unscheduled)) + RESYNC_PERIOD
+        if key in self._pending and now < noticed_at:
+            return [], noticed_at
+        subject = f"pod{'s' if len(unscheduled) > 1 else ''} {','.join(map(get_name, unscheduled))}"
+        return [_build_event(claim, "Normal", "WaitForPodScheduled", f"waiting for {subject} to be scheduled")], None
 
     def _find_consumer_node(self, claim: JsonObject, lister: Lister) -> JsonObject | None:
         """Return None, which leaves the choice of a node for a WaitForFirstConsumer claim to the scheduler.
@@ -105,25 +131,17 @@ class PersistentVolumeBinder(Controller):
 class ScheduledPodVolumeBinder(PersistentVolumeBinder):
     """Binds a WaitForFirstConsumer claim once its pod has a node, for schedulers that ignore volumes."""
 
-    watches = (*PersistentVolumeBinder.watches, PODS)
-
-    def __init__(self, provisioners: Collection[str] = ()) -> None:
-        super().__init__(provisioners)
-        self._pods = PodsByClaim()
-
-    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        if resource == PODS:
-            self._pods.observe(obj, lister)
-            return [f"{obj['metadata']['namespace']}/{name}" for name in iter_pod_claim_names(obj)]
-        return super().map_to_keys(resource, obj, lister)
-
     def _find_consumer_node(self, claim: JsonObject, lister: Lister) -> JsonObject | None:
         pods = self._pods.iter_pods(claim["metadata"]["namespace"], get_name(claim), lister)
         return next(filter(None, (lister.get(NODES, "", pod["spec"].get("nodeName", "")) for pod in pods)), None)
 
 
 def _sync_unbound_claim(
-    claim: JsonObject, lister: Lister, node: JsonObject | None, provisioners: Collection[str]
+    claim: JsonObject,
+    lister: Lister,
+    node: JsonObject | None,
+    waiting_events: Sequence[Emit],
+    provisioners: Collection[str],
 ) -> Iterator[Action]:
     class_name = get_storage_class(claim)
     annotations = get_annotations(claim)
@@ -148,9 +166,7 @@ def _sync_unbound_claim(
     elif delayed and SELECTED_NODE not in annotations and node:
         yield _build_patch(CLAIMS, claim, {SELECTED_NODE: get_name(node)})
     elif delayed and SELECTED_NODE not in annotations:
-        yield _build_event(
-            claim, "Normal", "WaitForFirstConsumer", "waiting for first consumer to be created before binding"
-        )
+        yield from waiting_events
     elif storage_class:
         yield from _request_volume(claim, storage_class, lister, provisioners)
     elif class_name:
@@ -245,6 +261,10 @@ def _sync_volume(volume: JsonObject, lister: Lister, provisioners: Collection[st
         yield build_status_patch(VOLUMES, volume, phase="Available", message=None)
     elif claim is None or not refers_to(reference, claim):
         yield from _reclaim_volume(volume, provisioners)
+    elif "volumeName" not in claim["spec"] and claim["spec"].get("volumeMode") != volume["spec"].get("volumeMode"):
+        template = "Cannot bind PersistentVolume{} to requested PersistentVolumeClaim{} due to incompatible volumeMode."
+        yield _build_volume_event(volume, "Warning", "VolumeMismatch", template.format("", f' "{get_name(claim)}"'))
+        yield _build_event(claim, "Warning", "VolumeMismatch", template.format(f' "{name}"', ""))
     elif claim["spec"].get("volumeName", name) != name:  # The claim was bound to another volume.
         policy = volume["spec"].get("persistentVolumeReclaimPolicy")
         if PROVISIONED_BY in get_annotations(volume) and policy == "Delete":
@@ -261,6 +281,7 @@ def _reclaim_volume(volume: JsonObject, provisioners: Collection[str]) -> Iterat
         yield build_status_patch(VOLUMES, volume, phase="Released")
     elif policy == "Recycle" and ("hostPath" in spec or "nfs" in spec):
         yield _build_unbind_patch(volume)
+        yield _build_volume_event(volume, "Normal", "VolumeRecycled", "Volume recycled")
     elif policy == "Recycle":
         yield from _fail_volume(volume, "VolumeFailedRecycle", "No recycler plugin found for the volume!")
     elif policy == "Delete":
@@ -276,7 +297,7 @@ def _reclaim_volume(volume: JsonObject, provisioners: Collection[str]) -> Iterat
 def _fail_volume(volume: JsonObject, reason: str, message: str) -> Iterator[Action]:
     if _get_phase(volume) != "Failed":
         yield build_status_patch(VOLUMES, volume, phase="Failed", message=message)
-        yield Emit(build_object_reference("v1", "PersistentVolume", volume), "Warning", reason, message, COMPONENT)
+        yield _build_volume_event(volume, "Warning", reason, message)
 
 
 def _format_deletion_error(volume: JsonObject) -> str:
@@ -308,6 +329,10 @@ def _build_patch(resource: Resource, obj: JsonObject, annotations: JsonObject, *
 
 def _build_event(claim: JsonObject, event_type: str, reason: str, message: str) -> Emit:
     return Emit(build_object_reference("v1", "PersistentVolumeClaim", claim), event_type, reason, message, COMPONENT)
+
+
+def _build_volume_event(volume: JsonObject, event_type: str, reason: str, message: str) -> Emit:
+    return Emit(build_object_reference("v1", "PersistentVolume", volume), event_type, reason, message, COMPONENT)
 
 
 def _get_reference_key(reference: JsonObject) -> str:
