@@ -111,6 +111,22 @@ async def job_backoff_is_per_index(both: Lockstep) -> None:
 
 
 @scenario
+async def job_keeps_slot_of_index_that_backs_off(both: Lockstep) -> None:
+    policy = {"rules": [on_exit_code(2, "Ignore")]}
+    await start_job(both, completionMode="Indexed", completions=2, backoffLimitPerIndex=3, podFailurePolicy=policy)
+    await fail_until_backing_off(both, "work-0-*")
+
+
+@scenario
+async def job_with_too_many_successes(both: Lockstep) -> None:
+    await both.create("Pod", *(pod(name, labels={"app": "work"}, spec=TEMPLATE["spec"]) for name in "ab"))
+    await both.run_pods()
+    for name in "ab":
+        await both.exit_pod(0, name)
+    await start_job(both, completions=1, manualSelector=True, selector={"matchLabels": {"app": "work"}})
+
+
+@scenario
 async def job_ignores_disruption(both: Lockstep) -> None:
     policy = {"rules": [{"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}]}
     await start_job(both, completionMode="Indexed", completions=1, backoffLimitPerIndex=0, podFailurePolicy=policy)

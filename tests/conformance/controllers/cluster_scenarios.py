@@ -59,7 +59,20 @@ async def namespace_deletes_pods_first(both: Lockstep) -> None:
     await both.create("Pod", pod("held", finalizers=["example.com/hold"]))
     await both.run_pods()
     await both.exit_pod(0)
-    both.ignored = [".status.conditions[3]", ".status.conditions[4]"]  # Upstream does not list the remaining pods.
+    await both.delete("Namespace", "$NS", wait=10)
+
+
+@scenario
+async def namespace_reports_stuck_pod(both: Lockstep) -> None:
+    await both.create("Pod", pod("stuck", spec={"terminationGracePeriodSeconds": 2}))
+    await both.run_pods()
+    await both.delete("Namespace", "$NS", wait=10)
+
+
+@scenario
+async def namespace_lists_remaining_types(both: Lockstep) -> None:
+    for kind in ("ServiceAccount", "Secret", "ConfigMap"):
+        await both.create(kind, dependent("held", finalizers=["example.com/hold"]))
     await both.delete("Namespace", "$NS", wait=10)
 
 
@@ -104,6 +117,38 @@ async def quota_releases_stuck_pod(both: Lockstep) -> None:
 
 
 @scenario
+async def quota_during_resize(both: Lockstep) -> None:
+    def resources(cpu: str):
+        return {"requests": {"cpu": cpu}, "limits": {"cpu": cpu}}
+
+    async def report(cpu: str, **status) -> None:
+        reported = {"name": "c", "resources": resources(cpu), "allocatedResources": {"cpu": cpu}}
+        await both.patch("Pod", "p", status={"containerStatuses": [reported], **status})
+
+    await both.create("ResourceQuota", named("all", hard={"requests.cpu": "9", "limits.cpu": "9"}))
+    await both.create("Pod", pod("p", spec={"containers": [container(resources=resources("2"))]}))
+    await report("2")
+    await both.resize("p", resources("1"))
+    await report("1")
+    await both.resize("p", resources("5"))
+    await report("3", conditions=[{"type": "PodResizePending", "status": "True", "reason": "Infeasible"}])
+
+
+@scenario
+async def disruption_warnings(both: Lockstep) -> None:
+    def long_ago(side: Side) -> str:
+        return format_rfc3339(side.now() - 300)
+
+    await both.create("PodDisruptionBudget", named("web", selector={"matchLabels": WEB}, minAvailable=1))
+    await both.create("Pod", pod("p", labels=WEB))
+    await both.patch("PodDisruptionBudget", "web", status=lambda side: {"disruptedPods": {"p": long_ago(side)}})
+    target = {"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler"}
+    await both.patch("Pod", "p", status=lambda side: {"conditions": [target | {"lastTransitionTime": long_ago(side)}]})
+    await both.create("PodDisruptionBudget", named("other", selector={"matchLabels": WEB}, minAvailable=1))
+    await both.patch("Pod", "p", metadata={"labels": {"a": "b"}})
+
+
+@scenario
 async def disruption_budget(both: Lockstep) -> None:
     await both.create("PodDisruptionBudget", named("web", selector={"matchLabels": WEB}, minAvailable=1))
     await both.create("Deployment", deployment("web", 3))
@@ -142,7 +187,7 @@ async def node_conditions(both: Lockstep) -> None:
         conditions = [{"type": "Ready", "status": ready}, {"type": problem, "status": "True"}]
         await both.patch("Node", "$NS-a", wait=1, status={"conditions": conditions})
     await both.create("Node", manifest("Node", "$NS-silent"), wait=61)
-    await both.delete("Node", "$NS-b")
+    await both.delete("Node", "$NS-b", wait=1)
 
 
 @scenario
@@ -158,6 +203,16 @@ async def taint_eviction(both: Lockstep) -> None:
     await both.run_pods()
     await both.patch("Node", "$NS-a", wait=2, spec={"taints": [taint]})
     await both.patch("Node", "$NS-a", spec={"taints": None})
+
+
+@scenario
+async def taint_eviction_is_canceled(both: Lockstep) -> None:
+    toleration = {"key": "k", "effect": "NoExecute", "tolerationSeconds": 999}
+    await both.create("Pod", pod("p", spec={"tolerations": [toleration]}))
+    await both.run_pods()
+    await both.patch("Node", "$NS-a", spec={"taints": [{"key": "k", "effect": "NoExecute"}]})
+    await both.delete("Pod", "p")
+    await both.run_pods()
 
 
 def autoscaler(**spec):
@@ -219,7 +274,6 @@ async def workload_status_in_terminating_namespace(both: Lockstep) -> None:
     await both.create("Deployment", deployment("web"))
     await both.create("StatefulSet", workload("db"))
     await both.run_pods()
-    both.ignored = ["Namespace/"]  # Upstream does not list the remaining pods.
     await both.delete("Namespace", "$NS", wait=10)
 
 
@@ -247,3 +301,10 @@ async def endpoint_without_node(both: Lockstep) -> None:
 async def cron_job_that_is_never_due(both: Lockstep) -> None:
     template = {"spec": {"template": pod_template("work", restartPolicy="Never")}}
     await both.create("CronJob", named("manual", schedule="0 0 31 2 *", jobTemplate=template))
+
+
+@scenario
+async def autoscaler_with_rejected_scale(both: Lockstep) -> None:
+    await both.create("ReplicaSet", replica_set("web", 2))
+    await both.deny("UPDATE", "replicasets/scale")
+    await both.create(HPA, autoscaler(maxReplicas=1), wait=30)

@@ -24,6 +24,7 @@ from kube32_controllers.common.util.source import to_resource
 from kube32_controllers.upstream.daemonset.pods import get_target_node
 
 from kube32_sim import Cluster
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339
@@ -33,7 +34,7 @@ from kube32_sim.cluster.controller_manager import CONTROLLER_MANAGER
 from kube32_sim.features.why.journal import REMOVED
 from tests.conformance.controllers.normalization import Normalizer
 from tests.support.objects import node
-from tests.support.waiting import NEVER
+from tests.support.waiting import NEVER, eventually
 
 _KINDS = {
     ("", "v1"): "ConfigMap Endpoints Event Namespace Node PersistentVolume PersistentVolumeClaim Pod "
@@ -188,11 +189,50 @@ class Lockstep:
             await side.client.create(PODS, self.namespace, body, subresource="eviction", name=name)
         await self.compare()
 
+    async def resize(self, name: str, resources: JsonObject) -> None:
+        """Resize the container of a pod in place."""
+        patch = {"spec": {"containers": [{"name": "c", "resources": resources}]}}
+        for side in (self.simulated, self.real):
+            await side.client.patch(PODS, self.namespace, name, patch, subresource="resize", kind="strategic")
+        await self.compare()
+
+    async def deny(self, operation: str, *resources: str) -> None:
+        """Make an admission policy reject an operation on resources in the scenario's namespace."""
+        name = f"{self.namespace}-{operation.lower()}"
+        any_version = {"apiGroups": ["*"], "apiVersions": ["*"]}
+        rules = [
+            any_version | {"operations": [operation], "resources": list(resources)},
+            any_version | {"operations": ["UPDATE"], "resources": ["limitranges"], "resourceNames": [name]},
+        ]
+        selector = {"matchLabels": {"kubernetes.io/metadata.name": self.namespace}}
+        constraints = {"resourceRules": rules, "namespaceSelector": selector}
+        specs = {
+            "validatingadmissionpolicies": {"matchConstraints": constraints, "validations": [{"expression": "false"}]},
+            "validatingadmissionpolicybindings": {"policyName": name, "validationActions": ["Deny"]},
+        }
+        for side in (self.simulated, self.real):
+            for plural, spec in specs.items():
+                resource = Resource("admissionregistration.k8s.io", "v1", plural)
+                await side.client.create(resource, "", {"metadata": {"name": name}, "spec": spec})
+        # kube-apiserver loads policies with a delay, so probe it with an object that is not compared.
+        probes = Resource("", "v1", "limitranges")
+        await self.real.client.create(probes, self.namespace, {"metadata": {"name": name}})
+
+        async def is_probe_denied() -> bool:
+            try:
+                await self.real.client.patch(probes, self.namespace, name, {"metadata": {"labels": {"a": "b"}}})
+            except ApiError:
+                return True
+            return False
+
+        await eventually(is_probe_denied, "the policy is in force")
+
     async def add_node(self, suffix: str) -> None:
         """Create a ready node. Its role excludes it from the zone sizes on which topology hints depend."""
         labels = {"scenario": "$NS", "node-role.kubernetes.io/control-plane": ""}
         annotations = {"volumes.kubernetes.io/controller-managed-attach-detach": "true"}
-        await self.create("Node", node(f"$NS-{suffix}", metadata={"labels": labels, "annotations": annotations}))
+        metadata = {"labels": labels, "annotations": annotations}
+        await self.create("Node", node(f"$NS-{suffix}", metadata=metadata), wait=1)
 
     async def run_pods(self, limit: int = 100) -> None:
         """Remove terminating pods and start pending ones, one at a time, until none remain or `limit` is reached."""

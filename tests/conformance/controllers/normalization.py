@@ -29,9 +29,6 @@ INTENDED_DIFFERENCES = {
     "kubernetes.io/description": "The description of kube-root-ca.crt is in our own words.",
     "ExternalProvisioning": "Our message says how to simulate the provisioner.",
     "last-change-trigger-time": "It only serves kube-proxy's latency metric.",
-    "RegisteredNode|RemovingNode": "These Events describe the controller's cache, which every fork rebuilds.",
-    "WaitForPodScheduled": "Upstream reports it on a periodic resync, which we do not have.",
-    "UnmanagedPods": "Upstream prints the selector as a Go struct, and also warns if the status is unchanged.",
     "combined from similar events": "We do not combine Events with different messages.",
     "^EndpointSlice/.*generateName": "Upstream drops it when it updates a mirrored slice.",
 }
@@ -44,6 +41,7 @@ _MASKS = {
     r"\d{4}-\d\d-\d\dT[\d:.]+": "TIME",
     r"-[bcdfghjklmnpqrstvwxz2456789]{5}\b": "-RANDOM",
     r"-\d{8}\b": "-MINUTE",
+    r'Chose "\w+" arbitrarily': "Chose one arbitrarily",
     # A Deployment controller with a stale cache may not notice a rollout's first progress.
     r'"NewReplicaSetCreated"': '"ReplicaSetUpdated"',
     r'Created new replica set (.*)"': r'ReplicaSet \1 is progressing."',
@@ -52,7 +50,7 @@ _TIMING_DEPENDENT = (
     "^EndpointSlice/.*generation",
     "the object has been modified",
     "already exists",
-    "FailedToUpdateEndpoint",
+    "FailedToUpdateEndpoint.*(not found|StorageError)",
 )
 _IGNORED = re.compile("|".join((*INTENDED_DIFFERENCES, *_TIMING_DEPENDENT)))
 

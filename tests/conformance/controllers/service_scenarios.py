@@ -68,7 +68,9 @@ async def traffic_distribution(both: Lockstep) -> None:
 @scenario
 async def topology_aware_hints(both: Lockstep) -> None:
     for zone in ("east", "west"):
-        await both.create("Node", node(f"$NS-{zone}", metadata={"labels": {ZONE: zone}}, allocatable={"cpu": "4"}))
+        await both.create(
+            "Node", node(f"$NS-{zone}", metadata={"labels": {ZONE: zone}}, allocatable={"cpu": "4"}), wait=1
+        )
     await both.create("Service", service("web", WEB, trafficDistribution="PreferSameNode"))
     await both.patch("Service", "web", metadata={"annotations": {"service.kubernetes.io/topology-mode": "Auto"}})
     for number, zone in enumerate(("east", "west", "east", "west")):
@@ -85,3 +87,14 @@ async def service_cidr_protection(both: Lockstep) -> None:
     await both.create("Service", {"metadata": {"name": "web"}, "spec": spec})
     await both.delete("ServiceCIDR", "$NS-extra")
     await both.delete("Service", "web", wait=10)
+
+
+@scenario
+async def rejected_endpoints(both: Lockstep) -> None:
+    await both.create("Service", service("web", WEB))
+    await both.create("Pod", pod("a", labels=WEB))
+    await both.run_pods()
+    await both.deny("UPDATE", "endpoints", "endpointslices")
+    await both.patch("Pod", "a", status=UNREADY)
+    await both.deny("CREATE", "endpoints", "endpointslices")
+    await both.create("Service", service("$NS-new", WEB))  # Its Event has no namespace.

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from tests.conformance.controllers.lockstep import Lockstep, scenario
+from kube32_controllers.common.util.ownership import build_controller_reference
+
+from tests.conformance.controllers.lockstep import Lockstep, Side, scenario
 from tests.support.objects import claim_manifest, manifest, pod, workload
 
 
@@ -80,7 +82,7 @@ async def volume_provisioning(both: Lockstep) -> None:
     )
     await both.create("PersistentVolume", volume("unused"))
     await both.create("PersistentVolumeClaim", claim("a"), claim("b", storageClassName="$NS-static"))
-    await both.create("Pod", pod_with_claim("p", "a"))
+    await both.create("Pod", pod_with_claim("p", "a"), wait=15)
     await both.patch(
         "PersistentVolumeClaim", "a", metadata={"annotations": {"volume.kubernetes.io/selected-node": "$NS-a"}}
     )
@@ -185,3 +187,32 @@ async def stateful_set_keeps_surplus_claim_while_unhealthy(both: Lockstep) -> No
     await both.create("StatefulSet", owner)
     await both.run_pods()
     await both.patch("StatefulSet", "web", spec={"ordinals": {"start": 1}})
+
+
+@scenario
+async def volume_mode_of_reserved_volume(both: Lockstep) -> None:
+    def build(side: Side):
+        uid = side.find("PersistentVolumeClaim", "a")[0]["metadata"]["uid"]
+        return volume("raw", volumeMode="Block", claimRef={"namespace": "$NS", "name": "a", "uid": uid})
+
+    await both.create("PersistentVolumeClaim", claim("a"))
+    await both.create("PersistentVolume", build)
+
+
+@scenario
+async def stateful_set_with_rejected_claim(both: Lockstep) -> None:
+    await both.deny("CREATE", "persistentvolumeclaims")
+    await both.create("StatefulSet", workload("web", volumeClaimTemplates=[claim("data")]))
+
+
+@scenario
+async def stateful_set_with_foreign_claim(both: Lockstep) -> None:
+    def build(side: Side):
+        owner = side.find("ServiceAccount", "default")[0]
+        obj = claim("data-web-0")
+        obj["metadata"]["ownerReferences"] = [build_controller_reference("v1", "ServiceAccount", owner)]
+        return obj
+
+    await both.create("PersistentVolumeClaim", build)
+    spec = {"volumeClaimTemplates": [claim("data")], "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"}}
+    await both.create("StatefulSet", workload("web", **spec))

@@ -175,3 +175,20 @@ async def daemon_set_rolling_update(both: Lockstep) -> None:
     both.ignored = []
     await both.delete("DaemonSet", "web", propagationPolicy="Orphan")
     await both.create("DaemonSet", daemon_set())
+
+
+@scenario
+async def rejected_pod_deletions(both: Lockstep) -> None:
+    await both.create("DaemonSet", daemon_set())
+    await both.create("Job", manifest("Job", "work", spec={"template": pod_template("work", restartPolicy="Never")}))
+    await both.run_pods()
+    await both.deny("DELETE", "pods")
+    both.ignored = ["Job/work .status.ready"]  # Upstream subtracts the pod although its deletion failed.
+    await both.patch("Job", "work", spec={"parallelism": 0})
+    await set_image(both, "DaemonSet", "v2")
+
+
+@scenario
+async def unscheduled_terminating_pod_fails(both: Lockstep) -> None:
+    await both.create("Pod", pod("held", finalizers=["example.com/hold"]))
+    await both.delete("Pod", "held", wait=30)
