@@ -111,6 +111,8 @@ def pytest_runtest_teardown(item: pytest.Item) -> None:
         request_log = entry.cluster.cluster.log_requests()
         entry.first_request = request_log.count
         texts += request_log.pop_warnings()
+        if entry.cluster.is_closed:  # A test whose fault was never injected passes for the wrong reason.
+            texts += entry.cluster.cluster.faults.describe_unused_rules()
     clusters[:] = [entry for entry in clusters if not entry.cluster.is_closed]
     for text in texts:
         _issue_warning(item, text)

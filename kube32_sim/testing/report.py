@@ -44,6 +44,7 @@ async def describe_cluster(cluster: RunningCluster, first_request: int) -> list[
     lines = []
     if activity := _find_wait_on_frozen_clock(cluster, requests):
         lines.append(f"  hint: {FROZEN_CLOCK_HINT.format(activity=activity)}")
+    lines += [f"  hint: {text}" for text in cluster.faults.describe_unused_rules()]
     lines += [f"  hint: {hint}" for hint in collect_hints(cluster.registry.store, unready, cluster.options.profile)]
     lines += format_pod_problems(cluster.registry, pods)
     lines += format_section(

@@ -325,7 +325,8 @@ class ResourceHandler:
         obj, warnings = await self._decode_body(context, opts.field_validation)
         request = context.to_write_request(opts)
         if not context.resource_type.is_stored:
-            return self._respond_with_object(context, await self._registry.virtual.update(request, obj), 200, warnings)
+            updated = await self._registry.virtual.update(request, obj)
+            return self._respond_with_object(context, updated, 200, list(dict.fromkeys([*warnings, *context.warnings])))
         if context.resource_type.lenient:
             result = await board_requests.update(self._registry, request, obj)
         else:
@@ -368,7 +369,8 @@ class ResourceHandler:
         obj, warnings = await run_step(
             patcher.apply, self._registry.get(request).get_object(), STRICT, size=request.size
         )
-        return self._respond_with_object(context, await self._registry.virtual.update(request, obj), 200, warnings)
+        updated = await self._registry.virtual.update(request, obj)
+        return self._respond_with_object(context, updated, 200, list(dict.fromkeys([*warnings, *context.warnings])))
 
     async def _read_patch(
         self, context: RequestContext, resource_type: ResourceType

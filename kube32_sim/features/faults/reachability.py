@@ -8,7 +8,9 @@ from typing import NamedTuple
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import FieldError
+from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.features.faults.scenario import Rule, matches_resource
 
@@ -52,6 +54,18 @@ def check_rule(path: str, rule: Rule, resource_types: Iterable[ResourceType]) ->
             field = f"match.resources[{index}]" if "resource" in rule.patterns else "match"
             field_errors.append(errors.invalid_value(f"{path}.{field}", pattern, f"can never match: {reason}"))
     return field_errors
+
+
+def warn_about_unserved_resources(rules: Iterable[JsonObject], resource_types: Iterable[ResourceType]) -> list[str]:
+    """Return a warning for each resource in valid rules that is either mistyped or a future custom resource."""
+    served = {resource_type.plural for resource_type in resource_types} | {"*"}
+    patterns = (pattern for rule in rules for pattern in get_nested(rule, "match.resources") or ())
+    plurals = dict.fromkeys(pattern.partition("/")[0] for pattern in patterns)
+    return [
+        f'no resource "{plural}" is served, so its fault rule matches nothing until a CRD defines it'
+        for plural in plurals
+        if plural not in served
+    ]
 
 
 def _list_endpoints(types: Iterable[ResourceType]) -> Iterator[_Endpoint]:

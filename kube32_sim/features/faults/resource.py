@@ -18,6 +18,7 @@ from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, format_rfc3339_micro
 from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis.sim import API_VERSION, GROUP
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 
@@ -104,8 +105,12 @@ class ActiveScenario:
         latency_rng = _create_rule_rng(self._seed, rule.name, "lengths")
         self._rules.append(_ActiveRule(rule, trigger_rng, latency_rng))
 
-    def count_injections(self, rule_name: str) -> int:
-        return sum(active_rule.injected for active_rule in self._rules if active_rule.rule.name == rule_name)
+    def describe_unused_rules(self) -> list[str]:
+        return [
+            f"fault rule {active.rule.summary} injected nothing: {pluralize(active.matched, 'request')} matched"
+            for active in self._rules
+            if not active.injected
+        ]
 
     def evaluate(self, request: RequestAttributes, path: str) -> InjectedFault:
         """Select the faults for a request and record them in the transcript."""
@@ -172,6 +177,7 @@ class FaultScenarioResource:
         self._clock = clock
         self._obj: JsonObject = {}
         self._generation = 0
+        self._unused_removed_rules: deque[str] = deque(maxlen=MAX_TRANSCRIPT_ENTRIES)
 
     def list_objects(self) -> Iterable[JsonObject]:
         if self.active is not None:
@@ -184,18 +190,31 @@ class FaultScenarioResource:
         return ()
 
     async def create(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
-        created = self.set(obj, dry_run=request.dry_run)
+        created = self._write(request, obj)
         return {name: value for name, value in created.items() if name not in ("apiVersion", "kind")}
 
     async def update(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         if request.name != NAME:
             raise errors.not_found(GROUP, PLURAL, request.name)
-        return self.set(obj, dry_run=request.dry_run)
+        return self._write(request, obj)
+
+    def _write(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
+        from kube32_sim.features.faults.reachability import warn_about_unserved_resources
+
+        written = self.set(obj, dry_run=request.dry_run)
+        request.warn(warn_about_unserved_resources(written["spec"]["rules"], self._table))
+        return written
 
     async def delete(self, request: WriteRequest) -> None:
         self.clear()
 
+    def describe_unused_rules(self) -> list[str]:
+        """Describe the rules that have never injected a fault, including those that were removed or replaced."""
+        return [*self._unused_removed_rules, *(self.active.describe_unused_rules() if self.active else ())]
+
     def clear(self) -> None:
+        if self.active is not None:
+            self._unused_removed_rules += self.active.describe_unused_rules()
         self.active = None
         self._obj = {}
 
@@ -213,6 +232,7 @@ class FaultScenarioResource:
         metadata |= {key: requested[key] for key in ("labels", "annotations") if requested.get(key)}
         created = {"metadata": metadata, "spec": obj["spec"]}
         if not dry_run:
+            self.clear()
             self.active = active
             self._obj = created
             self._generation += 1

@@ -155,6 +155,13 @@ class Rule:
     starts_at: float = 0.0
     ends_at: float | None = None
 
+    @property
+    def summary(self) -> str:
+        """A summary such as `busy (429 for list pods)`."""
+        verbs = ",".join(self.patterns.get("verb", ("*",)))
+        resources = ",".join(self.patterns.get("resource", ("*",)))
+        return f"{self.name} ({self.effect.summary} for {verbs} {resources})"
+
     def matches(self, request: RequestAttributes, elapsed: float) -> bool:
         """Return whether the rule matches a request made `elapsed` seconds after the scenario was set."""
         if elapsed < self.starts_at or (self.ends_at is not None and elapsed >= self.ends_at):

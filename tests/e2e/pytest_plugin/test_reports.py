@@ -100,3 +100,23 @@ def test_api_warnings_can_be_ignored_or_made_errors(suite: Suite) -> None:
     result = suite.run(*filters)
     result.assert_outcomes(passed=2, errors=1)
     assert "Endpoints is deprecated" not in result.stdout.str()
+
+
+def test_fault_rule_that_injected_nothing_is_reported(suite: Suite) -> None:
+    suite.write(
+        test_faults="""
+        def test_cleared(kube32):
+            kube32.api_fault("create", "podz", 500)
+            kube32.clear_api_faults()
+
+        def test_failing(kube32):
+            kube32.api_fault("list", "pods", 429)
+            assert False
+        """
+    )
+    suite.run().stdout.fnmatch_lines(
+        [
+            "*hint: fault rule fault-1 (429 for list pods) injected nothing: 0 requests matched",
+            "*ApiWarning: fault rule fault-1 (500 for create podz) injected nothing*",
+        ]
+    )

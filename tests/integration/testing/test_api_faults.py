@@ -86,6 +86,7 @@ def test_api_fault_resets_followed_log(kube32: Kube32, http: httpx.Client) -> No
         http.get("/pods/long/log?follow=true")
 
 
+@pytest.mark.filterwarnings("ignore:.*injected nothing")
 @pytest.mark.usefixtures("running_pod")
 def test_watch_fault_for_all_resources_spares_logs(kube32: Kube32, http: httpx.Client) -> None:
     kube32.api_fault("*", "*", "close")

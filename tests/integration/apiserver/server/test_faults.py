@@ -204,6 +204,12 @@ async def test_rule_that_can_never_match_is_rejected(
     assert message in response.json()["message"]
 
 
+async def test_rule_for_unserved_resource_gets_a_warning(wire: RawConnection) -> None:
+    response = await wire("PUT", SCENARIO, scenario(rule(match={"resources": ["pods", "podz"]})))
+    assert response.status == 200
+    assert 'podz\\" is served' in response.header("Warning")
+
+
 async def test_rules_for_future_custom_resources_are_accepted(wire: RawConnection) -> None:
     await set_faults(
         wire,
