@@ -254,6 +254,12 @@ class Clock(ABC):
     async def wait_until_idle(self) -> None:
         """On a virtual clock, wait for running work to finish so that the next operation is deterministic."""
 
+    async def wait_for_timer_burst(self) -> None:  # noqa: B027
+        """Let the timers that a moving virtual clock is about to fire go first, to handle their effects at once.
+
+        The caller must have been started with `spawn`. It resumes before the advance or step returns.
+        """
+
     @abstractmethod
     async def settle(self) -> None:
         """Run all work that is due at the current time."""
@@ -377,6 +383,7 @@ class VirtualClock(Clock):
 
     mode = "Virtual"
     speed = 0.0
+    _burst_seconds = 0.0  # how far apart the timers of a burst may be
 
     def __init__(self, start: float = EPOCH) -> None:
         super().__init__()
@@ -386,6 +393,8 @@ class VirtualClock(Clock):
         self._routine = TimerQueue()
         self._routine_work: dict[RoutineWork, None] = {}  # of the timers in `_routine`
         self._advance_lock = asyncio.Lock()
+        self._moving_to = -math.inf  # the end of the advance or step that is in progress
+        self._burst_waiters = 0
         self._woken = 0  # timers fired since the last yield to the event loop
 
     def now(self) -> float:
@@ -461,6 +470,23 @@ class VirtualClock(Clock):
     async def wait_until_idle(self) -> None:
         await self.task_counter.wait_until_idle()
 
+    async def wait_for_timer_burst(self) -> None:
+        end = min(self._moving_to, self._now + self._burst_seconds)
+        if self._due.get_next_deadline() <= end:
+            self._burst_waiters += 1
+            try:
+                await self.sleep(end - self._now)
+            finally:
+                self._burst_waiters -= 1
+
+    @contextmanager
+    def _move_to(self, until: float) -> Iterator[None]:
+        self._moving_to = until
+        try:
+            yield
+        finally:
+            self._moving_to = -math.inf
+
     async def settle(self) -> None:
         await self.advance(0.0)
 
@@ -474,9 +500,10 @@ class VirtualClock(Clock):
             if until > MAX_TIME:
                 raise ValueError(f"cannot advance the clock beyond {format_rfc3339(MAX_TIME)}")
             await self.task_counter.wait_until_settled()
-            while self._fire_next_timers(until):
-                if self.task_counter.is_busy or self._woken >= WAKEUPS_PER_YIELD:
-                    await self._drain()
+            with self._move_to(until):
+                while self._fire_next_timers(until):
+                    if self.task_counter.is_busy or self._woken >= WAKEUPS_PER_YIELD:
+                        await self._drain()
             self._now = max(self._now, until)
             self.crashes.raise_if_crashed()
             return self._now
@@ -487,9 +514,12 @@ class VirtualClock(Clock):
             await self.task_counter.wait_until_settled()
             self.crashes.raise_if_crashed()
             fire = self._fire_next_timers if skip_idle else self._fire_next_timer
-            if fire(until):
-                await self._drain()
-                return True
+            with self._move_to(until):
+                if fire(until):
+                    await self._drain()
+                    while self._burst_waiters and fire(until):
+                        await self._drain()
+                    return True
             self._now = max(self._now, until)
             return False
 

@@ -27,6 +27,7 @@ class TickingClock(VirtualClock):
     """
 
     mode = "Ticking"
+    _burst_seconds = 0.1  # Time passes while pods are created, so no two of their timers are simultaneous.
 
     def __init__(self, start: float | None = None, speed: float = 1.0) -> None:
         self._real = RealClock()
@@ -125,8 +126,11 @@ class TickingClock(VirtualClock):
             try:
                 await self._wait_for_work()
                 batch_ends = self._real.monotonic() + MAX_BATCH_SECONDS
-                while self._real.monotonic() < batch_ends and self._fire_next_timers(until):
-                    await self._wait_for_work()
+                with self._move_to(until):
+                    while (self._burst_waiters or self._real.monotonic() < batch_ends) and self._fire_next_timers(
+                        until
+                    ):
+                        await self._wait_for_work()
             finally:
                 self._release()
 

@@ -20,7 +20,7 @@ from typing import Any
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.clock import Clock, yield_to_loop
 from kube32_sim.apimachinery.util.metrics import ControllerMetrics, stopwatch
-from kube32_sim.client import QUOTAS, Client, Resource
+from kube32_sim.client import PODS, QUOTAS, Client, Resource
 from kube32_sim.client.runtime.apply import EventSink, apply
 from kube32_sim.client.runtime.controller import (
     MAX_OBJECTS,
@@ -45,6 +45,7 @@ YIELD_EVERY = 16  # keys reconciled between yields to the event loop
 SLOW_RECONCILE_SECONDS = 0.005
 SLOW_RECONCILE_PAUSE_FACTOR = 3
 MAX_PAUSE_SECONDS = 3.0  # A reconciliation also seems slow if the process was suspended during it.
+MANY_PODS = 32  # from this number on, recounting pods after every change is too expensive
 INITIAL_BACKOFF, MAX_BACKOFF = 0.01, 60.0  # seconds; doubles after each failure of a key
 QUOTED_NAME = re.compile('"[^"]*"')  # ignored when comparing errors, as generated names differ on every attempt
 CLOCK_JUMP_THRESHOLD = 0.5  # seconds; a larger backward jump invalidates all due times
@@ -265,6 +266,9 @@ class ControllerRunner:
     async def _run(self) -> None:
         while True:
             await self._wait_until_due()
+            if self._interval is None and self._dirty and self._informer.count(PODS) >= MANY_PODS:
+                # Otherwise, a workload would recount all of its pods after each timer that starts one.
+                await self._clock.wait_for_timer_burst()
             await self._run_pass()
 
     async def _wait_until_due(self) -> None:
