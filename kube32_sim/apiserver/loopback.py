@@ -31,9 +31,10 @@ from kube32_sim.apiserver.registry.deletion import build_success_status
 from kube32_sim.apiserver.registry.dynamic_admission import DynamicAdmission
 from kube32_sim.apiserver.registry.interfaces import WriteRequest, WriteResult
 from kube32_sim.apiserver.registry.lists import WatchConverter, build_selection, convert_page, convert_stored, list_page
+from kube32_sim.apiserver.registry.own_events import OwnEventWriter
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
-from kube32_sim.client import PATCHES, HeartbeatClient, ListResult, Resource, WatchEvent
+from kube32_sim.client import EVENTS, PATCHES, EventClient, HeartbeatClient, ListResult, Resource, WatchEvent
 from kube32_sim.storage.interface import CompactedError, HeartbeatWriter
 from kube32_sim.storage.objects import Heartbeat, StoredObject
 from kube32_sim.storage.watch import PassthroughEncoder, Selection, WatchBroadcaster
@@ -77,7 +78,7 @@ def _parse_selection(resource_type: ResourceType, namespace: str, labels: str, f
     )
 
 
-class LocalClient(HeartbeatClient):
+class LocalClient(EventClient, HeartbeatClient):
     """In-process API client. Writes go through admission as `user`, but authorization is skipped.
 
     Results are private copies. With `shared_results`, they share their contents with the store instead, like the
@@ -102,6 +103,7 @@ class LocalClient(HeartbeatClient):
         self._strict = strict
         self._shared_results = shared_results
         self._field_manager = field_manager
+        self._event_writer = OwnEventWriter(registry)
 
     def with_identity(
         self,
@@ -306,6 +308,11 @@ class LocalClient(HeartbeatClient):
             context = reviews.ReviewContext(self._user, registry.clock.now_rfc3339(), registry.authorizer, tokens)
             return reviews.review(resource_type, decoded, context)
         return self._convert_write_result(resource_type, await self._registry.create(request, decoded))
+
+    async def create_event(self, event: JsonObject) -> None:
+        resource_type = self._resolve_type(EVENTS)
+        request = self._build_request(resource_type, event["metadata"]["namespace"], event["metadata"]["name"])
+        await self._event_writer.create(request, self._decode(resource_type, event))
 
     async def update(self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "") -> JsonObject:
         resource_type = self._resolve_type(resource, "update")

@@ -77,6 +77,7 @@ __all__ = [
     "Access",
     "ApiError",
     "Client",
+    "EventClient",
     "HeartbeatClient",
     "KubeconfigError",
     "ListResult",
@@ -247,6 +248,14 @@ class Client(Protocol):
         self, resource: Resource, namespace: str, name: str, *, options: Mapping[str, Any] | None = None
     ) -> JsonObject:
         """Delete an object and return it or a Status. `options` holds DeleteOptions fields, such as preconditions."""
+
+
+class EventClient(ABC):
+    """Optional fast path of an in-process client, for the Events that `runtime.recorder` builds."""
+
+    @abstractmethod
+    async def create_event(self, event: JsonObject) -> None:
+        """Create a valid core/v1 Event. Raise ApiError if admission rejects it or its name is taken."""
 
 
 class HeartbeatClient(ABC):

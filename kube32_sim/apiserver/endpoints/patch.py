@@ -45,8 +45,11 @@ def _drop_nulls_in_lists(value: Any, *, in_list: bool = False) -> Any:
     if isinstance(value, list):
         return [_drop_nulls_in_lists(item, in_list=True) for item in value]
     if isinstance(value, dict):
-        names = [name for name in value if value[name] is not None or not in_list]
-        return {name: _drop_nulls_in_lists(value[name], in_list=in_list) for name in names}
+        return {
+            name: item if item.__class__ is str else _drop_nulls_in_lists(item, in_list=in_list)  # Most are strings.
+            for name, item in value.items()
+            if item is not None or not in_list
+        }
     return value
 
 

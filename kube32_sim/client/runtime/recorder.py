@@ -16,7 +16,7 @@ from types import MappingProxyType
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, format_rfc3339, format_rfc3339_micro, yield_to_loop
-from kube32_sim.client import EVENTS, Client, UnreachableError
+from kube32_sim.client import EVENTS, Client, EventClient, UnreachableError
 from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.storage.interface import StoreUnavailableError
 
@@ -235,12 +235,16 @@ class EventRecorder:
 
     async def _create(self, entry: _CachedEvent, emit: Emit) -> None:
         """Create the Event, retrying with a new name on a collision, which is common on a virtual clock."""
+        client = self._select_client(emit)
         while True:
             # Generate the name at write time, so that names sort in recording order even after a collision.
             entry.name = self._generate_name(emit, entry.first_seen)
             obj = build_event(emit, entry.name, entry.first_seen, entry.last_seen, entry.count, self._host)
             try:
-                await self._select_client(emit).create(EVENTS, _get_event_namespace(emit), obj)
+                if isinstance(client, EventClient):
+                    await client.create_event(obj)
+                else:
+                    await client.create(EVENTS, _get_event_namespace(emit), obj)
                 return
             except ApiError as error:
                 if error.reason != "AlreadyExists":

@@ -1,0 +1,53 @@
+"""Store the Events of the simulator's own controllers and kubelets, which are most of the writes that start a pod.
+
+These Events are valid by construction and differ only in their values, so they are not validated, and share their
+managedFields. The stored object is the same as after a regular create.
+"""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery.group_resources import EVENTS, QUOTAS
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apiserver.admission.request import CREATE
+from kube32_sim.apiserver.registry.interfaces import WriteRequest
+from kube32_sim.apiserver.registry.registry import Registry
+
+MAX_MESSAGE_LENGTH = 1024  # A longer message might exceed a size limit.
+
+
+class OwnEventWriter:
+    """Creates core/v1 Events that `client.runtime.recorder` has built."""
+
+    def __init__(self, registry: Registry) -> None:
+        self._registry = registry
+        self._time = ""
+        self._managed_fields: dict[tuple[str, ...], list[JsonObject]] = {}  # at `_time`, by manager and set fields
+
+    async def create(self, request: WriteRequest, event: JsonObject) -> None:
+        """Store a decoded Event, or raise ApiError like `Registry.create`."""
+        registry = self._registry
+        store = registry.store
+        await store.wait_until_writable()
+        plan = registry.planner.get_plan(request.resource_type, CREATE)
+        needs_admission = plan.may_suspend or plan.hooks or store.count_in_namespace(QUOTAS, request.namespace)
+        is_new = not store.is_optimistic and store.get(EVENTS, request.key) is None
+        if needs_admission or not is_new or len(event.get("message", "")) > MAX_MESSAGE_LENGTH:
+            await registry.create(request, event)
+            return
+        context = registry.build_write_context(request)
+        plan.plugins.mutate(event, None, context)  # This rejects a terminating namespace.
+        self._set_managed_fields(request, event, context.now)
+        event["metadata"]["uid"] = registry.ids.generate_uid()
+        event["metadata"]["creationTimestamp"] = context.now
+        await store.create(EVENTS, request.key, event)
+
+    def _set_managed_fields(self, request: WriteRequest, event: JsonObject, now: str) -> None:
+        if now != self._time:
+            self._time = now
+            self._managed_fields.clear()
+        key = (request.manager, *(name for name, value in event.items() if value), *event["source"])
+        if key in self._managed_fields:
+            event["metadata"]["managedFields"] = self._managed_fields[key]
+        else:
+            self._registry.fields.create(self._registry.build_manager_info(request), event)
+            self._managed_fields[key] = event["metadata"]["managedFields"]

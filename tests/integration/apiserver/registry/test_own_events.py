@@ -1,0 +1,54 @@
+"""Test that the shorter write path for the simulator's own Events has the same results as a regular create."""
+
+from __future__ import annotations
+
+import pytest
+
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apiserver.registry.own_events import OwnEventWriter
+from kube32_sim.client import DEPLOYMENTS, EVENTS, PODS, Resource
+from kube32_sim.client.runtime.controller import Emit
+from kube32_sim.client.runtime.recorder import build_event
+from kube32_sim.cluster.cluster import Cluster
+from tests.support.objects import deployment, pod
+from tests.support.policies import binding, policy
+
+POLICIES = Resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicies")
+BINDINGS = Resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicybindings")
+
+
+async def record_events(profile: str) -> list[bytes]:
+    async with Cluster(profile=profile, clock="virtual", seed=1) as cluster:
+        await cluster.client.create(DEPLOYMENTS, "default", deployment("web", 2))
+        await cluster.advance(3)
+        await cluster.client.create(PODS, "default", pod("pending", spec={"nodeSelector": {"no": "where"}}))
+        await cluster.client.delete(DEPLOYMENTS, "default", "web")
+        await cluster.advance(400)
+        return [stored.raw for stored in cluster.store.list(EVENTS.group_resource)]
+
+
+@pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
+async def test_stored_events_equal_those_of_a_regular_create(profile: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    events = await record_events(profile)
+    monkeypatch.setattr(OwnEventWriter, "create", lambda self, request, event: self._registry.create(request, event))
+    assert events == await record_events(profile)
+    assert len(events) > 8
+
+
+@pytest.mark.parametrize("obstacle", ["policy", "namespace", "name"])
+async def test_own_event_is_rejected_like_any_other(obstacle: str) -> None:
+    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
+        namespace = "missing" if obstacle == "namespace" else "default"
+        emit = Emit({"kind": "Pod", "namespace": namespace, "name": "p"}, "Normal", "Reason", "message", "test")
+        event = build_event(emit, "p.1", 0, 0, 1)
+        if obstacle == "policy":
+            rules = [{"apiGroups": [""], "apiVersions": ["*"], "operations": ["*"], "resources": ["events"]}]
+            await cluster.client.create(POLICIES, "", policy("false", rules=rules))
+            await cluster.client.create(BINDINGS, "", binding())
+        elif obstacle == "name":
+            await cluster.client.create_event(event)
+        with pytest.raises(ApiError) as own:
+            await cluster.client.create_event(event)
+        with pytest.raises(ApiError) as regular:
+            await cluster.client.create(EVENTS, namespace, event)
+        assert own.value.to_status() == regular.value.to_status()
