@@ -192,6 +192,7 @@ def _derive_options(spec: ControlPlaneSpec, parent: ServeOptions | None) -> Serv
     options = ServeOptions(
         port=0, nodes=0, clock="virtual", profile=spec.profile, scheduler_profile=spec.scheduler.algorithm.name
     )
+    options = replace(options, pod_start_latency=0, pod_stop_latency=0)  # A preview reports only where things end up.
     if not spec.is_simulator and spec.profile == KUBERNETES.name:
         return replace(options, storage_provisioners=("*",))
     if parent is None or resolve_profile(parent).name != spec.profile:

@@ -168,6 +168,10 @@ def resolve_profile(options: ServeOptions) -> Profile:
         profile = replace(profile, kubelet=profile.kubelet._replace(checks_placement=False))
     if "ttl" in controllers:
         profile = replace(profile, kubelet=profile.kubelet._replace(node_ttl=select_ttl(len(options.boards))))
+    if options.pod_start_latency is not None:
+        profile = replace(profile, kubelet=profile.kubelet._replace(pod_start_latency=options.pod_start_latency))
+    if options.pod_stop_latency is not None:
+        profile = replace(profile, kubelet=profile.kubelet._replace(pod_stop_latency=options.pod_stop_latency))
     if options.board_file is not None:
         profile = replace(profile, load_node_types=cache(partial(load_node_types, options.board_file)))
     return profile

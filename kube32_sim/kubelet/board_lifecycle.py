@@ -15,6 +15,7 @@ from kube32_sim.kubelet.admission import CONTAINER_CREATING, IMAGE_ERROR, Reject
 from kube32_sim.kubelet.pod_state import (
     EXIT_POWER_LOSS,
     EXIT_SIGKILL,
+    STATUS_UNKNOWN,
     AdvanceResult,
     ContainerState,
     PodLifecycleEvent,
@@ -156,7 +157,7 @@ def _stop(container: ContainerState, now: float, events: list[PodLifecycleEvent]
         events.append(PodLifecycleEvent("Normal", "Killing", message, _format_field_path(container)))
         return container.end_attempt(interrupt_attempt(container.running, EXIT_SIGKILL, now))
     if container.terminated is None and container.last_terminated is None:  # The container never started.
-        return container.end_attempt(TerminatedState(EXIT_SIGKILL, now, now, reason="ContainerStatusUnknown"))
+        return container.end_attempt(TerminatedState(EXIT_SIGKILL, now, now, reason=STATUS_UNKNOWN))
     return container.cancel_restart()
 
 

@@ -144,7 +144,7 @@ class ContainerLifecycle:
             self._schedule_first_probe(probe, attempt, now) if probe.kind in first_kinds else probe
             for probe in container.probes
         )
-        return container._replace(probes=tuple(scheduled))
+        return self._update_readiness(container._replace(probes=tuple(scheduled)), attempt, now)
 
     def _step_running(
         self, container: ContainerState, attempt: Attempt, now: float, *, may_restart: bool
@@ -157,7 +157,8 @@ class ContainerLifecycle:
                 self.record("Warning", "Failed", f"Error: {message}")
             terminated = TerminatedState(code, attempt.started_at, now, message, reason, attempt.container_id)
             return self._exit(container, terminated) if may_restart else container.end_attempt(terminated)
-        if container.stop is None and self.kind != "init" and container.image != self.spec.get("image", ""):
+        has_new_image = self.kind != "init" and container.image != self.spec.get("image", "")
+        if has_new_image and container.stop is None and not container.in_post_start:
             return self.restart(container, now, f"Container {container.name} definition changed")
         if container.stop is not None and container.stop.in_pre_stop:
             hooked = self._step_pre_stop(container, container.stop, attempt, now)
@@ -168,10 +169,13 @@ class ContainerLifecycle:
         for index in range(len(container.probes)):
             probed = self._step_probe(container, attempt, index, now)
             if probed is not container:
-                return probed
+                return self._update_readiness(probed, attempt, now)
+        return self._update_readiness(container, attempt, now)
+
+    def _update_readiness(self, container: ContainerState, attempt: Attempt, now: float) -> ContainerState:
         ready = (
             self.kind in ("container", "sidecar")
-            and attempt.started_at + plan.ready_after <= now
+            and attempt.started_at + self._get_plan(attempt).ready_after <= now
             and all(probe.passing for probe in container.probes if probe.kind != "liveness")
         )
         return container if ready == container.ready else container._replace(ready=ready)
@@ -195,23 +199,35 @@ class ContainerLifecycle:
         return container._replace(stop=stop._replace(in_pre_stop=False, signal_at=min(stop.signal_at, now)))
 
     def _exit(self, container: ContainerState, terminated: TerminatedState) -> ContainerState:
+        exited = container.end_attempt(terminated)
         if container.stop is not None and container.stop.restart:
             return container.wait_for_restart(terminated, terminated.finished, backoff=None)
         if not self.should_restart(terminated.code):
-            return container.end_attempt(terminated)
+            return exited
         if find_restart_action(self.spec, terminated.code) == "RestartAllContainers":
             message = "RestartAllContainers is not simulated; only this container restarts"
             self.record("Warning", "NotSimulated", message)
         delay = compute_next_backoff(container.backoff, terminated)
         if delay:
             self.effects.events.append(build_backoff_event(self.pod, container.name, self._field_path))
-        return container.wait_for_restart(terminated, terminated.finished + delay, delay)
+        if start_error := self._find_start_error(container, terminated):  # Upstream reports it instead of the exit.
+            exited = exited._replace(waiting=start_error, terminated=None, last_terminated=terminated)
+        elif container.stop is not None:  # The kubelet kills and restarts a container without a status in between.
+            return container.wait_for_restart(terminated, terminated.finished + delay, delay)
+        return exited._replace(restart_at=terminated.finished + delay, backoff=delay)
+
+    def _find_start_error(self, container: ContainerState, terminated: TerminatedState) -> Waiting | None:
+        if terminated.reason == START_ERROR:
+            return Waiting("RunContainerError", terminated.message)
+        if not container.in_post_start or container.stop is None:
+            return None
+        command = " ".join(get_hook(self.spec, "postStart").get("exec", {}).get("command", ()))
+        subject = f'Container "{container.name}" in Pod "{format_pod(self.pod)}"'
+        return Waiting("PostStartHookError", f"Exec lifecycle hook ([{command}]) for {subject} failed")
 
     def should_restart(self, code: int) -> bool:
         """Return whether the container's policy restarts it after it has exited with `code`."""
-        if self.kind == "ephemeral" or (self.kind == "init" and code == 0):
-            return False
-        return should_restart(self.pod, self.spec, code)
+        return should_restart(self.pod, self.spec, code, self.kind)
 
     def restart(self, container: ContainerState, now: float, cause: str) -> ContainerState:
         """Begin to stop a running container, and start it again afterwards regardless of its restart policy."""

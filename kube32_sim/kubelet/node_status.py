@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.kube32 import FIRMWARE_TARGET
-from kube32_sim.apis.sim.annotations import FAULT, NO_FAULT, NodeFault, parse_fault, validate_sim_annotations
+from kube32_sim.apis.sim.annotations import NO_FAULT, get_node_fault, validate_sim_annotations
 from kube32_sim.client import LEASES, NODES, Client, HeartbeatClient, WatchEvent
 from kube32_sim.client.runtime.controller import Emit, build_object_reference
 from kube32_sim.client.runtime.recorder import EventRecorder
@@ -370,12 +370,6 @@ class NodeStatusManager:
                 reference = build_object_reference("v1", "Node", node)
                 self._recorder.record(Emit(reference, "Warning", "InvalidAnnotation", problem, COMPONENT))
         self._warnings = problems
-
-
-def get_node_fault(node: JsonObject) -> NodeFault:
-    """Return the fault in a Node's annotation, or NO_FAULT if it is missing or invalid."""
-    text = (node["metadata"].get("annotations") or {}).get(FAULT, "")
-    return (parse_fault(text) if text else None) or NO_FAULT
 
 
 def _get_revision(node: JsonObject | None) -> int:

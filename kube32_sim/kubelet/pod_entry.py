@@ -24,6 +24,9 @@ class PodEntry:
 
     Attributes:
         grant: The resources that the pod holds.
+        checkpoints: The states before `state` whose statuses have not been published yet.
+        unseen_writes: The resourceVersions of the kubelet's own writes that its watch has not delivered yet.
+        owes_final_status: A client has set a final phase, and the containers' ends have not been reported.
         published: On a board, the result of `build_status_change_key` at the last status write.
         due: Time of the next sync, or None to wait for a change.
         warnings: Annotation problems that were already reported.
@@ -40,6 +43,9 @@ class PodEntry:
     published: object = None
     due: float | None = 0.0
     state: PodState | None = None
+    checkpoints: tuple[PodState, ...] = ()
+    unseen_writes: tuple[str, ...] = ()
+    owes_final_status: bool = False
     pending_events: list[PodLifecycleEvent] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
     deleted: bool = False

@@ -8,7 +8,7 @@ from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis.core.pod.requests import Amounts
-from kube32_sim.apis.core.pod.state import is_finished, is_terminating
+from kube32_sim.apis.core.pod.state import is_finished, is_terminating, list_running_containers
 from kube32_sim.apis.sim.annotations import validate_sim_annotations
 from kube32_sim.client import Client, WatchEvent
 from kube32_sim.client.runtime.recorder import EventRecorder
@@ -37,6 +37,7 @@ from kube32_sim.kubelet.volume_manager import check_attached, check_mounts, list
 from kube32_sim.options import KubeletRules
 
 PodKey = tuple[str, str]
+MAX_CHECKPOINTS = 100  # per pod; older ones are dropped
 
 
 class PodManager:
@@ -182,11 +183,15 @@ class PodManager:
         """Update the tracked pods from a watch event. Return False if the event's revision was already cached."""
         pod = event.object
         entry = self._entries.get(_get_pod_key(pod))
+        version = pod["metadata"]["resourceVersion"]
         if event.type == "DELETED":
             if entry is not None and entry.runtime.uid == _get_uid(pod):
                 self._forget(_get_pod_key(pod))
-        elif entry is not None and entry.cached.resource_version == pod["metadata"]["resourceVersion"]:
+        elif entry is not None and entry.cached.resource_version == version:
             entry.cached.encoded = event.stored_json or entry.cached.encoded  # The kubelet's own write needs no sync.
+            entry.unseen_writes = ()
+            return False
+        elif entry is not None and version in entry.unseen_writes:  # The kubelet has written again since.
             return False
         else:
             self._observe(CachedPod(pod, event.stored_json))
@@ -201,7 +206,9 @@ class PodManager:
         if entry is None:
             entry = self._entries[_get_pod_key(pod)] = PodEntry(PodRuntime(self._node_handle, cached))
         elif is_finished(pod) and entry.state is not None and not entry.state.is_terminal:
-            entry.state = None  # Another client finished the pod. The next sync adopts its status.
+            # Another client finished the pod. Unless it left containers running, the next sync adopts its status.
+            entry.owes_final_status = not self._on_board and bool(list_running_containers(pod))
+            entry.state = entry.state if entry.owes_final_status else None
             self._set_grant(entry, None)
         elif not self._on_board and entry.pod["spec"] != pod["spec"]:
             entry.resize_due = True
@@ -211,6 +218,7 @@ class PodManager:
             if not self._on_board:
                 entry.runtime.warn_about_memory_limits()
         entry.runtime.cached = cached
+        entry.unseen_writes = ()
         entry.due = 0.0
 
     def _wake_pod(self, runtime: PodRuntime) -> None:
@@ -252,6 +260,7 @@ class PodManager:
         was_running = entry.state is not None and not entry.state.is_terminal
         entry.state = result.state
         entry.pending_events.extend(result.events)
+        entry.checkpoints = (entry.checkpoints + result.checkpoints)[-MAX_CHECKPOINTS:]
         if not _holds_resources(result.state):
             self._set_grant(entry, None)
         running = {container.name for container in result.state.all_containers if container.running is not None}
@@ -305,7 +314,8 @@ class PodManager:
             if not self._is_tracked(entry):
                 return
         admit_at = 0.0 if entry.state is None or _may_start_again(entry, entry.state) else entry.state.admit_at
-        if admit_at is not None and admit_at <= self._clock.now() and not is_terminating(entry.pod):
+        is_ending = is_terminating(entry.pod) or is_finished(entry.pod)
+        if admit_at is not None and admit_at <= self._clock.now() and not is_ending:
             mount_error, config_errors = await self._check_references(entry, node)
             module = LOADED
             if self._rules.loads_modules and self._chip is not None:
@@ -319,18 +329,29 @@ class PodManager:
         else:
             now = self._clock.now()
         if entry.state is None:  # The pod was deleted before it started.
-            if not defer_writes:
-                await self._reporter.force_delete(entry)
-            return
+            if self._on_board:
+                if not defer_writes:
+                    await self._reporter.force_delete(entry)
+                return
+            entry.state = create_pod_state(entry.pod, now)
         entry.warn_about_annotations()
         if entry.resize_due and entry.grant is not None:
             self._apply(entry, self._resize(entry, entry.state, node or {}, now))
         result = self._advance(entry, entry.state, now)
         entry.requeue(result.requeue_at)
-        if not defer_writes:
-            await self._reporter.publish(entry, result.state, result.can_delete)
-            if result.state.is_terminal:  # Only now is it safe for another pod to report the same address.
-                self._release_ip(entry)
+        if defer_writes:
+            entry.checkpoints = ()  # As upstream, only the latest status is kept.
+        else:
+            await self._publish(entry, result)
+
+    async def _publish(self, entry: PodEntry, result: AdvanceResult) -> None:
+        delete_at = result.state.finished_at + self._rules.pod_stop_latency
+        is_cleaning_up = result.can_delete and not self._on_board and self._clock.now() < delete_at
+        if is_cleaning_up:
+            entry.requeue(delete_at)
+        await self._reporter.publish(entry, result.state, result.can_delete and not is_cleaning_up)
+        if result.state.is_terminal:  # Only now is it safe for another pod to report the same address.
+            self._release_ip(entry)
 
     def _restore(self, entry: PodEntry) -> None:
         """Restore a pod's state, IP address and resources from its status, if a kubelet has already reported one."""
@@ -343,7 +364,8 @@ class PodManager:
         if state.is_terminal:
             return
         entry.resume_due = True
-        if state.blocked is None:
+        # A pod that has not reported an address gets one when it is admitted again, after the others have theirs.
+        if state.blocked is None and (self._on_board or state.admit_at is None or "podIP" in pod["status"]):
             self._allocate_ip(entry)
         if _holds_resources(state):
             entry.resize_due = not self._on_board and resize.is_resize_requested(pod)
@@ -412,6 +434,8 @@ class PodManager:
         if not self._allocate_ip(entry):
             exhausted = Rejection(FAILED_SANDBOX, addresses.format_exhaustion_message(self._cidr_index))
             return pod_lifecycle.reject_pod(state, exhausted, now)
+        if entry.state is None or state.blocked is not None:
+            return pod_lifecycle.create_sandbox(state, config_errors, self._rules.pod_start_latency, now)
         return AdvanceResult(pod_lifecycle.admit_pod(state, config_errors, now))
 
     def _admit_on_board(
@@ -476,7 +500,7 @@ def _create_ledger(node_type: NodeType, rules: KubeletRules) -> ResourceLedger:
 
 def _may_start_again(entry: PodEntry, state: PodState) -> bool:
     """Return whether a new spec or a pending restart requires another check of an admitted pod's environment."""
-    if state.on_board or state.is_terminal or state.blocked is not None:
+    if state.on_board or state.is_terminal or state.blocked is not None or state.stopping_since is not None:
         return False
     return entry.resize_due or (state.admit_at is None and any(container.waiting for container in state.all_containers))
 

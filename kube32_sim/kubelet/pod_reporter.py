@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.client import PODS, Client
 from kube32_sim.client.runtime.controller import Emit, build_object_reference
@@ -10,7 +11,7 @@ from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.kubelet import board_lifecycle
 from kube32_sim.kubelet.cached_pod import CachedPod
 from kube32_sim.kubelet.pod_entry import PodEntry
-from kube32_sim.kubelet.pod_state import PodState
+from kube32_sim.kubelet.pod_state import PodState, is_waiting_for_hook
 from kube32_sim.kubelet.pod_status import build_status_change_key, build_status_patch, generate_pod_status
 
 COMPONENT = "kubelet"
@@ -30,7 +31,9 @@ class PodReporter:
             return
         try:
             if not state.on_board:
-                await self._write_status(entry, state)
+                await self._write_checkpoints(entry)
+                if not is_waiting_for_hook(state.all_containers):
+                    await self._write_status(entry, state)
             elif not can_delete or entry.pod["metadata"].get("finalizers"):
                 inputs = build_status_change_key(state)
                 if inputs != entry.published:  # A board reports transitions, and leaves other clients' edits alone.
@@ -53,21 +56,38 @@ class PodReporter:
             if error.code != 404:
                 raise  # Conflicts are retried once the watch has delivered the newer pod.
 
+    async def _write_checkpoints(self, entry: PodEntry) -> None:
+        """Write a pod's intermediate statuses. As upstream, an outage of the API server loses them."""
+        while entry.checkpoints:
+            try:
+                await self._write_status(entry, entry.checkpoints[0])
+            except Exception as error:
+                if not isinstance(error, ApiError) or error.code != 409:
+                    entry.checkpoints = ()
+                raise
+            entry.checkpoints = entry.checkpoints[1:]
+
     async def _write_status(self, entry: PodEntry, state: PodState) -> None:
         pod = entry.pod
-        meta = pod["metadata"]
-        if is_finished(pod):
+        if is_finished(pod) and not (entry.owes_final_status and state.is_terminal):
             return
         old = pod.get("status") or {}
         effective_pod = board_lifecycle.trim_pod_for_board(pod) if state.on_board else pod
         new = generate_pod_status(effective_pod, state, entry.runtime.host_ip, entry.runtime.pod_ip)
-        changes = build_status_patch(old, new)
-        if not changes:
-            return
-        patch = {"metadata": {"uid": meta["uid"], "resourceVersion": meta["resourceVersion"]}, "status": changes}
+        if changes := build_status_patch(old, new):
+            await self._patch(entry, {"status": changes})
+        entry.owes_final_status = False
+
+    async def _patch(self, entry: PodEntry, changes: JsonObject) -> None:
+        """Apply a merge patch to the cached revision of a pod, and cache the result."""
+        cached = entry.cached
+        meta = entry.pod["metadata"]
+        preconditions = {"uid": meta["uid"], "resourceVersion": meta["resourceVersion"]}
+        patch = {**changes, "metadata": {**changes.get("metadata", {}), **preconditions}}
         written = await self._client.patch(PODS, meta["namespace"], meta["name"], patch, subresource="status")
-        if entry.pod is pod:
+        if entry.cached is cached and written["metadata"]["resourceVersion"] != cached.resource_version:
             entry.runtime.cached = CachedPod(written)
+            entry.unseen_writes += (entry.cached.resource_version,)
 
     async def force_delete(self, entry: PodEntry) -> None:
         """Delete a stopped pod without a grace period. Finalizers may still retain it."""

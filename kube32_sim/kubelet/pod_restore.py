@@ -23,9 +23,9 @@ from kube32_sim.kubelet.pod_state import (
     create_pod_state,
 )
 from kube32_sim.kubelet.probes import create_probe_states
-from kube32_sim.kubelet.restarts import INITIAL_BACKOFF, compute_nth_backoff
+from kube32_sim.kubelet.restarts import INITIAL_BACKOFF, compute_nth_backoff, should_restart
 from kube32_sim.kubelet.runtime.container_ids import format_imported_id, is_imported
-from kube32_sim.kubelet.runtime.interface import Attempt, is_sidecar
+from kube32_sim.kubelet.runtime.interface import Attempt, ContainerKind, is_sidecar, iter_containers
 
 _STATUS_FIELDS = ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses")
 
@@ -56,6 +56,12 @@ def restore_pod_state(pod: JsonObject, now: float, *, on_board: bool = False) ->
         else ContainerState(spec["name"])
         for spec in pod["spec"].get("ephemeralContainers") or ()
     )
+    if not on_board and not is_finished(pod):
+        kinds = iter_containers(pod)
+        containers = [
+            _resume_restart(pod, spec, kind, container)
+            for (spec, kind), container in zip(kinds, containers, strict=True)
+        ]
     state = state.with_containers(tuple(containers))
     state = state._replace(passed_init_containers=_count_passed_init_containers(state))
     if is_finished(pod):
@@ -99,6 +105,17 @@ def _restore_container(pod: JsonObject, spec: JsonObject, status: JsonObject | N
         ready=ready,
         probes=create_probe_states(spec, started=ready or bool(status.get("started")), ready=ready),
     )
+
+
+def _resume_restart(
+    pod: JsonObject, spec: JsonObject, kind: ContainerKind, container: ContainerState
+) -> ContainerState:
+    """Let a container wait for its restart if the status was read between its exit and that restart."""
+    last = container.terminated
+    if last is None or not should_restart(pod, spec, last.code, kind):
+        return container
+    delay = compute_nth_backoff(container.restarts + 1)
+    return container.wait_for_restart(last, last.finished + delay, delay)
 
 
 def _restore_waiting(
@@ -187,7 +204,8 @@ def _mark_finished(state: PodState) -> PodState:
     """Mark all containers of a Succeeded or Failed pod as stopped, regardless of their statuses."""
     completed = TerminatedState(0, state.started, state.updated_at)
     containers = tuple(container.end_attempt(container.terminated or completed) for container in state.all_containers)
-    return state.with_containers(containers)._replace(is_terminal=True)
+    last_exit = max(container.terminated.finished for container in containers if container.terminated)
+    return state.with_containers(containers)._replace(is_terminal=True, finished_at=min(last_exit, state.updated_at))
 
 
 def _parse_time_or(text: object, default: float) -> float:

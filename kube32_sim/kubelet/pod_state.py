@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -9,6 +10,7 @@ from kube32_sim.kubelet.admission import Rejection
 from kube32_sim.kubelet.runtime.interface import Attempt, ProbeKind, ProbeRequest
 
 CRASH_LOOP_BACK_OFF = "CrashLoopBackOff"
+STATUS_UNKNOWN = "ContainerStatusUnknown"
 
 EXIT_SIGKILL = 137
 EXIT_SIGTERM = 143
@@ -86,11 +88,12 @@ class ContainerState(NamedTuple):
     """The state of one container: running, waiting, terminated or, if none of these, not yet at its turn.
 
     Attributes:
-        terminated: The final attempt, after which the container is not restarted.
+        terminated: The attempt that has ended. It is the final one, unless `restart_at` is set.
         last_terminated: The attempt before the latest or pending restart.
         backoff: Delay of the latest restart in seconds, or None before the first.
         image: The image with which the container last started, even if the spec has changed since.
         in_post_start: The container's postStart hook is running, or has failed.
+        restart_at: When the container starts again. It is set only until the exit has been reported.
     """
 
     name: str
@@ -105,6 +108,7 @@ class ContainerState(NamedTuple):
     probes: tuple[ProbeState, ...] = ()
     stop: Stop | None = None
     in_post_start: bool = False
+    restart_at: float | None = None
 
     @property
     def started(self) -> bool:
@@ -118,8 +122,15 @@ class ContainerState(NamedTuple):
         return self.terminated is not None and self.terminated.code == 0
 
     def end_attempt(self, terminated: TerminatedState) -> ContainerState:
-        """Return the state of the container after it has terminated for good."""
-        return self._replace(running=None, waiting=None, terminated=terminated, ready=False, probes=(), stop=None)
+        """Return the state of the container after it has terminated."""
+        return ContainerState(
+            self.name,
+            terminated=terminated,
+            last_terminated=self.last_terminated,
+            restarts=self.restarts,
+            backoff=self.backoff,
+            image=self.image,
+        )
 
     def wait_for_restart(self, terminated: TerminatedState, until: float, backoff: float | None) -> ContainerState:
         """Return the state of the container after an attempt that is followed by another one at `until`."""
@@ -144,8 +155,12 @@ class PodState(NamedTuple):
 
     Attributes:
         passed_init_containers: The number of init containers that have completed or, for sidecars, started.
+        sandbox_at: When the pod's sandbox will be ready, while it is being created.
         stopping_since: When the kubelet began to stop the pod, because it was deleted, has failed or is done.
+        is_phase_held: The pod's outcome is decided and shows in its conditions, but its phase does not change until
+            the sandbox has stopped.
         is_terminal: No container is running, and none will start.
+        finished_at: When a pod on a Linux node became terminal.
         failure: Set after a final rejection, an exceeded deadline or power loss.
         on_board: Whether the pod runs on a board, and therefore follows kube32's rules.
         admit_at: Time of the next admission attempt, if the pod or one of its containers waits for one. It is
@@ -161,8 +176,11 @@ class PodState(NamedTuple):
     containers: tuple[ContainerState, ...]
     ephemeral_containers: tuple[ContainerState, ...] = ()
     passed_init_containers: int = 0
+    sandbox_at: float | None = None
     stopping_since: float | None = None
+    is_phase_held: bool = False
     is_terminal: bool = False
+    finished_at: float = 0.0
     failure: Rejection | None = None
     on_board: bool = False
     admit_at: float | None = None
@@ -203,6 +221,7 @@ class AdvanceResult(NamedTuple):
     """A pod's new state, and what the kubelet must do about it.
 
     Attributes:
+        checkpoints: The earlier states whose statuses must be published before that of `state`, in order.
         starts: The attempts that started, in order. Some may have ended already.
         requeue_at: The time of the next transition, if one is scheduled.
     """
@@ -213,6 +232,12 @@ class AdvanceResult(NamedTuple):
     probe_requests: tuple[ProbeRequest, ...] = ()
     requeue_at: float | None = None
     can_delete: bool = False
+    checkpoints: tuple[PodState, ...] = ()
+
+
+def is_waiting_for_hook(containers: Iterable[ContainerState]) -> bool:
+    """Return whether a postStart hook blocks a pod. Until it ends, the kubelet starts, stops and reports nothing."""
+    return any(container.in_post_start for container in containers)
 
 
 def create_pod_state(pod: JsonObject, now: float, *, on_board: bool = False) -> PodState:

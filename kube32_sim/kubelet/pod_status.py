@@ -13,8 +13,16 @@ from typing import NamedTuple
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apimachinery.util.durations import format_duration
+from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.kubelet.admission import CAPABILITY_FAILURE, CONTAINER_CREATING, IMAGE_ERROR, SANDBOX_REASONS, Rejection
-from kube32_sim.kubelet.pod_state import CRASH_LOOP_BACK_OFF, ContainerState, PodState, TerminatedState, format_pod
+from kube32_sim.kubelet.pod_state import (
+    CRASH_LOOP_BACK_OFF,
+    STATUS_UNKNOWN,
+    ContainerState,
+    PodState,
+    TerminatedState,
+    format_pod,
+)
 from kube32_sim.kubelet.resize import RESIZE_PENDING, get_allocated_resources, get_resizable_resources
 from kube32_sim.kubelet.runtime.container_ids import compute_digest
 from kube32_sim.kubelet.runtime.interface import is_sidecar
@@ -31,11 +39,14 @@ class Condition(NamedTuple):
 
 def generate_pod_status(pod: JsonObject, state: PodState, host_ip: str, pod_ip: str) -> JsonObject:
     """Return the pod's full status with the kubelet's fields updated from `state`."""
-    status: JsonObject = {**(pod.get("status") or {}), "phase": _compute_phase(state)}
+    status: JsonObject = dict(pod.get("status") or {})
+    phase = status["phase"] if is_finished(pod) else _compute_phase(state)
+    if not state.is_phase_held:
+        status["phase"] = phase
     status["startTime"] = format_rfc3339(state.started)
     if generation := pod["metadata"].get("generation"):
         status["observedGeneration"] = generation
-    if state.failure is not None:
+    if state.failure is not None and state.is_terminal:
         status["reason"] = state.failure.reason
         status["message"] = state.failure.message
     if state.on_board and (rejection := state.blocked or state.failure) is not None:
@@ -44,12 +55,12 @@ def generate_pod_status(pod: JsonObject, state: PodState, host_ip: str, pod_ip: 
         return status  # The pod was rejected.
     else:
         status |= {"hostIP": host_ip, "hostIPs": [{"ip": host_ip}]}
-        if pod_ip:
+        if pod_ip and (state.on_board or pod_ip == host_ip or _has_seen_sandbox(state)):
             status |= {"podIP": pod_ip, "podIPs": [{"ip": pod_ip}]}
         status |= _build_container_lists(pod, state)
         if "resources" in pod["spec"] and not state.on_board and state.pending_resize is None:
             status["resources"] = get_resizable_resources(pod["spec"])
-    status["conditions"] = _merge_conditions(pod, _build_conditions(pod, state), state.updated_at)
+    status["conditions"] = _merge_conditions(pod, _build_conditions(pod, state, phase), state.updated_at)
     return status
 
 
@@ -64,13 +75,24 @@ def build_status_patch(old: JsonObject, new: JsonObject) -> JsonObject:
 
 
 def _compute_phase(state: PodState) -> str:
-    if state.is_terminal:
+    if state.is_terminal or state.is_phase_held:
         succeeded = state.failure is None and all(container.succeeded for container in state.containers)
         return "Succeeded" if succeeded else "Failed"
     has_started = all(
         container.running or container.terminated or container.last_terminated for container in state.containers
     )
     return "Running" if has_started and state.blocked is None else "Pending"
+
+
+def _has_seen_sandbox(state: PodState) -> bool:
+    """Return whether the kubelet knows the pod's address. It reads it only after trying to start a container."""
+    return any(
+        container.running
+        or container.last_terminated
+        or (container.waiting and container.waiting.reason)
+        or (container.terminated and container.terminated.container_id)
+        for container in state.all_containers
+    )
 
 
 def _build_board_rejection(pod: JsonObject, state: PodState, rejection: Rejection) -> JsonObject:
@@ -166,9 +188,10 @@ def _build_terminated_state(terminated: TerminatedState) -> JsonObject:
     fields: JsonObject = {
         "exitCode": terminated.code,
         "reason": terminated.reason or ("Completed" if terminated.code == 0 else "Error"),
-        "startedAt": format_rfc3339(terminated.started),
-        "finishedAt": format_rfc3339(terminated.finished),
     }
+    if terminated.reason != STATUS_UNKNOWN:
+        fields["startedAt"] = format_rfc3339(terminated.started)
+        fields["finishedAt"] = format_rfc3339(terminated.finished)
     if terminated.message:
         fields["message"] = terminated.message
     if terminated.container_id:
@@ -176,20 +199,21 @@ def _build_terminated_state(terminated: TerminatedState) -> JsonObject:
     return {"terminated": fields}
 
 
-def _build_conditions(pod: JsonObject, state: PodState) -> Iterator[Condition]:
+def _build_conditions(pod: JsonObject, state: PodState, phase: str) -> Iterator[Condition]:
     """Yield the pod's conditions with the real kubelet's order, reasons and messages."""
     if state.pending_resize is not None:
         yield Condition(RESIZE_PENDING, True, state.pending_resize.reason, state.pending_resize.message)
-    lacks_sandbox = state.blocked is not None and state.blocked.reason in SANDBOX_REASONS
+    is_blocked = state.blocked is not None and state.blocked.reason in SANDBOX_REASONS
+    lacks_sandbox = is_blocked or state.sandbox_at is not None
     yield Condition("PodReadyToStartContainers", not state.is_terminal and not lacks_sandbox)
-    succeeded = state.is_terminal and _compute_phase(state) == "Succeeded"
+    succeeded = phase == "Succeeded"
     if state.is_initialized:
         yield Condition("Initialized", True, "PodCompleted" if succeeded else "")
     else:
         incomplete = " ".join(container.name for container in state.init_containers[state.passed_init_containers :])
         message = f"containers with incomplete status: [{incomplete}]"
         yield Condition("Initialized", False, "ContainersNotInitialized", message)
-    if state.is_terminal:
+    if phase in ("Succeeded", "Failed"):
         containers_ready = Condition("ContainersReady", False, "PodCompleted" if succeeded else "PodFailed")
     elif unready := _list_unready_containers(pod, state):
         message = f"containers with unready status: [{' '.join(unready)}]"

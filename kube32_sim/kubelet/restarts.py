@@ -4,18 +4,19 @@ from __future__ import annotations
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kubelet.pod_state import PodLifecycleEvent, TerminatedState, format_pod
+from kube32_sim.kubelet.runtime.interface import ContainerKind
 
 INITIAL_BACKOFF = 10.0
 MAX_BACKOFF = 300.0
 BACKOFF_RESET_SECONDS = 600.0  # a longer run resets the backoff
 
 
-def should_restart(pod: JsonObject, spec: JsonObject, code: int) -> bool:
+def should_restart(pod: JsonObject, spec: JsonObject, code: int, kind: ContainerKind = "container") -> bool:
     """Return whether to restart a container that exited with `code`. A terminating pod never restarts one.
 
     The container's `restartPolicyRules` take precedence, then its `restartPolicy`, then the pod's.
     """
-    if pod["metadata"].get("deletionTimestamp"):
+    if pod["metadata"].get("deletionTimestamp") or kind == "ephemeral" or (kind == "init" and code == 0):
         return False
     if find_restart_action(spec, code):
         return True

@@ -8,10 +8,10 @@ from kube32_sim.apimachinery.group_resources import LEASES, NODES, PODS
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.core.node_state import get_node_type_name, get_simulated_node_type
-from kube32_sim.apis.sim.annotations import RUNS_AS
+from kube32_sim.apis.sim.annotations import RUNS_AS, get_node_fault
 from kube32_sim.kubelet.imported_nodes import format_runs_as_annotation, parse_runs_as_annotation
 from kube32_sim.kubelet.node_object import LEASE_NAMESPACE
-from kube32_sim.kubelet.node_status import get_node_fault, is_ready
+from kube32_sim.kubelet.node_status import is_ready
 from kube32_sim.kubelet.node_types import NodeType, detect_node_type
 from kube32_sim.options import BOARDS, NODE_PREFIX, ServeOptions
 from kube32_sim.storage.interface import Store

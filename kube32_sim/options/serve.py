@@ -171,6 +171,21 @@ class ServeOptions(OptionSet):
         default=10.0,
         section=Section.NODES,
     ).field()
+    pod_start_latency: float | None = Option(
+        Duration(),
+        help="Time that a new pod on a Linux node spends in ContainerCreating or PodInitializing before its first "
+        "container starts.",
+        default_text="0s, or 500ms with --profile kubernetes",
+        section=Section.NODES,
+        recorded=True,
+    ).field()
+    pod_stop_latency: float | None = Option(
+        Duration(),
+        help="Time from the end of a deleted pod's last container until a Linux node removes the pod.",
+        default_text="0s, or 500ms with --profile kubernetes",
+        section=Section.NODES,
+        recorded=True,
+    ).field()
     profile: str | None = Option(
         Choice(PROFILES),
         help="System to simulate: kube32 or kubernetes.",
@@ -527,6 +542,8 @@ class OptionKeywords(TypedDict, total=False):
     worker_board: str | None
     lease_interval: DurationLike | None
     node_lease_duration_seconds: int | None
+    pod_start_latency: DurationLike | None
+    pod_stop_latency: DurationLike | None
     node_status_update_frequency: DurationLike
     profile: str | None
     strict: bool

@@ -78,5 +78,7 @@ class PodCluster:
 
 @asynccontextmanager
 async def running_pod_cluster(profile: str = "kubernetes", **options: Any) -> AsyncIterator[PodCluster]:
-    async with Cluster(profile=profile, clock="virtual", **({"nodes": 1} | options)) as cluster:
+    """Start a cluster whose pods start and stop without latency, so that a container's times count from `create`."""
+    defaults = {"nodes": 1, "pod_start_latency": 0, "pod_stop_latency": 0}
+    async with Cluster(profile=profile, clock="virtual", **(defaults | options)) as cluster:
         yield PodCluster(cluster)

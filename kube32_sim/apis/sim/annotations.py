@@ -94,6 +94,12 @@ def parse_fault(text: str) -> NodeFault | None:
     return NodeFault(kind, seconds) if minimum <= seconds <= maximum else None
 
 
+def get_node_fault(node: Mapping[str, Any]) -> NodeFault:
+    """Return the fault in a Node's annotation, or NO_FAULT if it is missing or invalid."""
+    text = (node["metadata"].get("annotations") or {}).get(FAULT, "")
+    return (parse_fault(text) if text else None) or NO_FAULT
+
+
 def parse_seconds(text: str) -> float | None:
     """Parse a finite, non-negative number of seconds. Return None if it is invalid."""
     try:

@@ -83,8 +83,8 @@ class RemoteCommandHandler:
         container = logs.resolve_container(pod, context.info.name, (context.query.get("container") or ("",))[0])
         connections.check_node_assigned(self._registry, pod)
         run = logs.get_current_run(pod, container)
+        connections.check_node_reachable(self._registry, pod["spec"]["nodeName"])
         if run is not None:
-            connections.check_node_reachable(self._registry, pod["spec"]["nodeName"])
             self._commands.check_supported(pod, container, action)
         if hdrs.UPGRADE not in context.request.headers:
             raise errors.bad_request("Upgrade request required")

@@ -13,11 +13,13 @@ from typing import Any
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.group_resources import NODES, PODS
-from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339_micro, parse_time
-from kube32_sim.apis.sim.annotations import LOG
+from kube32_sim.apis.core.node_state import reports_free_resources
+from kube32_sim.apis.core.pod.state import is_finished
+from kube32_sim.apis.sim.annotations import LOG, get_node_fault
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.storage.logs import AttemptLog, LogChunk, select_last_lines
@@ -75,7 +77,12 @@ def read(registry: Registry, request: WriteRequest, options: LogOptions) -> LogC
             log = stored.current
     elif pod["spec"].get("nodeName"):
         check_node_exists(registry, pod)
+        _check_kubelet_answers(registry, pod, container)
         attempt, state = _select_attempt(pod, container, options.previous)
+        if is_finished(pod) and pod["status"].get("reason") == "Evicted" and "containerID" in state:
+            # The kubelet removes an evicted pod's containers, and notices that only after it has sent the status 200.
+            message = f"unable to retrieve container logs for {state['containerID']}"
+            return LogContents([LogChunk(message.encode(), registry.clock.now())], run=None)
         if annotation is not None:
             log = _build_annotation_log(annotation, attempt, _get_start_time(pod, state))
         else:
@@ -132,6 +139,16 @@ def check_node_exists(registry: Registry, pod: JsonObject) -> None:
         raise errors.not_found("", "nodes" if lenient else "pods", node)  # Upstream names the requested resource.
 
 
+def _check_kubelet_answers(registry: Registry, pod: JsonObject, container: str) -> None:
+    """Raise a 500 if an injected fault has cut off a pod's Linux node. A board's logs are stored in the API server."""
+    stored = registry.store.get(NODES, pod["spec"]["nodeName"])
+    node = stored.get_object() if stored is not None else {"metadata": {}}
+    if get_node_fault(node).silences_node and not reports_free_resources(node):
+        address = f"{(pod.get('status') or {}).get('hostIP') or get_name(node)}:10250"
+        url = f"https://{address}/containerLogs/{pod['metadata']['namespace']}/{get_name(pod)}/{container}"
+        raise errors.ApiError(500, "", f'Get "{url}": dial tcp {address}: i/o timeout')
+
+
 def get_current_run(pod: JsonObject, container: str) -> ContainerRun | None:
     """Return a container's current run, or None if it is not running."""
     status = _get_container_status(pod, container)
@@ -174,13 +191,17 @@ def _select_attempt(pod: JsonObject, container: str, previous: bool) -> tuple[in
     restarts = status.get("restartCount", 0)
     state: dict[str, Any] = status.get("state") or {}
     current = state.get("running", state.get("terminated"))
-    if current is not None and not previous:
-        return restarts, current
     last = (status.get("lastState") or {}).get("terminated")
+    subject = f'container "{container}" in pod "{pod["metadata"]["name"]}"'
+    if current is not None and not previous:
+        if current.get("reason") == "ContainerStatusUnknown" and "containerID" not in current:
+            raise errors.bad_request(f"{subject} is terminated")
+        return restarts, current
     if last is not None:
         # The restart count rises only when the next attempt starts.
         return (restarts if current is None else restarts - 1), last
-    subject = f'container "{container}" in pod "{pod["metadata"]["name"]}"'
+    if not status and is_finished(pod):  # The kubelet has rejected the pod.
+        raise errors.bad_request(f"{subject} is not available")
     if previous:
         raise errors.bad_request(f"previous terminated {subject} not found")
     reason = (state.get("waiting") or {}).get("reason") or "ContainerCreating"

@@ -30,6 +30,14 @@ def is_pending_or_waiting(status: JsonObject) -> bool:
     return any("waiting" in (container.get("state") or ()) for container in statuses)
 
 
+def list_running_containers(pod: JsonObject) -> list[str]:
+    """Return the names of the regular, init and ephemeral containers that a pod's status shows as running."""
+    status = pod.get("status") or {}
+    fields = ("containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses")
+    entries = (entry for field in fields for entry in status.get(field) or ())
+    return [entry.get("name", "") for entry in entries if "running" in (entry.get("state") or ())]
+
+
 def is_active(pod: JsonObject) -> bool:
     return not is_terminating(pod) and not is_finished(pod)
 
