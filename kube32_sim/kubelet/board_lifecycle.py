@@ -99,7 +99,7 @@ def advance_on_board(pod: JsonObject, state: PodState, runtime: RuntimeView, now
     events: list[PodLifecycleEvent] = []
     next_time = inf
     if (attempt := container.running) is not None:
-        plan = runtime.get_plan(attempt)
+        plan = container.injected_exit or runtime.get_plan(attempt)
         exits_at = attempt.started_at + plan.duration
         if exits_at <= now:
             terminated = TerminatedState(

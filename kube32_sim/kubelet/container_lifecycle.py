@@ -71,7 +71,7 @@ class ContainerLifecycle:
     def get_next_time(self, container: ContainerState, now: float, *, may_start: bool) -> float:
         """Return the time of the next scheduled transition, or infinity. `now` is the time of the latest step."""
         if container.running is not None:
-            plan = self._get_plan(container.running)
+            plan = container.injected_exit or self._get_plan(container.running)
             ready_at = container.running.started_at + plan.ready_after
             return min(
                 _compute_exit(container.running, container.stop, plan)[0],
@@ -109,7 +109,7 @@ class ContainerLifecycle:
             image_wait = ensure_image(self.spec, container, pull, now, self.record)
             if image_wait is not None:
                 return container if image_wait is waiting else container._replace(waiting=image_wait)
-        config_error = self.config_error or _check_non_root(self.pod, self.spec)
+        config_error = self.config_error or self._check_non_root()
         if not config_error:
             return self._start(container, now)
         config_wait = Waiting(CONFIG_ERROR, config_error, image)
@@ -117,6 +117,20 @@ class ContainerLifecycle:
             return container
         self.record("Warning", "Failed", f"Error: {config_error}")
         return container._replace(waiting=config_wait)
+
+    def _check_non_root(self) -> str:
+        """Return why `runAsNonRoot` keeps the container from starting, or "". An unknown user passes."""
+        if not get_security_setting(self.pod, self.spec, "runAsNonRoot"):
+            return ""
+        subject = f'(pod: "{format_pod(self.pod)}", container: {self.spec["name"]})'
+        run_as = get_security_setting(self.pod, self.spec, "runAsUser")
+        if run_as is not None:
+            return f"container's runAsUser breaks non-root policy {subject}" if run_as == 0 else ""
+        user = self.runtime.get_image_user(self.spec["name"])
+        if isinstance(user, str):
+            problem = f"image has non-numeric user ({user}), cannot verify user is non-root"
+            return f"container has runAsNonRoot and {problem} {subject}"
+        return f"container has runAsNonRoot and image will run as root {subject}" if user == 0 else ""
 
     def _start(self, container: ContainerState, now: float) -> ContainerState:
         restarts = container.restarts + (container.last_terminated is not None)
@@ -149,7 +163,7 @@ class ContainerLifecycle:
     def _step_running(
         self, container: ContainerState, attempt: Attempt, now: float, *, may_restart: bool
     ) -> ContainerState:
-        plan = self._get_plan(attempt)
+        plan = container.injected_exit or self._get_plan(attempt)
         exits_at, code, reason = _compute_exit(attempt, container.stop, plan)
         if exits_at <= now:
             message = self.runtime.get_termination_message(attempt, code)
@@ -311,13 +325,6 @@ def get_grace_period(pod: JsonObject) -> float:
     if grace is None:
         grace = pod["spec"].get("terminationGracePeriodSeconds")
     return float(DEFAULT_GRACE_SECONDS if grace is None else grace)
-
-
-def _check_non_root(pod: JsonObject, spec: JsonObject) -> str:
-    """Return why `runAsNonRoot` keeps a container from starting, or "". The image's own user is unknown."""
-    if get_security_setting(pod, spec, "runAsNonRoot") and get_security_setting(pod, spec, "runAsUser") == 0:
-        return f"""container's runAsUser breaks non-root policy (pod: "{format_pod(pod)}", container: {spec["name"]})"""
-    return ""
 
 
 def _compute_exit(attempt: Attempt, stop: Stop | None, plan: RunPlan) -> tuple[float, int, str]:

@@ -17,9 +17,10 @@ from kube32_sim.apimachinery.util.clock import Clock, yield_to_loop
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.throttle import WriteThrottle
 from kube32_sim.apimachinery.util.timers import do_nothing
-from kube32_sim.apis.sim.annotations import NO_FAULT, NodeFault
+from kube32_sim.apis.sim.annotations import LINUX_FAULT_KINDS, NO_FAULT, NodeFault
 from kube32_sim.client import PODS, Client, UnreachableError, WatchEvent
 from kube32_sim.client.runtime.recorder import EventRecorder
+from kube32_sim.kubelet.disruptions import NodeDisruptions
 from kube32_sim.kubelet.firmware import FirmwareUpdater
 from kube32_sim.kubelet.heartbeats import LeaseRenewer, StatusReporter
 from kube32_sim.kubelet.node_status import LastHeartbeats, NodeStatusManager
@@ -142,6 +143,7 @@ class Kubelet:
         self._fault_since = 0.0
         self._resets = ResetSchedule()
         self._firmware = FirmwareUpdater(client, clock, self._recorder, self._node, self._reboot)
+        self._disruptions = NodeDisruptions(clock, self._node, self._pods)
         self._resuming = False
         self._resumed_heartbeats: LastHeartbeats | None = None
         self.registered = asyncio.Event()
@@ -196,6 +198,10 @@ class Kubelet:
                 await self._sync_pod(entry)
                 if number % YIELD_EVERY == 0:
                     await yield_to_loop()
+            if self._fault.kind in LINUX_FAULT_KINDS:
+                # The condition comes first, so that the replacements of the pods are scheduled elsewhere.
+                await self._status.sync(self._pods.compute_allocatable())
+                await try_call(self._disruptions.sync, f"shutting down {self.name}")
             await self._report_volumes_in_use()
             await self._status.sync(self._pods.compute_allocatable())
 
@@ -299,13 +305,15 @@ class Kubelet:
         if fault.kind == "stopped":
             self._pods.power_off()
         self._resets.on_fault_change(fault, self._clock.now())
+        self._disruptions.on_fault_change(fault)
         self._node.is_booting = self._resets.is_booting
         self._pods.requeue_all()
         await try_call(self._node.renew, f"renewing the lease of {self.name}")
 
     async def _wait_for_work(self) -> None:
         due = self._resets.get_next_due_time()
-        for other in (self._pods.get_next_due_time(), self._firmware.due) if self._is_running else ():
+        others = (self._pods.get_next_due_time(), self._firmware.due, self._disruptions.due)
+        for other in others if self._is_running else ():
             if due is None or (other is not None and other < due):
                 due = other
         self._work_due_at = inf if due is None else due

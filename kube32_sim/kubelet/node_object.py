@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apis.core.node_state import BOARD_LABEL, CONTROL_PLANE_LABEL, WORKER_LABEL
 from kube32_sim.apis.core.node_ttl import TTL_ANNOTATION
-from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
+from kube32_sim.apis.sim.annotations import BOARD_DEFINITION, get_node_fault
 from kube32_sim.kubelet import addresses
 from kube32_sim.kubelet.node_types import COUNTED_RESOURCES, HARDWARE_PREFIX, KIB, PSRAM, SD, NodeType, detect_node_type
 from kube32_sim.version import GIT_VERSION, KUBE32_VERSION, PROVIDER, VERSION
@@ -30,6 +30,16 @@ _LINUX_CONDITIONS = (
     ("PIDPressure", "False", "KubeletHasSufficientPID", "kubelet has sufficient PID available"),
     ("Ready", "True", "KubeletReady", "kubelet is posting ready status"),
 )
+_FAULT_CONDITIONS = {
+    "memory-pressure": (
+        "MemoryPressure",
+        "True",
+        "KubeletHasInsufficientMemory",
+        "kubelet has insufficient memory available",
+    ),
+    "disk-pressure": ("DiskPressure", "True", "KubeletHasDiskPressure", "kubelet has disk pressure"),
+    "shutdown": ("Ready", "False", "KubeletNotReady", "node is shutting down"),
+}
 _BOARD_CONDITIONS = (_LINUX_CONDITIONS[3], _LINUX_CONDITIONS[0])
 _FULL_BOARD_CONDITIONS = (
     _LINUX_CONDITIONS[3],
@@ -142,10 +152,15 @@ def build_node_status(
     return status
 
 
-def build_heartbeat_conditions(node_type: NodeType, free: Mapping[str, int]) -> tuple[Condition, ...]:
+def build_heartbeat_conditions(
+    node_type: NodeType, free: Mapping[str, int], node: JsonObject | None
+) -> tuple[Condition, ...]:
     """Return the conditions that a kubelet reports with each heartbeat."""
     if not node_type.reports_free_resources:
-        return _LINUX_CONDITIONS
+        injected = None if node is None else _FAULT_CONDITIONS.get(get_node_fault(node).kind)
+        if injected is None:
+            return _LINUX_CONDITIONS
+        return tuple(injected if condition[0] == injected[0] else condition for condition in _LINUX_CONDITIONS)
     full = "memory" in free and free["memory"] < MEMORY_PRESSURE_THRESHOLD
     return _FULL_BOARD_CONDITIONS if full else _BOARD_CONDITIONS
 
@@ -170,7 +185,7 @@ def build_heartbeat_patch(
                 "lastHeartbeatTime": format_rfc3339(now),
                 "lastTransitionTime": _get_transition_time(before.get(kind), status, now),
             }
-            for kind, status, reason, message in build_heartbeat_conditions(node_type, free)
+            for kind, status, reason, message in build_heartbeat_conditions(node_type, free, node)
         ],
     }
 

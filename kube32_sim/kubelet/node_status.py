@@ -110,8 +110,7 @@ class NodeStatusManager:
         self._set_lease(None)
         self._set_node(node)
         await self.renew()
-        reference = build_object_reference("v1", "Node", node)
-        self._recorder.record(Emit(reference, "Normal", "Starting", "Starting kubelet.", COMPONENT))
+        self.record("Normal", "Starting", "Starting kubelet.")
         self._warnings = []
         self._warn_invalid_annotations(node)
 
@@ -275,21 +274,25 @@ class NodeStatusManager:
                 self.reported = free
                 self._capacity_changes = {}
             self._observe(node)
-            self._record_reboot(node)
+            self._record_reboot()
 
     async def patch(self, patch: JsonObject) -> None:
         """Send a strategic merge patch of the Node's status and metadata to the API server, and cache the result."""
         self._observe(await self._client.patch(NODES, "", self.name, patch, subresource="status", kind="strategic"))
 
-    def _record_reboot(self, node: JsonObject) -> None:
+    def _record_reboot(self) -> None:
         """Emit the events for a reboot, if a new boot ID was just reported."""
         boot = self._boot_id
         self._boot_id = ""
         if boot:
-            reference = build_object_reference("v1", "Node", node)
-            self._recorder.record(Emit(reference, "Normal", "Starting", "Starting kubelet.", COMPONENT))
-            reason = f"Node {self.name} has been rebooted, boot id: {boot}"
-            self._recorder.record(Emit(reference, "Warning", "Rebooted", reason, COMPONENT))
+            self.record("Normal", "Starting", "Starting kubelet.")
+            self.record("Warning", "Rebooted", f"Node {self.name} has been rebooted, boot id: {boot}")
+
+    def record(self, event_type: str, reason: str, message: str) -> None:
+        """Record an Event about the Node, unless it is deleted."""
+        if self.node is not None:
+            reference = build_object_reference("v1", "Node", self.node)
+            self._recorder.record(Emit(reference, event_type, reason, message, COMPONENT))
 
     async def watch(self, register: Callable[[], Any]) -> None:
         """Watch the Node until cancelled.
@@ -342,7 +345,8 @@ class NodeStatusManager:
             self._set_lease(None)
             self._warnings = []
         self._warn_invalid_annotations(node)
-        if not same_node or rolled_back or not is_ready(node) or fault != self.fault:
+        is_wrongly_unready = not is_ready(node) and self.fault.kind != "shutdown"
+        if not same_node or rolled_back or is_wrongly_unready or fault != self.fault:
             self.reported = None
             self._on_change()
 
@@ -355,7 +359,7 @@ class NodeStatusManager:
             return
         if text := get_last_report_time(node, self.node_type, self.reported):
             heartbeat = Heartbeat(
-                "lastHeartbeatTime", text, len(build_heartbeat_conditions(self.node_type, self.reported))
+                "lastHeartbeatTime", text, len(build_heartbeat_conditions(self.node_type, self.reported, node))
             )
             version = node["metadata"]["resourceVersion"]
             self._node_heartbeat = self._heartbeats.heartbeat_writer(NODES, "", self.name, version, heartbeat)
@@ -367,8 +371,7 @@ class NodeStatusManager:
         problems = validate_sim_annotations("Node", node["metadata"])
         for problem in problems:
             if problem not in self._warnings:
-                reference = build_object_reference("v1", "Node", node)
-                self._recorder.record(Emit(reference, "Warning", "InvalidAnnotation", problem, COMPONENT))
+                self.record("Warning", "InvalidAnnotation", problem)
         self._warnings = problems
 
 

@@ -27,6 +27,7 @@ class PodEntry:
         checkpoints: The states before `state` whose statuses have not been published yet.
         unseen_writes: The resourceVersions of the kubelet's own writes that its watch has not delivered yet.
         owes_final_status: A client has set a final phase, and the containers' ends have not been reported.
+        storage_check_at: When the pod is evicted if it still exceeds a storage limit then.
         published: On a board, the result of `build_status_change_key` at the last status write.
         due: Time of the next sync, or None to wait for a change.
         warnings: Annotation problems that were already reported.
@@ -46,6 +47,7 @@ class PodEntry:
     checkpoints: tuple[PodState, ...] = ()
     unseen_writes: tuple[str, ...] = ()
     owes_final_status: bool = False
+    storage_check_at: float | None = None
     pending_events: list[PodLifecycleEvent] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
     deleted: bool = False

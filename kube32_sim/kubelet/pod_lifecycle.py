@@ -40,7 +40,7 @@ from kube32_sim.kubelet.pod_state import (
     interrupt_attempt,
     is_waiting_for_hook,
 )
-from kube32_sim.kubelet.runtime.interface import RuntimeView, iter_containers
+from kube32_sim.kubelet.runtime.interface import RunPlan, RuntimeView, iter_containers
 
 BROWNOUT_MESSAGE = "Brownout detector was triggered"  # printed by an ESP32 when low voltage resets it
 POWER_LOSS_FAILURE = Rejection("Terminated", "Pod was lost because the node was powered off")
@@ -105,6 +105,16 @@ def restart_containers(
             cause = f"Container {container.name} resize requires restart"
             lifecycle.containers[index] = lifecycle.lifecycles[index].restart(container, now, cause)
     return lifecycle.build_result()
+
+
+def kill_container(state: PodState, name: str, code: int, reason: str) -> PodState:
+    """Return the state in which a container exits during the next `advance`, if it is running."""
+    injected = RunPlan(duration=0.0, exit_code=code, reason=reason)
+    containers = (
+        container._replace(injected_exit=injected) if container.name == name and container.running else container
+        for container in state.all_containers
+    )
+    return state.with_containers(tuple(containers))
 
 
 def fail_after_power_loss(state: PodState, stopped_at: float, now: float) -> AdvanceResult:
@@ -187,8 +197,8 @@ class _PodLifecycle:
                 unreported = None if is_waiting_for_hook(self.containers) else self._build_state()
 
     def _observe_pod(self) -> None:
-        """Take note of a deletion, of a final phase that a client has written, and of new ephemeral containers."""
-        self._must_stop = is_terminating(self.pod) or is_finished(self.pod)
+        """Take note of a reason to stop the pod, and of new ephemeral containers."""
+        self._must_stop = is_terminating(self.pod) or is_finished(self.pod) or self.state.termination is not None
         for added in self.lifecycles[len(self.containers) :]:
             self.containers.append(ContainerState(added.spec["name"]))
 
@@ -332,6 +342,8 @@ class _PodLifecycle:
         before = list(self.containers)
         running = [index for index, container in enumerate(before) if container.running is not None]
         grace = get_grace_period(self.pod)
+        if (termination := self.state.termination) is not None:
+            grace = min(grace, max(0.0, termination.requested_at - since) + termination.grace)
         for index in running:
             self.containers[index] = self.lifecycles[index].stop_with_pod(before[index], since, grace)
         last = max((index for index in running if self.lifecycles[index].kind != "ephemeral"), default=None)

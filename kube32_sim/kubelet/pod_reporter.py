@@ -5,6 +5,7 @@ from __future__ import annotations
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished
+from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client import PODS, Client
 from kube32_sim.client.runtime.controller import Emit, build_object_reference
 from kube32_sim.client.runtime.recorder import EventRecorder
@@ -77,6 +78,10 @@ class PodReporter:
         if changes := build_status_patch(old, new):
             await self._patch(entry, {"status": changes})
         entry.owes_final_status = False
+
+    async def remove_fault(self, entry: PodEntry) -> None:
+        """Remove the annotation that injects a fault into a pod."""
+        await self._patch(entry, {"metadata": {"annotations": {FAULT: None}}})
 
     async def _patch(self, entry: PodEntry, changes: JsonObject) -> None:
         """Apply a merge patch to the cached revision of a pod, and cache the result."""

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kubelet.admission import Rejection
-from kube32_sim.kubelet.runtime.interface import Attempt, ProbeKind, ProbeRequest
+from kube32_sim.kubelet.runtime.interface import Attempt, ProbeKind, ProbeRequest, RunPlan
 
 CRASH_LOOP_BACK_OFF = "CrashLoopBackOff"
 STATUS_UNKNOWN = "ContainerStatusUnknown"
@@ -65,6 +65,21 @@ class Stop(NamedTuple):
     in_pre_stop: bool = False
 
 
+class Termination(NamedTuple):
+    """The kubelet's own decision, made at `requested_at`, to end a pod.
+
+    Attributes:
+        grace: The seconds that the containers get to stop, unless the pod's grace period is shorter.
+        is_disruption: The pod is not to blame, and gets the DisruptionTarget condition.
+    """
+
+    reason: str
+    message: str
+    requested_at: float
+    grace: float
+    is_disruption: bool
+
+
 class ProbeState(NamedTuple):
     """The state of one probe of a running container.
 
@@ -93,6 +108,7 @@ class ContainerState(NamedTuple):
         backoff: Delay of the latest restart in seconds, or None before the first.
         image: The image with which the container last started, even if the spec has changed since.
         in_post_start: The container's postStart hook is running, or has failed.
+        injected_exit: How a fault has ended the running attempt, whatever the runtime says.
         restart_at: When the container starts again. It is set only until the exit has been reported.
     """
 
@@ -108,6 +124,7 @@ class ContainerState(NamedTuple):
     probes: tuple[ProbeState, ...] = ()
     stop: Stop | None = None
     in_post_start: bool = False
+    injected_exit: RunPlan | None = None
     restart_at: float | None = None
 
     @property
@@ -162,6 +179,7 @@ class PodState(NamedTuple):
         is_terminal: No container is running, and none will start.
         finished_at: When a pod on a Linux node became terminal.
         failure: Set after a final rejection, an exceeded deadline or power loss.
+        termination: Set once the pod is evicted or its node shuts down.
         on_board: Whether the pod runs on a board, and therefore follows kube32's rules.
         admit_at: Time of the next admission attempt, if the pod or one of its containers waits for one. It is
             infinite while the attempts are paused.
@@ -182,6 +200,7 @@ class PodState(NamedTuple):
     is_terminal: bool = False
     finished_at: float = 0.0
     failure: Rejection | None = None
+    termination: Termination | None = None
     on_board: bool = False
     admit_at: float | None = None
     blocked: Rejection | None = None

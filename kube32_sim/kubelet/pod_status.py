@@ -1,6 +1,6 @@
 """Generate a pod's `status` from its `PodState`.
 
-Only kubelet-owned fields change. Other conditions, such as DisruptionTarget and readiness gates, are preserved.
+Only kubelet-owned fields change. Other conditions, such as readiness gates, are preserved.
 """
 
 from __future__ import annotations
@@ -46,9 +46,10 @@ def generate_pod_status(pod: JsonObject, state: PodState, host_ip: str, pod_ip: 
     status["startTime"] = format_rfc3339(state.started)
     if generation := pod["metadata"].get("generation"):
         status["observedGeneration"] = generation
-    if state.failure is not None and state.is_terminal:
-        status["reason"] = state.failure.reason
-        status["message"] = state.failure.message
+    # As upstream, an evicted pod whose containers exit with 0 succeeds, and has no reason.
+    if (cause := state.failure or state.termination) is not None and state.is_terminal and phase == "Failed":
+        status["reason"] = cause.reason
+        status["message"] = cause.message
     if state.on_board and (rejection := state.blocked or state.failure) is not None:
         status |= _build_board_rejection(pod, state, rejection)
     elif state.failure is not None and state.stopping_since is None and not pod_ip:
@@ -225,6 +226,8 @@ def _build_conditions(pod: JsonObject, state: PodState, phase: str) -> Iterator[
     else:
         yield containers_ready._replace(type="Ready")
     yield containers_ready
+    if state.is_terminal and state.termination is not None and state.termination.is_disruption:
+        yield Condition("DisruptionTarget", True, "TerminationByKubelet", state.termination.message)
 
 
 def _list_unready_containers(pod: JsonObject, state: PodState) -> list[str]:

@@ -4,15 +4,37 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from itertools import groupby
 from typing import Any
 
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.client import CONTAINER_BEHAVIORS, EVENTS, PODS
 from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.sync.operations import ClusterOperations
+from kube32_sim.storage.objects import Event
 
 
 def container(name: str = "main", **fields: Any) -> JsonObject:
     return {"name": name, "image": f"{name}:1", **fields}
+
+
+def _format_state(state: JsonObject) -> str:
+    if "terminated" in state:
+        return f"{state['terminated']['reason']}:{state['terminated']['exitCode']}"
+    return state["waiting"]["reason"] if "waiting" in state else "Running"
+
+
+def _list_entries(status: JsonObject) -> list[JsonObject]:
+    return [*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())]
+
+
+def _summarize(status: JsonObject) -> str:
+    words = [status["phase"] + (f"/{status['reason']}" if "reason" in status else "")]
+    for entry in _list_entries(status):
+        words.append(_format_state(entry["state"]) + (f"({entry['restartCount']})" if entry["restartCount"] else ""))
+    return " ".join([*words, "Ready"] if is_ready({"status": status}) else words)
 
 
 class PodCluster:
@@ -22,6 +44,49 @@ class PodCluster:
         self.cluster = cluster
         self.client = cluster.client
         self.advance = cluster.advance
+        self.revisions: list[JsonObject] = []  # what a watch of all pods has received, except deletions
+        self._deleted: set[str] = set()
+        self._operations = ClusterOperations(cluster)
+        cluster.store.subscribe(self._on_event, [PODS.group_resource])
+
+    def _on_event(self, event: Event) -> None:
+        if event.type == "DELETED":
+            self._deleted.add(event.stored.name)
+        else:
+            self.revisions.append(event.stored.get_object())
+
+    def list_statuses(self, name: str = "p") -> list[str]:
+        """Summarize the statuses since the kubelet's first report, omitting repetitions, and then any deletion.
+
+        `Failed/Evicted Completed:0 Error:137(2) Ready` stands for the phase and reason, the state and any restart count
+        of each init and regular container, and the Ready condition if it is true.
+        """
+        summaries = map(_summarize, self._list_reports(name))
+        return [summary for summary, _ in groupby(summaries)] + (["deleted"] if name in self._deleted else [])
+
+    def list_container_statuses(self, container_name: str = "main", name: str = "p") -> list[JsonObject]:
+        """Return the successive statuses of a container."""
+        entries = (entry for status in self._list_reports(name) for entry in _list_entries(status))
+        return [entry for entry, _ in groupby(entry for entry in entries if entry["name"] == container_name)]
+
+    def _list_reports(self, name: str) -> list[JsonObject]:
+        statuses = (pod["status"] for pod in self.revisions if pod["metadata"]["name"] == name)
+        return [status for status in statuses if "startTime" in status]
+
+    async def fault(self, target: str, fault: str, container: str = "") -> None:
+        await self._operations.fault(target, fault, container=container)
+        await self.cluster.settle()
+
+    async def heal(self, node: str) -> None:
+        await self._operations.heal(node)
+        await self.cluster.settle()
+
+    async def read_log(self, container_name: str = "main", name: str = "p", *, previous: bool = False) -> str:
+        """Return a container's log, or the status code and message of the error."""
+        try:
+            return await self._operations.logs(name, container=container_name, previous=previous)
+        except ApiError as error:
+            return f"{error.code}: {error.message}"
 
     async def set_behavior(self, name: str = "b", **spec: Any) -> None:
         """Create or replace a ContainerBehavior."""
@@ -56,10 +121,7 @@ class PodCluster:
 
     async def get_state(self, container_name: str = "main", name: str = "p") -> str:
         """Return `Running`, a waiting reason, or a termination reason and exit code such as `Error:1`."""
-        state = (await self.get_container(container_name, name))["state"]
-        if "terminated" in state:
-            return f"{state['terminated']['reason']}:{state['terminated']['exitCode']}"
-        return state["waiting"]["reason"] if "waiting" in state else "Running"
+        return _format_state((await self.get_container(container_name, name))["state"])
 
     async def get_condition(self, condition_type: str, name: str = "p") -> JsonObject:
         """Return a condition of the pod, or {} if it has none of this type."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim.annotations import RUNS_AS
+from kube32_sim.apis.sim.annotations import LINUX_FAULT_KINDS, RUNS_AS, NodeFault
 from kube32_sim.version import PROVIDER
 
 BOARD_LABEL = "kube32.io/board"
@@ -25,6 +25,15 @@ def get_simulated_node_type(node: JsonObject) -> str:
 def has_simulated_kubelet(node: JsonObject) -> bool:
     """Return whether a simulated kubelet registered a node, or runs it after an import."""
     return bool(get_simulated_node_type(node)) or RUNS_AS in (node["metadata"].get("annotations") or {})
+
+
+def find_fault_obstacle(node: JsonObject, fault: NodeFault) -> str:
+    """Return why a node cannot be given a fault, or "" if it can."""
+    if not fault.silences_node and not has_simulated_kubelet(node):
+        return "the simulator does not run this node's kubelet, so only stopped and partitioned are supported"
+    if fault.kind in LINUX_FAULT_KINDS and reports_free_resources(node):
+        return "it is a board, and kube32's kubelet neither evicts pods nor shuts down gracefully; use a Linux node"
+    return ""
 
 
 def get_node_type_name(node: JsonObject) -> str:

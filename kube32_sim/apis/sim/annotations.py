@@ -7,9 +7,11 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Mapping
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import parse_duration
 
 PREFIX = "sim.kube32.io/"
@@ -72,11 +74,16 @@ class NodeFault(NamedTuple):
         return self.kind in ("partitioned", "stopped")
 
 
-FAULT_KINDS = ("partitioned", "stopped", "brownout", "slow")
+LINUX_FAULT_KINDS = ("memory-pressure", "disk-pressure", "shutdown")
+FAULT_KINDS = ("partitioned", "stopped", "brownout", "slow", *LINUX_FAULT_KINDS)
 _FAULT_DURATIONS = {"brownout": (60.0, 10.0, 86400.0), "slow": (5.0, 0.001, 3600.0)}
 """The (default, minimum, maximum) duration in seconds of each fault that accepts one."""
 NO_FAULT = NodeFault()
-FAULT_SYNTAX = "partitioned, stopped, brownout, brownout:D (10s to 24h), slow and slow:D (1ms to 1h)"
+FAULT_SYNTAX = (
+    "partitioned, stopped, brownout, brownout:D (10s to 24h), slow, slow:D (1ms to 1h), memory-pressure, disk-pressure "
+    "and shutdown"
+)
+POD_FAULT_SYNTAX = "crash, crash:CODE (0 to 255), oom and evict"
 
 
 def parse_fault(text: str) -> NodeFault | None:
@@ -94,10 +101,34 @@ def parse_fault(text: str) -> NodeFault | None:
     return NodeFault(kind, seconds) if minimum <= seconds <= maximum else None
 
 
-def get_node_fault(node: Mapping[str, Any]) -> NodeFault:
+def get_node_fault(node: JsonObject) -> NodeFault:
     """Return the fault in a Node's annotation, or NO_FAULT if it is missing or invalid."""
-    text = (node["metadata"].get("annotations") or {}).get(FAULT, "")
+    text = get_annotations(node).get(FAULT, "")
     return (parse_fault(text) if text else None) or NO_FAULT
+
+
+class PodFault(NamedTuple):
+    """A fault that a kubelet carries out once, and then removes from the pod's annotations.
+
+    Attributes:
+        container: The container to kill, or "" for the default one. `evict` applies to the whole pod.
+    """
+
+    kind: Literal["crash", "oom", "evict"]
+    exit_code: int = 0
+    container: str = ""
+
+
+def parse_pod_fault(text: str) -> PodFault | None:
+    """Parse a fault such as `evict`, `oom` or `crash:3@CONTAINER`. Return None if it is invalid."""
+    fault, _, container = text.partition("@")
+    if text == "evict":
+        return PodFault("evict")
+    if fault == "oom":
+        return PodFault("oom", 137, container)
+    kind, colon, code_text = fault.partition(":")
+    code = parse_exit_code(code_text) if colon else 1
+    return PodFault("crash", code, container) if kind == "crash" and code is not None else None
 
 
 def parse_seconds(text: str) -> float | None:
@@ -139,6 +170,7 @@ KNOWN_ANNOTATIONS: Mapping[str, Mapping[str, ValueRule]] = {
         ),
         EXIT_CODE: ValueRule(lambda text: parse_exit_code(text) is not None, "not an exit code between 0 and 255"),
         READY_AFTER_SECONDS: _SECONDS,
+        FAULT: ValueRule(lambda text: parse_pod_fault(text) is not None, f"not one of {POD_FAULT_SYNTAX}"),
         LOG: ValueRule(lambda text: True, "not a string"),
         **_USAGE_RULES,
     },

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase
 from typing import NamedTuple
@@ -43,6 +44,7 @@ PLURAL = "containerbehaviors"
 OOM_KILLED = "OOMKilled"
 
 _IMPLIED_EXIT_CODES = {OOM_KILLED: 137, "Error": 1}
+_USER_PATTERN = r"(\d{1,9}|[A-Za-z_][\w.-]*)(:[\w.-]+)?"
 _SECONDS_BEFORE_EXIT = 1.0  # duration of a run that sets only how it exits
 
 
@@ -87,6 +89,7 @@ class ContainerBehavior(NamedTuple):
     stop_after: float | None
     probes: Mapping[str, bool]
     exec: tuple[ExecAnswer, ...]
+    user: int | str | None
 
     def matches(self, pod: JsonObject, container: JsonObject) -> bool:
         """Return whether the behavior selects a container of a pod."""
@@ -125,7 +128,16 @@ def parse_container_behavior(obj: JsonObject) -> ContainerBehavior:
         stop_after=_parse_optional_duration(spec.get("stopAfter")),
         probes={kind: result for kind, result in (spec.get("probes") or {}).items() if result is not None},
         exec=tuple(_parse_exec_answer(answer or {}) for answer in spec.get("exec") or ()),
+        user=_parse_user(spec.get("user")),
     )
+
+
+def _parse_user(value: str | int | None) -> int | str | None:
+    """Return the ID or name in a value such as `1000`, `"1000:1000"` or `"app"`, as in a Dockerfile's USER."""
+    if value is None:
+        return None
+    user = str(value).partition(":")[0]
+    return int(user) if user.isdecimal() else user
 
 
 def _parse_optional_duration(value: str | int | None) -> float | None:
@@ -183,6 +195,8 @@ def validate_spec(spec: JsonObject) -> Iterator[FieldError]:
     for index, run in enumerate(spec.get("runs") or ()):
         yield from _validate_duration(f"spec.runs[{index}].duration", (run or {}).get("duration"))
         yield from _validate_exit_code(f"spec.runs[{index}].exitCode", (run or {}).get("exitCode"))
+    if spec.get("user") is not None and not re.fullmatch(_USER_PATTERN, str(spec["user"]), re.ASCII):
+        yield invalid_value("spec.user", spec["user"], "must be a user ID or name, such as 0, 1000 or nginx")
     yield from _validate_duration("spec.readyAfter", spec.get("readyAfter"))
     yield from _validate_duration("spec.stopAfter", spec.get("stopAfter"))
     for index, answer in enumerate(spec.get("exec") or ()):
@@ -248,6 +262,11 @@ def build_definitions() -> dict[str, JsonObject]:
         {
             "match": describe_sim_ref("ContainerMatch", "The containers to match. Defaults to every container."),
             "imagePull": describe_sim_ref("ContainerImagePull", "How the image is pulled."),
+            "user": describe_ref(
+                "io.k8s.apimachinery.pkg.util.intstr.IntOrString",
+                "The ID or name of the user that the image runs as. With runAsNonRoot and no runAsUser, the container "
+                "does not start if this is 0 or a name.",
+            ),
             "runs": describe_sim_ref_array(
                 "ContainerRun",
                 "One entry per attempt; the last one repeats. For a Job's pod, earlier failed pods count as attempts.",

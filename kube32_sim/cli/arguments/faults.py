@@ -9,17 +9,45 @@ def add_parser(commands: Commands) -> None:
     parser = add_command(
         commands,
         "faults",
-        "Inject node failures and API errors",
+        "Inject pod failures, node failures and API errors",
         usage="ACTION [OPTION]...",
         examples={
+            "Kill a container as if it had run out of memory": "pod web oom",
             "Disconnect a node": "node esp32-node-01 partitioned",
             "Inject the API errors defined in a file": "set flaky.yaml",
             "Stop injecting API errors": "clear",
         },
     )
     actions = add_action_subparsers(parser)
+    _add_pod_fault_action(actions)
     _add_node_fault_action(actions)
     _add_api_fault_actions(actions)
+
+
+def _add_pod_fault_action(actions: Commands) -> None:
+    pod = add_action(
+        actions,
+        "pod",
+        "Kill a container or evict a pod, once",
+        usage="POD FAULT [OPTION]...",
+        examples={"Make a container exit with code 3": "web crash:3 -c proxy", "Evict a pod": "web evict"},
+    )
+    pod.add_argument("pod", metavar="POD", help="Name of a pod.")
+    pod.add_argument(
+        "fault",
+        metavar="FAULT",
+        help="One of crash[:CODE] (exits with 1 by default), oom, or evict (as under memory pressure).",
+    )
+    pod.add_argument(
+        "-c", "--container", default="", metavar="NAME", help="Container to kill. Defaults to the first, as in kubectl."
+    )
+    pod.add_argument(
+        "-n",
+        "--namespace",
+        default="",
+        metavar="NAME",
+        help="Namespace of the pod. (default: from the kubeconfig, or default)",
+    )
 
 
 def _add_node_fault_action(actions: Commands) -> None:
@@ -38,8 +66,8 @@ def _add_node_fault_action(actions: Commands) -> None:
     node.add_argument(
         "fault",
         metavar="FAULT",
-        help="One of partitioned, stopped, brownout[:INTERVAL] (periodic resets), slow[:DELAY], or none to clear "
-        "the fault.",
+        help="One of partitioned, stopped, brownout[:INTERVAL] (periodic resets), slow[:DELAY], memory-pressure, "
+        "disk-pressure, shutdown, or none to clear the fault.",
     )
 
 

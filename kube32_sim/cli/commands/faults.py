@@ -1,4 +1,4 @@
-"""Implement `kube32-sim faults`, which injects node failures and API errors (docs/how-to/faults.md)."""
+"""Implement `kube32-sim faults`, which injects pod, node and API faults (docs/how-to/faults.md)."""
 
 from __future__ import annotations
 
@@ -12,11 +12,12 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.special_files import read_with_timeout
 from kube32_sim.apimachinery.util.terminal import format_table, pluralize
 from kube32_sim.apis.sim import API_VERSION, GROUP
-from kube32_sim.apis.sim.annotations import FAULT, FAULT_SYNTAX, parse_fault
+from kube32_sim.apis.sim.annotations import FAULT_SYNTAX, POD_FAULT_SYNTAX, parse_fault, parse_pod_fault
 from kube32_sim.cli.commands.output import format_document, write_stdout
 from kube32_sim.cli.commands.requests import call_server
 from kube32_sim.client import FAULT_SCENARIOS, NODES, Client
-from kube32_sim.client.kubeconfig import find_access
+from kube32_sim.client.kubeconfig import Access, find_access
+from kube32_sim.features.faults.inject import FaultError, inject_node_fault, inject_pod_fault
 from kube32_sim.options import CommandError, OptionError
 
 NAME = "cluster"
@@ -29,9 +30,16 @@ ClientCall = Callable[[Client], Coroutine[None, None, str]]
 def run(parsed: argparse.Namespace) -> int:
     """Run the selected action and return the exit code."""
     call = _ACTIONS[parsed.action](parsed)
-    access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
-    write_stdout(call_server(access, call, lambda error: _explain_error(access.server, error)))
+    access = _find_access(parsed)
+    try:
+        write_stdout(call_server(access, call, lambda error: _explain_error(access.server, error)))
+    except FaultError as error:
+        raise CommandError(str(error)) from error
     return 0
+
+
+def _find_access(parsed: argparse.Namespace) -> Access:
+    return find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
 
 
 def _explain_error(server: str, error: ApiError) -> str:
@@ -45,7 +53,6 @@ def _build_node_fault_call(parsed: argparse.Namespace) -> ClientCall:
     names = list(dict.fromkeys(parsed.nodes))
     if fault != NONE and parse_fault(fault) is None:
         raise OptionError(f'invalid value "{fault}" for FAULT: must be one of {NONE}, {FAULT_SYNTAX}')
-    annotations = {FAULT: None if fault == NONE else fault}
 
     async def call(client: Client) -> str:
         await client.list(FAULT_SCENARIOS)  # fails on a real cluster, whose nodes would ignore the annotation
@@ -53,9 +60,23 @@ def _build_node_fault_call(parsed: argparse.Namespace) -> ClientCall:
         missing = [name for name in names if name not in existing]
         if missing:
             raise CommandError(f"node not found: {', '.join(missing)}; nothing was changed")
-        for name in names:
-            await client.patch(NODES, "", name, {"metadata": {"annotations": annotations}})
+        await inject_node_fault(client, names, None if fault == NONE else fault)
         return "".join(f"node/{name} {'healed' if fault == NONE else fault}\n" for name in names)
+
+    return call
+
+
+def _build_pod_fault_call(parsed: argparse.Namespace) -> ClientCall:
+    fault = parsed.fault
+    name = parsed.pod.removeprefix("pod/")
+    if parse_pod_fault(fault) is None:
+        raise OptionError(f'invalid value "{fault}" for FAULT: must be one of {POD_FAULT_SYNTAX}')
+    namespace = parsed.namespace or _find_access(parsed).namespace or "default"
+
+    async def call(client: Client) -> str:
+        await client.list(FAULT_SCENARIOS)  # fails on a real cluster, whose kubelets would ignore the annotation
+        container = await inject_pod_fault(client, namespace, name, fault, parsed.container)
+        return f"pod/{name} {fault}" + (f" in container {container}\n" if container else "\n")
 
     return call
 
@@ -119,6 +140,7 @@ def _build_clear_scenario_call(parsed: argparse.Namespace) -> ClientCall:
 
 
 _ACTIONS = {
+    "pod": _build_pod_fault_call,
     "node": _build_node_fault_call,
     "set": _build_set_scenario_call,
     "show": _build_show_scenario_call,

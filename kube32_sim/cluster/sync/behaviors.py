@@ -50,6 +50,7 @@ class BehaviorFields(Run, total=False):
     labels: str
     pull_duration: Duration
     pull_error: str
+    user: int | str
     runs: Sequence[Run]
     ready_after: Duration
     stop_after: Duration

@@ -14,7 +14,6 @@ from typing import Any, Unpack
 import orjson
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.paths import RequestInfo
 from kube32_sim.apimachinery.resources import ResourceType
@@ -23,13 +22,13 @@ from kube32_sim.apimachinery.serializer import field_validation
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import to_seconds
 from kube32_sim.apis import sim
-from kube32_sim.apis.sim.annotations import FAULT, FAULT_SYNTAX, parse_fault
+from kube32_sim.apis.core.pod.state import get_default_container
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguration
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry import logs
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.client import CONTAINER_BEHAVIORS, EVENTS, NODES
+from kube32_sim.client import CONTAINER_BEHAVIORS, EVENTS
 from kube32_sim.client.manifests import Manifests, load_objects
 from kube32_sim.client.references import (
     DEFAULT_NAMESPACE,
@@ -48,6 +47,7 @@ from kube32_sim.cluster.sync.wait import (
     get_event_time,
     poll_real_time,
 )
+from kube32_sim.features.faults.inject import inject_node_fault, inject_pod_fault
 from kube32_sim.features.faults.named import build_rule
 from kube32_sim.features.request_log import ClientRequest
 from kube32_sim.features.strict import surface
@@ -57,7 +57,6 @@ Objects = list[JsonObject]
 ClientRequests = list[ClientRequest]
 VERBS = ("get", "list", "watch", "create", "update", "patch", "delete", "deletecollection")
 FIELD_MANAGER = "kube32-test"
-DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
 
 log = logging.getLogger("kube32_sim")
 
@@ -315,28 +314,48 @@ class ClusterOperations:
         """Forget the requests that clients have sent so far."""
         self.cluster.log_requests().clear()
 
-    async def fault(self, node: str, fault: str = "stopped") -> None:
-        """Inject a fault into a node.
+    async def fault(
+        self, target: str, fault: str = "stopped", *, container: str = "", namespace: str = DEFAULT_NAMESPACE
+    ) -> None:
+        """Inject a fault into a node until `heal` is called, or into a pod once.
 
         Args:
-            node: The name of the node.
-            fault: `stopped` (powered off), `partitioned` (running but unreachable), `brownout` (resets repeatedly) or
-                `slow` (responds late). `slow:2s` sets the delay, and `brownout:30s` sets the reset interval.
+            target: The name of a node, or a pod such as `pod/web`.
+            fault: For a node, `stopped` (powered off), `partitioned` (running but unreachable), `brownout` (resets
+                repeatedly), `slow` (responds late), `memory-pressure`, `disk-pressure` or `shutdown`. `slow:2s` sets
+                the delay, and `brownout:30s` sets the reset interval. For a pod, `crash`, `crash:CODE`, `oom` or
+                `evict`.
+            container: The container for `crash` and `oom`. Defaults to the pod's default container, as in kubectl.
+            namespace: The pod's namespace.
+
+        Raises:
+            ValueError: The fault is invalid or does not apply, such as `oom` for a pod that is not running.
         """
-        if not isinstance(fault, str) or parse_fault(fault) is None:
-            raise ValueError(f"invalid fault {fault!r}: must be one of {FAULT_SYNTAX}")
-        await self._set_fault(node, fault)
+        if not isinstance(fault, str):
+            raise ValueError(f"invalid fault {fault!r}: must be a string, such as 'stopped' or 'oom'")
+        await self._set_fault(target, fault, container, namespace)
 
     async def heal(self, node: str) -> None:
         """Remove the injected fault from a node."""
         await self._set_fault(node, None)
 
-    async def _set_fault(self, node: str, fault: str | None) -> None:
-        if not isinstance(node, str):
-            raise TypeError(f'node must be the name of a node, such as "esp32-node-02", not {type(node).__name__}')
+    async def _set_fault(
+        self, target: str, fault: str | None, container: str = "", namespace: str = DEFAULT_NAMESPACE
+    ) -> None:
+        if not isinstance(target, str):
+            raise TypeError(f'node must be the name of a node, such as "esp32-node-02", not {type(target).__name__}')
         await self._wait_until_idle()
         client = self.cluster.client.with_identity(FIELD_MANAGER)  # Not strict, so that a full store accepts faults.
-        await client.patch(NODES, "", node.removeprefix("node/"), {"metadata": {"annotations": {FAULT: fault}}})
+        reference = self._parse_reference(target if "/" in target else f"node/{target}", namespace)
+        kind = reference.resource_type.kind
+        if kind == "Pod" and fault is not None:
+            await inject_pod_fault(client, reference.namespace, reference.name, fault, container)
+        elif kind == "Node" and not container:
+            await inject_node_fault(client, [reference.name], fault)
+        elif fault is None:
+            raise ValueError(f"cannot heal {target}: only the faults of nodes last")
+        else:
+            raise ValueError(f"cannot inject {fault} into {target}: name a node, or a pod and optionally its container")
 
     async def api_fault(
         self,
@@ -425,8 +444,7 @@ class ClusterOperations:
         """
         is_pod_name = isinstance(reference, str) and "/" not in reference
         pod = await self._find_pod(f"pod/{reference}" if is_pod_name else reference, namespace)
-        default = get_annotations(pod).get(DEFAULT_CONTAINER) or pod["spec"]["containers"][0]["name"]
-        options = LogOptions(container or default, previous)
+        options = LogOptions(container or get_default_container(pod), previous)
         registry = self.cluster.registry
         request = WriteRequest(find_type(registry.table, "pods"), namespace, pod["metadata"]["name"])
         contents = logs.read(registry, request, options)

@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.group_resources import EVENTS, LEASES, NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apis.core.node_state import has_simulated_kubelet
+from kube32_sim.apis.core.node_state import find_fault_obstacle, has_simulated_kubelet
 from kube32_sim.apis.sim.annotations import FAULT, get_node_fault, parse_fault
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext, read_body
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
@@ -27,7 +27,7 @@ SenderFinder = Callable[[Store, RequestContext], Awaitable[str]]
 
 
 class UnsupportedFaultHook(KindHook):
-    """Hook that rejects the faults that only a simulated kubelet can carry out."""
+    """Hook that rejects the faults that a node's kubelet cannot carry out."""
 
     def applies_to(self, resource_type: ResourceType) -> bool:
         return resource_type.group_resource == NODES
@@ -37,8 +37,7 @@ class UnsupportedFaultHook(KindHook):
         if not text or write.old is None or text == get_annotations(write.old).get(FAULT):
             return
         fault = parse_fault(text)
-        if fault is not None and not fault.silences_node and not has_simulated_kubelet(write.obj):
-            reason = "the simulator does not run this node's kubelet, so only stopped and partitioned are supported"
+        if fault is not None and (reason := find_fault_obstacle(write.obj, fault)):
             cause = errors.invalid_value(f"metadata.annotations[{FAULT}]", text, reason)
             raise errors.invalid("", "Node", write.request.name, [cause])
 

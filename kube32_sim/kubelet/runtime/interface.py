@@ -68,6 +68,9 @@ class RuntimeView(Protocol):
     def get_image_pull(self, name: str) -> ImagePull | None:
         """Return how a container's image is pulled, or None if it is present on the node."""
 
+    def get_image_user(self, name: str) -> int | str | None:
+        """Return the ID or name of the user that a container's image runs as, or None if it is unknown."""
+
     def derive_container_id(self, name: str, restart_count: int) -> str:
         """Return the ID for an attempt that starts now."""
 

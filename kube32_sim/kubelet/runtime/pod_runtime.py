@@ -33,6 +33,7 @@ from kube32_sim.kubelet.runtime.interface import (
     iter_containers,
 )
 from kube32_sim.kubelet.runtime.job_attempts import count_earlier_failures
+from kube32_sim.kubelet.runtime.stock_images import find_stock_image
 from kube32_sim.storage.logs import LogStore, Stream
 
 if TYPE_CHECKING:
@@ -161,6 +162,13 @@ class PodRuntime:
     def get_image_pull(self, name: str) -> ImagePull | None:
         behavior = self._find_behavior(name)
         return None if behavior is None else behavior.image_pull
+
+    def get_image_user(self, name: str) -> int | str | None:
+        behavior = self._find_behavior(name)
+        if behavior is not None and behavior.user is not None:
+            return behavior.user
+        stock = find_stock_image(self.get_container_spec(name).get("image", ""))
+        return None if stock is None else stock.user
 
     def derive_container_id(self, name: str, restart_count: int) -> str:
         behavior = self._find_behavior(name)

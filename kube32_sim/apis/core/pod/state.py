@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from kube32_sim.apimachinery.types import JsonObject
 
+SYSTEM_CRITICAL_PRIORITY = 2_000_000_000
 SCHEDULER_NAMES = frozenset(("", "default-scheduler"))
 """Values of `spec.schedulerName` that the built-in scheduler handles."""
 
@@ -36,6 +37,18 @@ def list_running_containers(pod: JsonObject) -> list[str]:
     fields = ("containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses")
     entries = (entry for field in fields for entry in status.get(field) or ())
     return [entry.get("name", "") for entry in entries if "running" in (entry.get("state") or ())]
+
+
+def get_default_container(pod: JsonObject) -> str:
+    """Return the name of the container that kubectl selects if none is given."""
+    default = (pod["metadata"].get("annotations") or {}).get("kubectl.kubernetes.io/default-container")
+    return str(default or pod["spec"]["containers"][0]["name"])
+
+
+def is_critical(pod: JsonObject) -> bool:
+    """Return whether a kubelet never evicts a pod, because it is static or has a system priority."""
+    is_mirror = "kubernetes.io/config.mirror" in (pod["metadata"].get("annotations") or ())
+    return is_mirror or (pod["spec"].get("priority") or 0) >= SYSTEM_CRITICAL_PRIORITY
 
 
 def is_active(pod: JsonObject) -> bool:

@@ -1,0 +1,290 @@
+"""Pod faults, node pressure, graceful shutdown, storage limits and `runAsNonRoot`."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from typing import Any
+
+import pytest
+
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.client import NODES, PODS, Resource
+from tests.support import objects
+from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
+
+NODE = "linux-0"
+CRITICAL = {"priorityClassName": "system-node-critical"}
+SCRATCH = {"volumeMounts": [{"name": "scratch", "mountPath": "/scratch"}]}
+
+
+@pytest.fixture
+async def pods() -> AsyncIterator[PodCluster]:
+    async with running_pod_cluster() as cluster:
+        yield cluster
+
+
+def with_memory(request: str = "64Mi") -> JsonObject:
+    return container(resources={"requests": {"memory": request}})
+
+
+def running(script: str, name: str = "main", **fields: Any) -> JsonObject:
+    return container(name, image="busybox", command=["sh", "-c", script], **fields)
+
+
+async def get_node_condition(pods: PodCluster, kind: str) -> tuple[str, str]:
+    conditions = (await pods.client.get(NODES, "", NODE))["status"]["conditions"]
+    return next((item["status"], item["reason"]) for item in conditions if item["type"] == kind)
+
+
+async def list_failed(pods: PodCluster) -> set[str]:
+    failed = await pods.client.list(PODS, "default", field_selector="status.phase=Failed")
+    return {pod["metadata"]["name"] for pod in failed.items}
+
+
+@pytest.mark.parametrize(("fault", "state"), [("crash", "Error:1"), ("crash:7", "Error:7"), ("oom", "OOMKilled:137")])
+async def test_container_is_killed_once(pods: PodCluster, fault: str, state: str) -> None:
+    await pods.create(running("echo up; sleep 9999"))
+    await pods.advance(5)
+    await pods.fault("pod/p", fault)
+    await pods.advance(600)
+    assert pods.list_statuses()[2:] == [f"Running {state}", "Running Running(1) Ready"]
+    assert (await pods.get_container())["lastState"]["terminated"]["finishedAt"] == "2026-01-01T00:00:05Z"
+    assert await pods.read_log(previous=True) == "up\n"
+    assert not pods.revisions[-1]["metadata"].get("annotations")
+    await pods.fault("pod/p", fault)
+    assert (await pods.get_container())["restartCount"] == 2
+
+
+async def test_fault_kills_only_the_selected_container(pods: PodCluster) -> None:
+    await pods.create(container(), container("proxy"), restartPolicy="Never")
+    await pods.fault("pod/p", "oom", container="proxy")
+    assert pods.list_statuses()[-1] == "Running Running OOMKilled:137"
+
+
+@pytest.mark.parametrize(("fault", "state"), [("crash", "Error:1"), ("oom", "OOMKilled:137")])
+async def test_container_on_a_board_is_killed(fault: str, state: str) -> None:
+    async with running_pod_cluster("kube32") as pods:
+        await pods.create(restartPolicy="Never")
+        await pods.fault("pod/p", fault)
+        assert pods.list_statuses() == ["Running Running Ready", f"Failed {state}"]
+
+
+@pytest.mark.parametrize(
+    ("target", "fault"), [("pod/p", "evict"), *(("esp32-node-01", kind) for kind in ("memory-pressure", "shutdown"))]
+)
+async def test_boards_refuse_the_other_faults(target: str, fault: str) -> None:
+    async with running_pod_cluster("kube32") as pods:
+        await pods.create()
+        revision = pods.cluster.store.revision
+        with pytest.raises(ValueError, match=r"cannot inject .* is a board"):
+            await pods.fault(target, fault)
+        assert pods.cluster.store.revision == revision
+
+
+@pytest.mark.parametrize(
+    ("spec", "fault", "selected", "problem"),
+    [
+        ({"nodeSelector": {"a": "b"}}, "evict", "", "it has not been scheduled"),
+        ({"nodeName": "gone"}, "oom", "", "its node gone does not exist"),
+        ({"containers": [container(image="Bad")]}, "oom", "", 'container "main" is not running'),
+        ({"containers": [running("true")], "restartPolicy": "Never"}, "crash", "", "its phase is Succeeded"),
+        ({}, "crash", "other", 'it has no container "other"; choose one of: main'),
+        ({}, "evict", "main", "evict applies to a whole pod"),
+        ({}, "crash:256", "", "must be one of crash, crash:CODE"),
+        ({}, "stopped", "", "must be one of crash, crash:CODE"),
+        (CRITICAL, "evict", "", "never evicts a pod with a critical priority"),
+    ],
+)
+async def test_fault_that_does_not_apply_changes_nothing(
+    pods: PodCluster, spec: JsonObject, fault: str, selected: str, problem: str
+) -> None:
+    await pods.create(**spec)
+    revision = pods.cluster.store.revision
+    with pytest.raises(ValueError, match=problem):
+        await pods.fault("pod/p", fault, container=selected)
+    assert pods.cluster.store.revision == revision
+
+
+async def test_pod_on_a_stopped_node_cannot_crash(pods: PodCluster) -> None:
+    await pods.create()
+    await pods.fault(NODE, "stopped")
+    with pytest.raises(ValueError, match="its node linux-0 is stopped"):
+        await pods.fault("pod/p", "crash")
+
+
+async def test_evicted_pod_gets_two_seconds_and_loses_its_log(pods: PodCluster) -> None:
+    await pods.set_behavior(stopAfter="forever", runs=[{"log": "working\n"}])
+    await pods.create(with_memory(), metadata={"annotations": {"sim.kube32.io/memory-usage": "1Gi"}})
+    await pods.fault("pod/p", "evict")
+    await pods.advance(1.9)
+    assert await pods.get_condition("DisruptionTarget") == {}
+    await pods.advance(0.1)
+    assert pods.list_statuses()[1:] == ["Running Running Ready", "Failed/Evicted Error:137"]
+    message = (
+        "The node was low on resource: memory. Threshold quantity: 100Mi, available: 50Mi. "
+        "Container main was using 1Gi, request is 64Mi, has larger consumption of memory. "
+    )
+    assert (await pods.get_status())["message"] == message
+    condition = await pods.get_condition("DisruptionTarget")
+    assert (condition["status"], condition["reason"], condition["message"]) == ("True", "TerminationByKubelet", message)
+    assert list(await pods.count_events())[-2:] == [f"Evicted: {message}", "Killing: Stopping container main"]
+    container_id = (await pods.get_container())["containerID"]
+    assert await pods.read_log() == f"unable to retrieve container logs for {container_id}"
+
+
+async def test_pod_can_be_evicted_before_its_containers_start() -> None:
+    async with running_pod_cluster(pod_start_latency=5) as pods:
+        await pods.create()
+        await pods.fault("pod/p", "evict")
+        await pods.advance(10)
+        assert pods.list_statuses() == ["Pending ContainerCreating", "Failed/Evicted ContainerStatusUnknown:137"]
+
+
+async def test_memory_pressure_evicts_one_pod_at_a_time_in_order_of_rank(pods: PodCluster) -> None:
+    priority_class = {"metadata": {"name": "high"}, "value": 1000}
+    await pods.client.create(Resource("scheduling.k8s.io", "v1", "priorityclasses"), "", priority_class)
+    await pods.create(with_memory(), name="a-within-request")
+    await pods.create(name="b-important", priorityClassName="high")
+    await pods.create(name="c-best-effort")
+    await pods.create(with_memory(), name="d-greedy", metadata={"annotations": {"sim.kube32.io/memory-usage": "1Gi"}})
+    await pods.create(name="critical", **CRITICAL)
+    await pods.fault(NODE, "memory-pressure")
+    assert await get_node_condition(pods, "MemoryPressure") == ("True", "KubeletHasInsufficientMemory")
+    order: list[str] = []
+    for _ in range(5):
+        order += await list_failed(pods) - set(order)
+        await pods.advance(10)
+    assert order == ["d-greedy", "c-best-effort", "b-important", "a-within-request"]
+
+
+@pytest.mark.parametrize(
+    ("fault", "condition", "rejected"),
+    [("memory-pressure", "MemoryPressure", {"p"}), ("disk-pressure", "DiskPressure", {"p", "burstable", "tolerant"})],
+)
+async def test_node_under_pressure_is_tainted_and_rejects_pods(
+    pods: PodCluster, fault: str, condition: str, rejected: set[str]
+) -> None:
+    await pods.create(name="victim")
+    await pods.fault(NODE, fault)
+    taints = (await pods.client.get(NODES, "", NODE))["spec"]["taints"]
+    assert [taint["key"] for taint in taints] == [f"node.kubernetes.io/{fault}"]
+    await pods.create(nodeName=NODE)
+    await pods.create(with_memory(), name="burstable", nodeName=NODE)
+    await pods.create(name="tolerant", nodeName=NODE, tolerations=[{"operator": "Exists"}])
+    await pods.create(name="critical", nodeName=NODE, **CRITICAL)
+    assert await list_failed(pods) == {"victim", *rejected}
+    status = await pods.get_status()
+    assert status["reason"] == "Evicted"
+    assert status["message"] == f"Pod was rejected: The node had condition: [{condition}]. "
+    await pods.heal(NODE)
+    await pods.advance(60)
+    assert (await get_node_condition(pods, condition))[0] == "False"
+    assert await list_failed(pods) == {"victim", *rejected}
+
+
+@pytest.mark.parametrize("fault", ["memory-pressure", "disk-pressure", "shutdown"])
+async def test_deployment_moves_to_a_healthy_node(fault: str) -> None:
+    async with running_pod_cluster(nodes="linux=2") as pods:
+        await pods.client.create(
+            Resource("apps", "v1", "deployments"), "default", objects.deployment("web", replicas=2)
+        )
+        await pods.cluster.settle()
+        await pods.fault(NODE, fault)
+        await pods.advance(120)
+        running_pods = await pods.client.list(PODS, "default", field_selector="status.phase=Running")
+        assert [pod["spec"]["nodeName"] for pod in running_pods.items] == ["linux-1", "linux-1"]
+        assert len(await list_failed(pods)) <= 2
+
+
+async def test_shutdown_stops_regular_pods_then_critical_ones_and_powers_off(pods: PodCluster) -> None:
+    await pods.set_behavior(stopAfter="forever")
+    await pods.create()
+    await pods.create(name="critical", **CRITICAL)
+    await pods.fault(NODE, "shutdown")
+    assert await get_node_condition(pods, "Ready") == ("False", "KubeletNotReady")
+    await pods.create(name="late", nodeName=NODE)
+    assert (await pods.get_status("late"))["reason"] == "NodeShutdown"
+    await pods.advance(120)
+    status = await pods.get_status()
+    assert (status["phase"], status["reason"]) == ("Failed", "Terminated")
+    assert status["message"] == "Pod was terminated in response to imminent node shutdown."
+    assert (await pods.get_condition("DisruptionTarget"))["reason"] == "TerminationByKubelet"
+    ends = [(await pods.get_container(name=name))["state"]["terminated"]["finishedAt"] for name in ("p", "critical")]
+    assert ends == ["2026-01-01T00:00:20Z", "2026-01-01T00:00:30Z"]
+    assert (await get_node_condition(pods, "Ready"))[0] == "Unknown"
+    await pods.heal(NODE)
+    assert (await get_node_condition(pods, "Ready"))[0] == "True"
+
+
+def scratch(**empty_dir: str) -> list[JsonObject]:
+    return [{"name": "scratch", "emptyDir": empty_dir}]
+
+
+async def test_pod_is_evicted_at_the_next_check_after_exceeding_a_size_limit(pods: PodCluster) -> None:
+    """Field case 33."""
+    script = "dd if=/dev/zero of=/scratch/out bs=1M count=3; sleep 30"
+    await pods.create(running(script, **SCRATCH), volumes=scratch(sizeLimit="1Mi"), restartPolicy="Never")
+    await pods.advance(9)
+    assert pods.list_statuses()[-1] == "Running Running Ready"
+    await pods.advance(3)
+    status = await pods.get_status()
+    message = 'Usage of EmptyDir volume "scratch" exceeds the limit "1Mi". '
+    assert (status["phase"], status["reason"], status["message"]) == ("Failed", "Evicted", message)
+    assert f"Evicted: {message}" in await pods.count_events()
+    assert await pods.get_condition("DisruptionTarget") == {}
+
+
+@pytest.mark.parametrize("script", ["count=1; sleep 30", "count=3; sleep 5; rm /scratch/out; sleep 30", "count=3"])
+async def test_pod_that_is_within_its_limit_at_each_check_succeeds(pods: PodCluster, script: str) -> None:
+    writer = running(f"dd if=/dev/zero of=/scratch/out bs=1M {script}", **SCRATCH)
+    await pods.create(writer, volumes=scratch(sizeLimit="1Mi"), restartPolicy="Never")
+    await pods.advance(60)
+    assert (await pods.get_status())["phase"] == "Succeeded"
+
+
+@pytest.mark.parametrize(
+    ("path", "other_limit", "message"),
+    [
+        ("/scratch/out", "1Mi", "Pod ephemeral local storage usage exceeds the total limit of containers 2Mi. "),
+        ("/tmp/out", "1Gi", 'Container main exceeded its local ephemeral storage limit "1Mi". '),
+    ],
+)
+async def test_pod_is_evicted_for_ephemeral_storage(
+    pods: PodCluster, path: str, other_limit: str, message: str
+) -> None:
+    script = f"sleep 25; dd if=/dev/zero of={path} bs=1M count=3; sleep 600"
+    writer = running(script, resources={"limits": {"ephemeral-storage": "1Mi"}}, **SCRATCH)
+    other = container("other", resources={"limits": {"ephemeral-storage": other_limit}})
+    await pods.create(writer, other, volumes=scratch())
+    await pods.advance(32)
+    assert (await pods.get_status())["message"] == message
+
+
+@pytest.mark.parametrize(
+    ("image", "user", "run_as", "problem"),
+    [
+        ("app", 0, None, "image will run as root"),
+        ("app", "0:0", None, "image will run as root"),
+        ("busybox", None, None, "image will run as root"),
+        ("app", "nginx", None, "image has non-numeric user (nginx), cannot verify user is non-root"),
+        ("app", "nginx", 1000, ""),
+        ("busybox", "1000", None, ""),
+        ("app", None, None, ""),
+    ],
+)
+async def test_run_as_non_root_checks_the_user_of_the_image(
+    pods: PodCluster, image: str, user: int | str | None, run_as: int | None, problem: str
+) -> None:
+    await pods.set_behavior(user=user, runs=[{"duration": "forever"}])
+    await pods.create(container(image=image), securityContext={"runAsNonRoot": True, "runAsUser": run_as})
+    assert await pods.get_state() == ("CreateContainerConfigError" if problem else "Running")
+    if problem:
+        message = (await pods.get_container())["state"]["waiting"]["message"]
+        assert message.startswith(f'container has runAsNonRoot and {problem} (pod: "p_default(')
+
+
+@pytest.mark.parametrize("user", [-1, "", "two words"])
+async def test_invalid_user_is_rejected(pods: PodCluster, user: int | str) -> None:
+    with pytest.raises(ApiError, match=r"spec\.user: .* must be a user ID or name"):
+        await pods.set_behavior(user=user)
