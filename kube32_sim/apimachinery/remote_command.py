@@ -51,6 +51,9 @@ class RemoteCommands(Protocol):
     async def prepare(self) -> None:
         """Start the kubelets if that was deferred, as it is in a fork."""
 
+    def find_attempt(self, pod: JsonObject, container: str) -> tuple[int, float] | None:
+        """Return the restart count and Unix start time of a container that is running, whatever its status says."""
+
     def check_supported(self, pod: JsonObject, container: str, action: str) -> None:
         """Raise ApiError if `action`, which is `exec` or `attach`, is not possible in a running container."""
 

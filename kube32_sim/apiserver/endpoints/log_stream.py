@@ -74,7 +74,7 @@ def watch_run(
             # With a durable store, events can be older than the pod that the caller has read.
             if stored.revision <= read_at:
                 continue
-            if kind == "DELETED" or logs.get_current_run(stored.get_object(), run.container) != run:
+            if kind == "DELETED" or logs.has_run_ended(stored.get_object(), run):
                 on_end()
 
     selection = Selection(namespace=context.info.namespace, name=context.info.name)

@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.paths import Query, parse_bool_param
 from kube32_sim.apimachinery.remote_command import KILLED_EXIT_CODE, RemoteCommandError, RemoteCommands
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apiserver.endpoints import websockets
 from kube32_sim.apiserver.endpoints.channels import ChannelConnection, StreamOptions
 from kube32_sim.apiserver.endpoints.log_stream import watch_run
@@ -83,6 +84,9 @@ class RemoteCommandHandler:
         container = logs.resolve_container(pod, context.info.name, (context.query.get("container") or ("",))[0])
         connections.check_node_assigned(self._registry, pod)
         run = logs.get_current_run(pod, container)
+        if run is None and (attempt := self._commands.find_attempt(pod, container)) is not None:
+            # The status does not show a container until its postStart hook has ended.
+            run = ContainerRun(pod["metadata"]["uid"], container, attempt[0], format_rfc3339(attempt[1]))
         connections.check_node_reachable(self._registry, pod["spec"]["nodeName"])
         if run is not None:
             self._commands.check_supported(pod, container, action)

@@ -158,6 +158,13 @@ def get_current_run(pod: JsonObject, container: str) -> ContainerRun | None:
     return ContainerRun(pod["metadata"]["uid"], container, status.get("restartCount", 0), running.get("startedAt", ""))
 
 
+def has_run_ended(pod: JsonObject, run: ContainerRun) -> bool:
+    """Return whether a pod's status no longer shows a run. One that it does not show yet has not ended."""
+    status = _get_container_status(pod, run.container)
+    is_starting = "waiting" in (status.get("state") or ()) and not status.get("lastState") and not is_finished(pod)
+    return not is_starting and get_current_run(pod, run.container) != run
+
+
 def resolve_container(pod: JsonObject, pod_name: str, requested: str) -> str:
     """Return the name of the container that a request targets.
 

@@ -45,6 +45,10 @@ class ContainerExecutor:
             await self.start_kubelets()
             self.start_kubelets = None
 
+    def find_attempt(self, pod: JsonObject, container: str) -> tuple[int, float] | None:
+        found = self._runtime.find_container(pod["metadata"]["uid"], container)
+        return (found.restart_count, found.started_at) if found is not None and found.running else None
+
     def check_supported(self, pod: JsonObject, container: str, action: str) -> None:
         if pod["metadata"]["uid"] not in self._runtime.pods:
             raise errors.not_implemented(

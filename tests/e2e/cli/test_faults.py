@@ -14,6 +14,7 @@ from kube32_sim.cli import main
 from tests.support.faults import SCENARIO, rule, scenario
 from tests.support.http import Http
 from tests.support.servers import Server, running_server
+from tests.support.waiting import until
 
 NODE = "/api/v1/nodes/esp32-node-0"
 
@@ -80,6 +81,27 @@ def test_board_command_sets_and_clears_node_faults(faults: Callable[..., Command
 def test_unknown_node_leaves_all_nodes_unchanged(faults: Callable[..., CommandResult], http: Http) -> None:
     code, _, stderr = faults("node", "esp32-node-01", "esp32-node-08", "stopped")
     assert (code, stderr) == (1, "kube32-sim: node not found: esp32-node-08; nothing was changed\n")
+    assert get_node_fault(http, 0) is None
+
+
+def test_pod_command_kills_a_container_of_a_running_pod(faults: Callable[..., CommandResult], http: Http) -> None:
+    pods = "/api/v1/namespaces/kube-public/pods"
+    spec = {"restartPolicy": "Never", "containers": [{"name": "main", "image": "app:1"}]}
+    http.request("POST", pods, {"metadata": {"name": "web"}, "spec": spec})
+    until(lambda: http.get(f"{pods}/web")["status"]["phase"] == "Running", "the phase Running")
+    code, _, stderr = faults("pod", "web", "evict", "-n", "kube-public")
+    assert (code, "cannot inject evict into pod web: its node esp32-node-0" in stderr) == (1, True)
+    output = "pod/web crash:3 in container main\n"
+    assert faults("pod", "web", "crash:3", "-c", "main", "-n", "kube-public") == (0, output, "")
+    until(lambda: http.get(f"{pods}/web")["status"]["phase"] == "Failed", "the phase Failed")
+    assert http.get(f"{pods}/web")["status"]["containerStatuses"][0]["state"]["terminated"]["exitCode"] == 3
+    error = "kube32-sim: cannot inject oom into pod web: it is not running: its phase is Failed\n"
+    assert faults("pod", "web", "oom", "-n", "kube-public") == (1, "", error)
+
+
+def test_boards_refuse_node_pressure(faults: Callable[..., CommandResult], http: Http) -> None:
+    code, _, stderr = faults("node", "esp32-node-01", "disk-pressure")
+    assert (code, "cannot inject disk-pressure into node esp32-node-01: it is a board" in stderr) == (1, True)
     assert get_node_fault(http, 0) is None
 
 
