@@ -60,7 +60,7 @@ async def start_pod(cluster: Cluster, name: str, **fields: Any) -> None:
     await cluster.settle()
     spec = {"containers": [container(**fields)], "restartPolicy": "Never"}
     await cluster.client.create(PODS, "default", pod(name, spec=spec))
-    await cluster.advance(0)
+    await cluster.advance(0.5)  # the start latency
 
 
 def build_path(*command: str, name: str = "p", **flags: Any) -> str:
@@ -265,6 +265,16 @@ async def test_invalid_request_is_rejected_before_the_upgrade(cluster, path, hea
 async def test_plain_request_must_upgrade(http) -> None:
     async with http.post(build_path("a")) as response:
         assert (response.status, (await response.json())["message"]) == (400, "Upgrade request required")
+
+
+async def test_exec_reaches_a_container_whose_post_start_hook_is_running(cluster, http) -> None:
+    await start_pod(cluster, "starting", lifecycle={"postStart": {"sleep": {"seconds": 20}}})
+    assert (await cluster.client.get(PODS, "default", "starting"))["status"]["phase"] == "Pending"
+    async with http.ws_connect(build_path("sleep", "30", name="starting"), protocols=[V4]) as socket:
+        await socket.receive_bytes()
+        await cluster.client.patch(PODS, "default", "starting", {"metadata": {"labels": {"a": "b"}}})
+        await cluster.advance(31)
+        assert (await read_output(socket)).exit_code == 0
 
 
 @pytest.mark.parametrize("upgrade", ["websocket", "SPDY/3.1"])
