@@ -143,7 +143,7 @@ class Kubelet:
         self._fault_since = 0.0
         self._resets = ResetSchedule()
         self._firmware = FirmwareUpdater(client, clock, self._recorder, self._node, self._reboot)
-        self._disruptions = NodeDisruptions(clock, self._node, self._pods)
+        self._disruptions = NodeDisruptions(clock, self._node, self._pods.list_active_pods)
         self._resuming = False
         self._resumed_heartbeats: LastHeartbeats | None = None
         self.registered = asyncio.Event()

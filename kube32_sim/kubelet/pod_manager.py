@@ -9,8 +9,6 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.core.pod.state import (
-    get_default_container,
-    is_critical,
     is_finished,
     is_terminating,
     list_running_containers,
@@ -18,15 +16,13 @@ from kube32_sim.apis.core.pod.state import (
 from kube32_sim.apis.sim.annotations import (
     FAULT,
     NO_FAULT,
-    PodFault,
     get_node_fault,
     parse_pod_fault,
     validate_sim_annotations,
 )
-from kube32_sim.apis.sim.container_behaviors import OOM_KILLED
 from kube32_sim.client import Client, WatchEvent
 from kube32_sim.client.runtime.recorder import EventRecorder
-from kube32_sim.kubelet import addresses, board_lifecycle, eviction, pod_lifecycle, resize
+from kube32_sim.kubelet import addresses, board_lifecycle, disruptions, eviction, pod_lifecycle, resize
 from kube32_sim.kubelet.admission import (
     FAILED_SANDBOX,
     RUNTIME_OVERHEAD,
@@ -44,7 +40,7 @@ from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.pod_entry import PodEntry
 from kube32_sim.kubelet.pod_reporter import PodReporter
 from kube32_sim.kubelet.pod_restore import restore_pod_state
-from kube32_sim.kubelet.pod_state import AdvanceResult, PodLifecycleEvent, PodState, Termination, create_pod_state
+from kube32_sim.kubelet.pod_state import AdvanceResult, PodState, create_pod_state
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.runtime.pod_runtime import NodeHandle, PodRuntime
 from kube32_sim.kubelet.volume_manager import check_attached, check_mounts, list_attachable_volumes
@@ -132,15 +128,6 @@ class PodManager:
     def list_active_pods(self) -> list[PodEntry]:
         """Return the admitted pods that have not ended."""
         return [entry for entry in self._entries.values() if entry.state is not None and not entry.state.is_terminal]
-
-    def terminate(self, entry: PodEntry, termination: Termination) -> None:
-        """Make the next sync end a pod on a Linux node, unless the kubelet is ending it already."""
-        if entry.state is None or entry.state.is_terminal or entry.state.termination is not None:
-            return
-        entry.state = entry.state._replace(termination=termination)
-        entry.due = 0.0
-        if termination.reason == eviction.EVICTED:
-            entry.pending_events.append(PodLifecycleEvent("Warning", termination.reason, termination.message))
 
     def replace_all(self, pods: list[JsonObject]) -> None:
         """Replace the tracked pods with the result of a list request."""
@@ -367,41 +354,16 @@ class PodManager:
             if not self._is_tracked(entry) or entry.state is None:
                 return
             now = self._clock.now()
-            self._inject(entry, self._advance(entry, entry.state, now).state, fault, node or {}, now)
+            disruptions.carry_out_pod_fault(entry, self._advance(entry, entry.state, now).state, fault, node or {}, now)
         if entry.resize_due and entry.grant is not None:
             self._apply(entry, self._resize(entry, entry.state, node or {}, now))
         result = self._advance(entry, entry.state, now)
         entry.requeue(result.requeue_at)
-        if not self._on_board:
-            self._enforce_storage_limits(entry, result.state, now)
+        disruptions.enforce_storage_limits(entry, result.state, now)
         if defer_writes:
             entry.checkpoints = ()  # As upstream, only the latest status is kept.
         else:
             await self._publish(entry, result)
-
-    def _inject(self, entry: PodEntry, state: PodState, fault: PodFault, node: JsonObject, now: float) -> None:
-        if fault.kind != "evict":
-            name = fault.container or get_default_container(entry.pod)
-            reason = OOM_KILLED if fault.kind == "oom" else ""
-            entry.state = pod_lifecycle.kill_container(state, name, fault.exit_code, reason)
-        elif not self._on_board and not is_critical(entry.pod):
-            self.terminate(entry, eviction.build_pressure_eviction(entry.pod, "memory", node, now))
-
-    def _enforce_storage_limits(self, entry: PodEntry, state: PodState, now: float) -> None:
-        """Evict a pod that exceeds a limit at one of the periodic checks. Only such a pod needs a timer for them."""
-        if state.is_terminal or state.termination is not None:
-            return
-        termination = eviction.check_storage_limits(entry.pod, entry.runtime.get_disk_usage, now)
-        if termination is None:
-            entry.storage_check_at = None
-            return
-        if entry.storage_check_at is None:
-            entry.storage_check_at = (
-                now + eviction.MONITORING_INTERVAL - (now - state.started) % eviction.MONITORING_INTERVAL
-            )
-        if entry.storage_check_at <= now:
-            self.terminate(entry, termination)
-        entry.requeue(entry.storage_check_at)
 
     async def _publish(self, entry: PodEntry, result: AdvanceResult) -> None:
         delete_at = result.state.finished_at + self._rules.pod_stop_latency

@@ -177,14 +177,12 @@ class ServeOptions(OptionSet):
         "container starts.",
         default_text="0s, or 500ms with --profile kubernetes",
         section=Section.NODES,
-        recorded=True,
     ).field()
     pod_stop_latency: float | None = Option(
         Duration(),
         help="Time from the end of a deleted pod's last container until a Linux node removes the pod.",
         default_text="0s, or 500ms with --profile kubernetes",
         section=Section.NODES,
-        recorded=True,
     ).field()
     profile: str | None = Option(
         Choice(PROFILES),
