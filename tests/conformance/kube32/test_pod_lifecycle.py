@@ -25,7 +25,8 @@ upstream = pytest.mark.parametrize("cluster", ["kubernetes"], indirect=True)
 
 @pytest_asyncio.fixture
 async def cluster(request: pytest.FixtureRequest) -> AsyncIterator[Cluster]:
-    async with Cluster(clock="virtual", profile=getattr(request, "param", "kube32")) as cluster:
+    profile = getattr(request, "param", "kube32")
+    async with Cluster(clock="virtual", profile=profile, pod_start_latency=0, pod_stop_latency=0) as cluster:
         yield cluster
 
 

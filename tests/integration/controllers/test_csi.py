@@ -68,7 +68,7 @@ async def read_pod_nodes(sim):
 
 async def test_volume_is_provisioned_attached_detached_and_deleted(sim):
     await create_claim(sim)
-    await sim.create(PODS, consumer("a", "linux-1"), wait=0)
+    await sim.create(PODS, consumer("a", "linux-1"), wait=0.5)  # the start latency
     assert await sim.phases(PODS) == {"a": "Running"}
     (name,) = await sim.read(VOLUMES)
     status = (await sim.read(NODES, "status"))["linux-1"]

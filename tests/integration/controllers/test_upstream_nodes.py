@@ -260,7 +260,7 @@ async def test_kubelet_rejects_pod_while_another_holds_its_resources(
     await cluster.settle()
     await cluster.client.delete(PODS, "default", "a")
     await cluster.client.create(PODS, "default", pod("c", spec=spec))
-    await cluster.settle()
+    await cluster.advance(1)
     statuses = [item["status"] for item in (await pods(cluster)).values()]
     assert [(status["phase"], status.get("reason")) for status in statuses] == [("Failed", reason), ("Running", None)]
 

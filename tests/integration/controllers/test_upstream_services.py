@@ -32,7 +32,7 @@ async def cluster() -> AsyncIterator[Cluster]:
 
 
 async def settled(cluster: Cluster, resource: Resource) -> list[JsonObject]:
-    await cluster.advance(0.1)
+    await cluster.advance(0.6)  # Pods take 0.5 s to start and to be removed.
     return (await cluster.client.list(resource, "n")).items
 
 

@@ -201,6 +201,7 @@ async def test_active_pods_are_deleted_before_job_is_marked_failed(make_env: Mak
     first, last = (parse_time(entry["lastTransitionTime"]) for entry in current["status"]["conditions"])
     assert 10 <= last - first <= 12
     assert current["status"]["failed"] == 3
+    await env.wait(1)  # Stopped pods are removed after the stop latency.
     assert names(await owned_pods(env, owner)) == names([bad])
 
 

@@ -95,6 +95,7 @@ async def test_job_fails_after_active_deadline(env: ClusterEnv):
     offsets = [parse_time(entry["lastTransitionTime"]) - start for entry in current["status"]["conditions"]]
     assert offsets == [60, 60]
     assert current["status"]["failed"] == 2
+    await env.wait(1)  # Stopped pods are removed after the stop latency.
     assert await owned_pods(env, owner) == []
     assert [event["message"] for event in await events_of(env, "sum", exceeded[0])] == [exceeded[1]]
 
@@ -230,6 +231,7 @@ async def test_success_policy_completes_job_without_counting_stopped_pods_as_fai
     current = await wait_until_finished(env, 20)
     assert conditions(current) == [("SuccessCriteriaMet", "True", *met), ("Complete", "True", *met)]
     assert (current["status"]["succeeded"], current["status"].get("failed", 0)) == (2, 0)
+    await env.wait(1)  # Stopped pods are removed after the stop latency.
     assert sorted(pod["status"]["phase"] for pod in await owned_pods(env, owner)) == ["Succeeded", "Succeeded"]
 
 
