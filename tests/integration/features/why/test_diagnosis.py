@@ -159,3 +159,13 @@ def test_command_and_timeout_lead_with_the_failure_and_escape_control_characters
         assert "\x1b" not in text
         assert "\\x1b[2Jgone" in text
         assert "\\x1b]0;title\\x07" in text
+
+
+def test_evicted_pod_shows_the_eviction_instead_of_its_exit_code(cluster: Cluster) -> None:
+    run_pod(cluster, {}, seconds=5)
+    cluster.fault("pod/p", "evict")
+    cluster.advance(60)
+    status = explain(cluster, "Pod", "p")
+    assert status["summary"].endswith(" (Evicted)")
+    (problem,) = status["problems"]
+    assert problem.startswith("Failed: Evicted: The node was low on resource: memory")
