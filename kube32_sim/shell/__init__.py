@@ -1,0 +1,42 @@
+"""A POSIX shell and utilities that run on a simulated clock, and either behave exactly or raise `NotSimulated`.
+
+The package has no threads, no I/O and no clock. The caller mounts `Volume`s in a `Container`, starts a `Session` for
+each command, and drives it:
+
+    session = Session(container, ["sh", "-c", "sleep 5; echo done"], now, is_main=True, on_wake=schedule)
+    while session.run(now, steps=2000):
+        ...  # Fill `session.stale_volume` if it is set, call `read_output`, and serve requests.
+    ...      # Call `read_output`. Unless `is_finished`, run again at `wake_time` or after `on_wake`.
+
+`Fork` copies volumes, containers and running sessions.
+
+The public interface takes ordinary strings. Inside the package, each character of a string stands for one byte.
+"""
+
+from kube32_sim.shell.errors import HistoryLost, NotSimulated, StartError
+from kube32_sim.shell.fork import Fork
+from kube32_sim.shell.session import Output, Session, is_simulated_program
+from kube32_sim.shell.system.container import Container
+from kube32_sim.shell.system.image import Dialect, Image, Toolset, User
+from kube32_sim.shell.system.limits import Budget
+from kube32_sim.shell.system.signals import SIGNALS
+from kube32_sim.shell.system.volumes import Mount, Volume
+
+__all__ = [
+    "SIGNALS",
+    "Budget",
+    "Container",
+    "Dialect",
+    "Fork",
+    "HistoryLost",
+    "Image",
+    "Mount",
+    "NotSimulated",
+    "Output",
+    "Session",
+    "StartError",
+    "Toolset",
+    "User",
+    "Volume",
+    "is_simulated_program",
+]

@@ -1,0 +1,32 @@
+"""The ways in which a command can end without an exit code."""
+
+from __future__ import annotations
+
+from kube32_sim.shell.text import to_unicode
+
+_MAX_EXCERPT = 80
+
+
+class NotSimulated(Exception):  # noqa: N818
+    """The command needs something that is unsupported or unknown, or exceeds a limit.
+
+    The message is a clause that can follow "because", such as `the program "curl" is not simulated`.
+    """
+
+
+class HistoryLost(NotSimulated):
+    """A fork cannot continue the command, because its history was too long to keep."""
+
+
+class StartError(Exception):
+    """The command's program certainly cannot be executed. The message is worded like runc's."""
+
+
+def quote(text: str) -> str:
+    """Return the start of a script's text in quotes, for use in a message."""
+    excerpt = to_unicode(text[:_MAX_EXCERPT]).replace("\n", "\\n")
+    return f'"{excerpt}..."' if len(text) > _MAX_EXCERPT else f'"{excerpt}"'
+
+
+def unsupported(what: str) -> NotSimulated:
+    return NotSimulated(f"{what} is not simulated")

@@ -1,0 +1,1 @@
+"""The shell language: syntax, expansion, evaluation and built-in commands."""

@@ -1,0 +1,39 @@
+"""Decide what to do where shells differ."""
+
+from __future__ import annotations
+
+from typing import NamedTuple, TypeVar
+
+from kube32_sim.shell.errors import NotSimulated, unsupported
+from kube32_sim.shell.system.image import Dialect
+
+T = TypeVar("T")
+
+
+class Dialects(NamedTuple):
+    """The shells that a script might be running in: one, or all three if the image's `sh` is unknown."""
+
+    possible: tuple[Dialect, ...]
+
+    @property
+    def is_bash(self) -> bool:
+        return self.possible == ("bash",)
+
+    def choose(self, what: str, *, ash: T, dash: T, bash: T) -> T:
+        """Return the value for the dialect. Raise NotSimulated, naming `what`, if the possible dialects disagree."""
+        values = {"ash": ash, "dash": dash, "bash": bash}
+        chosen = values[self.possible[0]]
+        if any(values[dialect] != chosen for dialect in self.possible):
+            raise _depends_on_shell(what)
+        return chosen
+
+    def require(self, what: str, *supported: Dialect) -> None:
+        """Raise NotSimulated unless the dialect is certainly one of `supported`."""
+        if len(self.possible) > 1:
+            raise _depends_on_shell(what)
+        if self.possible[0] not in supported:
+            raise unsupported(f"{what} in {self.possible[0]}")
+
+
+def _depends_on_shell(what: str) -> NotSimulated:
+    return NotSimulated(f"{what} depends on the image's sh, which is unknown")

@@ -1,0 +1,100 @@
+"""Apply and undo redirections."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from kube32_sim.shell.errors import quote, unsupported
+from kube32_sim.shell.language.expansion import expand_text, expand_words
+from kube32_sim.shell.language.state import Shell
+from kube32_sim.shell.language.syntax import Command, Redirect, Text, Word
+from kube32_sim.shell.system.files import OpenMode
+from kube32_sim.shell.system.streams import PipeReader, Stream
+from kube32_sim.shell.text import is_digits
+
+_MODES: dict[str, OpenMode] = {"<": "read", ">": "write", ">|": "write", ">>": "append"}
+
+
+class Redirections:
+    """The redirections of one command. Leaving the context undoes them, unless `keep` was called."""
+
+    def __init__(self, shell: Shell, start_reader: Callable[[Command], Stream]) -> None:
+        self._shell = shell
+        self._start_reader = start_reader
+        self._saved: dict[int, Stream | None] = {}
+
+    def __enter__(self) -> Redirections:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        for descriptor, stream in self._saved.items():
+            self._shell.process.set_stream(descriptor, stream)
+        self.keep()
+
+    def keep(self) -> None:
+        for stream in self._saved.values():
+            if stream is not None:
+                stream.release()
+        self._saved = {}
+
+    async def apply(self, redirects: Sequence[Redirect]) -> bool:
+        """Apply redirections in order. If one fails, report it and return False."""
+        shell = self._shell
+        for redirect in redirects:
+            await shell.meter.step()
+            if redirect.source is not None:
+                self._replace(redirect.descriptor, self._start_reader(redirect.source))
+            elif redirect.operator in ("<<", "<<<"):
+                reader = PipeReader(shell.meter)
+                if text := await expand_text(shell, redirect.target) + "\n" * (redirect.operator == "<<<"):
+                    reader.append(text)
+                reader.end()
+                self._replace(redirect.descriptor, reader)
+            elif not await self._redirect(redirect, await self._expand_target(redirect.target)):
+                return False
+        return True
+
+    async def _expand_target(self, word: Word) -> str:
+        shell = self._shell
+        if "bash" not in shell.dialects.possible:
+            return await expand_text(shell, word)
+        if not shell.dialects.is_bash and not all(isinstance(part, Text) for part in word):
+            # As sh, Bash treats the target as other shells do.
+            return await expand_text(shell, word)
+        targets = await expand_words(shell, [word])
+        if len(targets) != 1:
+            raise unsupported("an ambiguous redirection")
+        return targets[0]
+
+    async def _redirect(self, redirect: Redirect, target: str) -> bool:
+        process = self._shell.process
+        if redirect.operator in _MODES:
+            try:
+                stream = await process.open(target, _MODES[redirect.operator])
+            except OSError as error:
+                verb = (
+                    ""
+                    if self._shell.dialects.is_bash
+                    else "can't open "
+                    if redirect.operator == "<"
+                    else "can't create "
+                )
+                await process.report(f"{verb}{target}: {error.strerror}")
+                return False
+            self._replace(redirect.descriptor, stream)
+            stream.release()
+        elif target == "-":
+            self._replace(redirect.descriptor, None)
+        elif is_digits(target):
+            self._replace(redirect.descriptor, process.get_stream(int(target)))
+        else:
+            raise unsupported(f"the redirection {quote(redirect.operator + target)}")
+        return True
+
+    def _replace(self, descriptor: int, stream: Stream | None) -> None:
+        process = self._shell.process
+        if descriptor not in self._saved:
+            previous = self._saved[descriptor] = process.streams.get(descriptor)
+            if previous is not None:
+                previous.references += 1
+        process.set_stream(descriptor, stream)

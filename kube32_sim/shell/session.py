@@ -1,0 +1,335 @@
+"""Run one command in a container, with the processes that it starts."""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Callable, Mapping, Sequence
+from math import inf
+from typing import NamedTuple
+
+from kube32_sim.shell.errors import HistoryLost, NotSimulated, StartError, unsupported
+from kube32_sim.shell.system.container import Container
+from kube32_sim.shell.system.limits import BUFFER_BYTES, MAX_HISTORY_STEPS, exceeded
+from kube32_sim.shell.system.loader import PROGRAM_DIRECTORIES, start_command
+from kube32_sim.shell.system.processes import Kernel, Program
+from kube32_sim.shell.system.signals import KILLED, SIGKILL, SIGNALS
+from kube32_sim.shell.system.terminal import Console
+from kube32_sim.shell.system.volumes import Copier, Volume
+from kube32_sim.shell.text import from_unicode
+
+_WAKE_STEPS = 5  # what it costs the caller to wake a session
+_HISTORY_LOST = "its history is too long to continue in a fork"
+
+
+class Output(NamedTuple):
+    """Bytes that were written to standard output (descriptor 1) or standard error (2) at a Unix time."""
+
+    descriptor: int
+    data: bytes
+    time: float
+
+
+class _Events(NamedTuple):
+    """What has happened outside a session since its processes began to wait."""
+
+    time: float
+    signals: tuple[tuple[int, int | None], ...]
+    input: str
+    is_input_closed: bool
+    is_output_drained: bool
+    have_files_changed: bool
+
+
+def _load_programs() -> Mapping[str, Program]:
+    # The language and the utilities take 50 ms to import, and many clusters run no script.
+    from kube32_sim.shell.programs import PROGRAMS
+
+    return PROGRAMS
+
+
+def is_simulated_program(word: str) -> bool:
+    """Return whether a word names a simulated shell or utility, alone or in a standard directory."""
+    directory, name = posixpath.split(word)
+    return (not directory or directory in PROGRAM_DIRECTORIES) and name in _load_programs()
+
+
+class Session:
+    """A container's command, an exec command, a probe or a hook, with the processes that it starts.
+
+    Work takes no simulated time. Signals, input and the passing of time take effect only once every process waits, so
+    results do not depend on how `run` is sliced. Nothing runs outside `run`.
+
+    Attributes:
+        result: The exit code, or why there is none. None until the command's own process has ended.
+        is_finished: No process is left. Background processes can outlive a command that is not process 1.
+        wake_time: The Unix time at which `run` must be called next, or infinity.
+        on_wake: Called when `run` has new work for another reason than time, and when the session is killed. It must
+            only take note, and not call `run`.
+    """
+
+    def __init__(
+        self,
+        container: Container,
+        command: Sequence[str],
+        now: float,
+        *,
+        is_main: bool = False,
+        has_input: bool = False,
+        has_terminal: bool = False,
+        max_burst_output: int = 4 << 20,
+        on_wake: Callable[[], None] = lambda: None,
+    ) -> None:
+        """Prepare to run a command, which starts in the first call of `run`.
+
+        Args:
+            is_main: The command is process 1. It ignores signals that it does not handle, and its exit kills every
+                process in the container.
+            has_input: Standard input stays open until `close_input`. Otherwise it is /dev/null.
+            has_terminal: The streams are a terminal, which echoes and edits input. All output has descriptor 1.
+            max_burst_output: The limit on bytes of output between two waits.
+        """
+        self.container = container
+        self.command = tuple(command)
+        self.started_at = now
+        self.is_main = is_main
+        self.has_input = has_input
+        self.has_terminal = has_terminal
+        self.max_burst_output = max_burst_output
+        self.on_wake = on_wake
+        self.result: int | NotSimulated | StartError | None = None
+        self.is_finished = False
+        self.wake_time = now
+
+        self._output: list[Output] = []
+        self._output_bytes = 0
+        self._emitted = 0  # the bytes that processes have written, including those of a replay
+        self._delivered = 0  # how many of those bytes have been added to `_output`, here or before a fork
+        self._signals: list[tuple[int, int | None]] = []
+        self._input = ""
+        self._is_input_closed = False
+        self._have_files_changed = False
+
+        container.started_sessions += 1
+        container.sessions[self] = None
+        if is_main:
+            container.pids[1] = self
+        seed = f"{container.seed}/{container.started_sessions}"
+        self._kernel = Kernel(container, self, _load_programs(), now, seed, self._note_file_change, is_main=is_main)
+        self._console = Console(self._kernel, self._emit, max_burst_output, has_input, has_terminal)
+        arguments = [from_unicode(word) for word in command]
+        self._kernel.start(lambda process: start_command(process, arguments), self._console.open_streams())
+
+    @property
+    def stale_volume(self) -> Volume | None:
+        """The volume that the caller must fill before the session can continue. See `Volume.is_stale`."""
+        return self._kernel.access.stale_volume
+
+    @property
+    def is_repeatable(self) -> bool:
+        """Whether running the command again would give the same result as long as `Container.version` is the same.
+
+        It would not if the command has changed a file, waited, sent a signal, or used the time or a random number.
+        """
+        return self._kernel.is_repeatable and not self._kernel.access.has_written
+
+    @property
+    def steps(self) -> int:
+        """The number of steps so far. A step takes about 10 microseconds."""
+        return self._kernel.meter.steps
+
+    @property
+    def time(self) -> float:
+        """The Unix time up to which the session has run. Once it has finished, this is when it did."""
+        return self._kernel.meter.now
+
+    @property
+    def input_space(self) -> int:
+        """The bytes that `write_input` accepts now. Only `run` makes more room."""
+        return BUFFER_BYTES - len(self._input)
+
+    def run(self, now: float, steps: int = 2000) -> bool:
+        """Run for about `steps` steps, and return whether there is more to do at once.
+
+        If `now` is after `wake_time`, the session catches up: each process wakes at the time that it asked for.
+        """
+        kernel = self._kernel
+        first_step = kernel.meter.steps
+        kernel.meter.pause_at = first_step + steps
+        try:
+            while not self.is_finished:
+                is_paused = kernel.run()
+                self._check_exit()
+                if self.is_finished:
+                    break
+                # The caller gets a chance to read before the session learns whether its output is full.
+                may_be_read = self._console.is_full and bool(self._output) and kernel.meter.steps > first_step
+                if is_paused or may_be_read:
+                    return True
+                if not self._handle_events(now):
+                    self.wake_time = kernel.find_deadline()
+                    break
+        except (NotSimulated, StartError) as error:
+            self._finish(error.with_traceback(None))
+        return False
+
+    def read_output(self) -> list[Output]:
+        """Remove and return the output so far. Processes block once about 64 KiB are unread."""
+        output = self._output
+        self._output = []
+        self._output_bytes = 0
+        if output and self._console.is_full and not self.is_finished:
+            self.on_wake()
+        return output
+
+    def write_input(self, data: bytes) -> int:
+        """Add as much of `data` to standard input as `input_space` allows, and return how many bytes that was."""
+        if self.is_finished or self._is_input_closed or not self.has_input:
+            return len(data)
+        accepted = data[: self.input_space]
+        if accepted:
+            self._input += accepted.decode("latin-1")
+            self.on_wake()
+        return len(accepted)
+
+    def close_input(self) -> None:
+        self._is_input_closed = True
+        self.on_wake()
+
+    def send_signal(self, number: int, pid: int | None = None) -> None:
+        """Send a signal to the command's own process, or to `pid`. To send SIGKILL from outside, use `kill`."""
+        if not self.is_finished and (number, pid) not in self._signals:
+            self._signals.append((number, pid))
+            self.on_wake()
+
+    def append_output(self, descriptor: int, data: bytes, time: float) -> None:
+        """Add output on behalf of another session, which has written to /proc/1/fd."""
+        if self._output_bytes > self.max_burst_output:
+            raise exceeded(f"{self.max_burst_output >> 20} MiB of output between two waits")
+        self._output.append(Output(descriptor, data, time))
+        self._output_bytes += len(data)
+        self.on_wake()
+
+    def kill(self) -> None:
+        """End all the session's processes at once, and free its share of the budget. The exit code is 137."""
+        if not self.is_finished:
+            self._finish(KILLED + SIGKILL)
+            self.on_wake()
+
+    def continue_from(self, original: Session, copier: Copier) -> None:
+        """Make this new session a fork of `original`. Its first `run` replays the original's history."""
+        self._output = original._output.copy()
+        self._output_bytes = original._output_bytes
+        self._delivered = original._delivered
+        self._signals = original._signals.copy()
+        self._input = original._input
+        self._is_input_closed = original._is_input_closed
+        self._have_files_changed = original._have_files_changed
+        self.result = original.result
+        has_work = original._has_events() or original._console.is_full
+        self.wake_time = original.time if has_work else original.wake_time
+        if original.is_finished:
+            self._kernel.meter.now = original.time
+            self._stop()
+        elif original._kernel.history.is_lost:
+            self._kernel.meter.now = original.time
+            self.result = self.result if self.result is not None else HistoryLost(_HISTORY_LOST)
+            self._stop()
+        else:
+            self._kernel.continue_from(original._kernel, copier)
+
+    def _emit(self, descriptor: int, text: str) -> None:
+        self._emitted += len(text)
+        if self._emitted > self._delivered:
+            self._delivered = self._emitted
+            self._output.append(Output(descriptor, text.encode("latin-1"), self._kernel.meter.now))
+            self._output_bytes += len(text)
+
+    def _note_file_change(self) -> None:
+        self._have_files_changed = True
+        self.on_wake()
+
+    def _handle_events(self, now: float) -> bool:
+        """Let time pass or apply what happened outside. Return False if there is nothing to do."""
+        kernel = self._kernel
+        deadline = kernel.find_deadline()
+        is_due = deadline <= now
+        if not (kernel.history.is_replaying or is_due or self._has_events()):
+            return False
+        events = kernel.history.call(lambda: self._take_events(now, is_due))
+        time = deadline if events is None else events.time
+        if time > kernel.meter.now or (events is not None and events.input):
+            kernel.meter.now = time
+            self._console.end_burst()
+            if not kernel.meter.end_burst() and kernel.interactive_shell is None:
+                raise exceeded("steps per second")
+        kernel.meter.steps += _WAKE_STEPS
+        if kernel.meter.steps > MAX_HISTORY_STEPS and not kernel.history.is_replaying:
+            kernel.history.discard()
+        if events is None:
+            kernel.wake_sleepers()
+        else:
+            self._apply(events)
+        return True
+
+    def _has_events(self) -> bool:
+        console = self._console
+        return (
+            bool(self._signals)
+            or self._have_files_changed
+            or (console.is_full and not self._output)
+            or (console.accepts_input and (bool(self._input) or self._is_input_closed))
+        )
+
+    def _take_events(self, now: float, is_due: bool) -> _Events | None:
+        """Return what happened outside, or None if a sleeping process comes first."""
+        is_drained = self._console.is_full and not self._output
+        if is_due:
+            # A writer whose output was read at once continues before time passes.
+            return _Events(self.time, (), "", False, True, False) if is_drained else None
+        text = self._input if self._console.accepts_input else ""
+        self._input = self._input[len(text) :]
+        is_closed = self._is_input_closed and not self._input
+        events = _Events(
+            max(now, self.time), tuple(self._signals), text, is_closed, is_drained, self._have_files_changed
+        )
+        self._signals.clear()
+        self._have_files_changed = False
+        return events
+
+    def _apply(self, events: _Events) -> None:
+        kernel = self._kernel
+        for number, pid in events.signals:
+            if number not in SIGNALS.values():
+                raise unsupported(f"signal {number}")
+            kernel.deliver(number, pid)
+        self._console.receive(events.input, is_closed=events.is_input_closed)
+        if events.is_output_drained:
+            self._console.drain()
+        if events.have_files_changed:
+            kernel.file_change.wake()
+
+    def _check_exit(self) -> None:
+        kernel = self._kernel
+        status = kernel.root.status
+        if status is None:
+            return
+        if status and kernel.assumption and self.result is None and not kernel.root.was_killed:
+            raise kernel.create_assumption_error()
+        self.result = status
+        if self.is_main or not kernel.processes:
+            self._finish(status)
+
+    def _finish(self, result: int | NotSimulated | StartError) -> None:
+        if self.result is None:
+            self.result = result
+        self._stop()
+        if self.is_main and isinstance(result, int):
+            self.container.kill()
+
+    def _stop(self) -> None:
+        self.is_finished = True
+        self.wake_time = inf
+        self._kernel.shut_down()
+        container = self.container
+        del container.sessions[self]
+        container.pids = {pid: session for pid, session in container.pids.items() if session is not self}

@@ -1,0 +1,96 @@
+"""What the sessions of one container share."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from typing import Protocol
+
+from kube32_sim.shell.system.image import Image, User
+from kube32_sim.shell.system.limits import Budget
+from kube32_sim.shell.system.mounts import MountTable
+from kube32_sim.shell.system.volumes import Mount
+from kube32_sim.shell.text import from_unicode
+
+_FIRST_FREE_PID = 7  # runc's own threads use the IDs after 1.
+
+
+class Member(Protocol):
+    """A session, as the other sessions of its container see it."""
+
+    def send_signal(self, number: int, pid: int | None = None) -> None: ...
+
+    def append_output(self, descriptor: int, data: bytes, time: float) -> None: ...
+
+    def kill(self) -> None: ...
+
+
+class Container:
+    """One run of a container: its files, user, variables and process IDs.
+
+    A container needs no main session. Without one, process 1 is taken to be a command that is not simulated.
+    """
+
+    def __init__(
+        self,
+        budget: Budget,
+        *,
+        image: Image,
+        user: User,
+        mounts: Iterable[Mount],
+        environment: Mapping[str, str],
+        is_environment_complete: bool = False,
+        unknown_variables: Iterable[str] = (),
+        working_directory: str | None = "/",
+        hostname: str | None = None,
+        seed: str = "",
+    ) -> None:
+        """Create a container.
+
+        Args:
+            mounts: Must include one at `/`, whose volume belongs to this container alone. Devices such as /dev/null
+                are added to it, and so are the working directory and the mount points.
+            environment: The variables of the image and the manifest.
+            is_environment_complete: Other variables are certainly unset. Otherwise a script reads them as empty, and
+                is not simulated if it then fails.
+            unknown_variables: Variables that are set to an unknown value. A script that reads one is not simulated.
+            working_directory: None if only the image knows it. Relative paths then lead into an unknown directory.
+            hostname: None if unknown.
+            seed: Determines `$RANDOM`, `mktemp` and /dev/urandom.
+        """
+        self.budget = budget
+        self.image = image
+        self.user = user
+        self.working_directory = None if working_directory is None else from_unicode(working_directory)
+        self.mounts = MountTable(mounts, self.working_directory)
+        self.environment: dict[str, str | None] = dict.fromkeys(map(from_unicode, unknown_variables))
+        self.environment.update((from_unicode(name), from_unicode(value)) for name, value in environment.items())
+        self.is_environment_complete = is_environment_complete
+        self.hostname = hostname
+        self.seed = seed
+        self.started_sessions = 0
+        self.next_pid = _FIRST_FREE_PID
+        self.sessions: dict[Member, None] = {}  # those that have processes, in the order of their start
+        self.pids: dict[int, Member] = {}
+
+    @property
+    def version(self) -> int:
+        """A number that increases whenever a file in one of the container's volumes changes."""
+        return sum(volume.version for volume in self.mounts.volumes)
+
+    def has_assigned(self, pid: int) -> bool:
+        """Return whether an ID other than 1 has been given to a process, which may have ended since."""
+        return _FIRST_FREE_PID <= pid < self.next_pid
+
+    def watch(self, watcher: Callable[[], None]) -> None:
+        """Add a function to the `watchers` of all the container's volumes."""
+        for volume in self.mounts.volumes:
+            volume.watchers[watcher] = None
+
+    def unwatch(self, watcher: Callable[[], None]) -> None:
+        for volume in self.mounts.volumes:
+            volume.watchers.pop(watcher, None)
+
+    def kill(self) -> None:
+        """End all sessions with exit code 137. This also happens when process 1 exits."""
+        for session in tuple(self.sessions):
+            session.kill()

@@ -1,0 +1,414 @@
+"""The system calls for files. Their results are recorded in the session's history."""
+
+from __future__ import annotations
+
+import errno
+import functools
+from collections.abc import Callable, Coroutine
+from dataclasses import dataclass, field
+from typing import Any, Concatenate, Literal, NamedTuple, ParamSpec, TypeVar
+
+from kube32_sim.shell.errors import NotSimulated, quote, unsupported
+from kube32_sim.shell.system import permissions
+from kube32_sim.shell.system.history import History
+from kube32_sim.shell.system.image import Identity, User
+from kube32_sim.shell.system.limits import MAX_VOLUME_BYTES, exceeded
+from kube32_sim.shell.system.meter import Meter, pause
+from kube32_sim.shell.system.mounts import Location, MountTable, StaleVolumeError, create_error, unknown_path
+from kube32_sim.shell.system.permissions import EXECUTE, READ, WRITE
+from kube32_sim.shell.system.volumes import ENTRY_BYTES, Kind, Node, Volume
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+OpenMode = Literal["read", "write", "append"]
+
+_SET_GROUP_ID = 0o2000
+_STICKY = 0o1000
+_KERNEL_DIRECTORIES = ("dev", "proc", "sys")
+
+
+class Stat(NamedTuple):
+    """A file's path without links, and its attributes. None means unknown; an unknown mode includes the owner."""
+
+    path: str
+    kind: Kind
+    mode: int | None
+    uid: Identity
+    gid: Identity
+    size: int | None
+    modified: float | None
+
+
+class OpenFile(NamedTuple):
+    """What a handle refers to."""
+
+    volume: Volume
+    node: Node
+    path: str
+
+
+@dataclass(slots=True)
+class FileAccess:
+    """What the processes of one session share to reach files."""
+
+    mounts: MountTable
+    user: User
+    history: History
+    meter: Meter
+    is_main: bool
+    open_files: dict[int, OpenFile] = field(default_factory=dict)
+    next_handle: int = 0
+    stale_volume: Volume | None = None
+    has_written: bool = False
+
+    def close(self, handle: int) -> None:
+        # A fork starts with the files that were open at the end of the history, so earlier ones are not found.
+        if opened := self.open_files.pop(handle, None):
+            opened.volume.release(opened.node)
+
+
+def _system_call(method: Callable[Concatenate[Files, P], T]) -> Callable[Concatenate[Files, P], Coroutine[Any, Any, T]]:
+    """Make a method count as a step, wait for stale volumes, and go through the history."""
+
+    @functools.wraps(method)
+    async def call(files: Files, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        access = files.access
+        await access.meter.step(2)
+        while True:
+            try:
+                return access.history.call(lambda: method(files, *args, **kwargs), (OSError, NotSimulated))
+            except StaleVolumeError as error:
+                access.stale_volume = error.volume
+            await pause()
+            access.stale_volume = None
+
+    return call
+
+
+class Files(NamedTuple):
+    """A process's view of the files. Methods raise OSError as Linux does, and NotSimulated if the answer is unknown."""
+
+    access: FileAccess
+    directory: str
+    umask: int = 0o022
+
+    @_system_call
+    def stat(self, path: str, *, follow: bool = True) -> Stat:
+        return _describe(*self._find_existing(path, follow=follow))
+
+    @_system_call
+    def find(self, path: str, *, follow: bool = True, skip_unknown: bool = False) -> Stat | None:
+        """Return a file's attributes, or None if it cannot be reached. `skip_unknown` gives None for unknown paths."""
+        try:
+            location = self._resolve(path, follow=follow)
+        except OSError:
+            return None
+        if not location.is_known and not skip_unknown:
+            raise unknown_path(location.path)
+        return None if location.node is None else _describe(location, location.node)
+
+    @_system_call
+    def is_known(self, path: str) -> bool:
+        """Return whether a path is known to be present or absent."""
+        try:
+            return self._resolve(path).is_known
+        except OSError:
+            return True
+
+    @_system_call
+    def is_accessible(self, path: str, access: int) -> bool:
+        try:
+            location, node = self._find_existing(path)
+        except OSError:
+            return False
+        if access & WRITE and location.binding.is_read_only and node.kind != "device":
+            return False
+        if node.mode is None:
+            raise unknown_path(location.path, "the mode of")
+        return permissions.is_permitted(self.access.user, node, access)
+
+    @_system_call
+    def list_directory(self, path: str, *, skip_unknown: bool = False) -> tuple[str, ...]:
+        """Return the sorted names in a directory. Unless `skip_unknown` is set, all of them must be known."""
+        location, node = self._find_existing(path)
+        if node.kind != "directory":
+            raise create_error(errno.ENOTDIR)
+        self._check_access(node, READ)
+        children = {name: child for name, child in node.children.items() if child}
+        names = [name for name, child in children.items() if child.kind != "unknown"]
+        is_complete = node.is_complete and len(names) == len(children)
+        if not skip_unknown and (not is_complete or location.binding.volume.has_unknown_writer):
+            raise unknown_path(location.path, "the list of files in")
+        return tuple(sorted({*names, *self.access.mounts.list_mount_points(location.names)}))
+
+    @_system_call
+    def read_link(self, path: str) -> str:
+        location, node = self._find_existing(path, follow=False)
+        if node.kind != "symlink":
+            raise create_error(errno.EINVAL)
+        if node.data is None:
+            raise unknown_path(location.path)
+        return node.data.decode("latin-1")
+
+    @_system_call
+    def open(self, path: str, mode: OpenMode, permission: int = 0o666) -> tuple[int | None, str]:
+        """Return a handle, or None for a device, and the path without links."""
+        location = self._resolve(path)
+        node = location.node
+        if node is None and mode != "read":
+            if path.endswith("/"):
+                raise create_error(errno.EISDIR)
+            data = b"" if location.is_known or mode == "write" else None
+            node = self._create(location, Node("file", permission & ~self.umask, data=data))
+        elif node is None:
+            raise create_error(errno.ENOENT) if location.is_known else unknown_path(location.path)
+        elif node.kind == "device":
+            return None, location.path
+        elif mode == "read":
+            self._check_access(node, READ)
+        elif node.kind == "directory":
+            raise create_error(errno.EISDIR)
+        else:
+            _check_writable(location)
+            self._check_access(node, WRITE)
+            if mode == "write":
+                location.binding.volume.resize(node, ENTRY_BYTES, 0)
+                node.data = b""
+                node.zeros = 0
+                self._record_change(location.binding.volume, node)
+        node.references += 1
+        self.access.next_handle += 1
+        self.access.open_files[self.access.next_handle] = OpenFile(location.binding.volume, node, location.path)
+        return self.access.next_handle, location.path
+
+    @_system_call
+    def read(self, handle: int, offset: int, size: int, delimiter: str = "") -> str:
+        """Return at most `size` bytes, and none after the first `delimiter`."""
+        volume, node, path = self.access.open_files[handle]
+        if node.kind == "directory":
+            raise create_error(errno.EISDIR)
+        if node.data is None or (volume.has_unknown_writer and self.access.is_main):
+            raise unknown_path(path, "the text of")
+        end = min(offset + size, node.size)
+        if delimiter and (position := node.data.find(ord(delimiter), offset, end)) >= 0:
+            end = position + 1
+        return node.data[offset:end].decode("latin-1").ljust(end - offset, "\0")
+
+    @_system_call
+    def write(self, handle: int, offset: int | None, text: str) -> None:
+        """Write at an offset, or at the end if that is None."""
+        volume, node, _ = self.access.open_files[handle]
+        start = node.size if offset is None else offset
+        end = start + len(text)
+        size = max(node.size, end)
+        if volume.capacity is not None and volume.used + size - node.size > volume.capacity:
+            raise create_error(errno.ENOSPC)
+        if node.data is not None:
+            is_hole = start >= len(node.data) and text.count("\0") == len(text)
+            stored = len(node.data) if is_hole else max(len(node.data), end)
+            if stored > MAX_VOLUME_BYTES:
+                raise exceeded(f"{MAX_VOLUME_BYTES >> 20} MiB for a file")
+            volume.resize(node, ENTRY_BYTES + stored, size)
+            if not is_hole:
+                data = node.data = node.data if isinstance(node.data, bytearray) else bytearray(node.data)
+                data.extend(bytes(max(0, start - len(data))))
+                data[start:end] = text.encode("latin-1")
+            node.zeros = size - stored
+        self._record_change(volume, node)
+
+    @_system_call
+    def make_directory(self, path: str, permission: int = 0o777, *, may_exist: bool = False) -> None:
+        """Create a directory. With `may_exist`, one at an unknown path may have unknown files."""
+        location = self._resolve(path.rstrip("/") or path[:1], follow=may_exist)
+        if location.node is None:
+            is_empty = location.is_known or not may_exist
+            if not is_empty and location.binding.is_read_only:
+                raise unknown_path(location.path)
+            self._create(location, Node("directory", permission & ~self.umask, is_complete=is_empty))
+        elif not may_exist or location.node.kind != "directory":
+            raise create_error(errno.EEXIST)
+
+    @_system_call
+    def make_link(self, target: str, path: str) -> None:
+        """Create a symbolic link."""
+        location = self._resolve(path, follow=False)
+        if location.node is not None:
+            raise create_error(errno.EEXIST)
+        if not target or path.endswith("/"):
+            raise create_error(errno.ENOENT)
+        if len(target) > ENTRY_BYTES:
+            raise exceeded(f"{ENTRY_BYTES} bytes for a link")
+        self._create(location, Node("symlink", 0o777, data=target.encode("latin-1")))
+
+    @_system_call
+    def remove(self, path: str, *, with_unknown: bool = False) -> None:
+        """Remove a file or an empty directory. `with_unknown` accepts an unknown path, or unknown files in it."""
+        location = self._resolve(path, follow=False)
+        node = location.node
+        if node is None and location.is_known:
+            raise create_error(errno.ENOENT)
+        if node is None:
+            parent = location.parent
+            is_writable = permissions.is_permitted(self.access.user, parent, WRITE)
+            if not with_unknown or location.binding.is_read_only or not is_writable:
+                raise unknown_path(location.path)
+            if location.missing == 1:
+                self._detach(location)
+            return
+        self._check_removable(location, node)
+        if any(child and child.kind != "unknown" for child in node.children.values()):
+            raise create_error(errno.ENOTEMPTY)
+        if node.kind == "directory" and not node.is_complete and not with_unknown:
+            raise unknown_path(location.path, "the list of files in")
+        self._detach(location)
+        location.binding.volume.release(node)
+
+    @_system_call
+    def rename(self, source: str, target: str) -> None:
+        old, node = self._find_existing(source, follow=False)
+        new = self._resolve(target, follow=False)
+        if node is new.node:
+            return
+        if old.binding is not new.binding:
+            raise create_error(errno.EXDEV)
+        if new.names[: len(old.names)] == old.names:
+            raise create_error(errno.EINVAL)
+        self._check_removable(old, node)
+        if new.node is not None:
+            if "directory" in (node.kind, new.node.kind):
+                raise unsupported("replacing a directory, or replacing a file with one,")
+            self._check_removable(new, new.node)
+        parent = self._prepare_parent(new)
+        if new.node is not None:
+            new.binding.volume.release(new.node)
+        parent.children[new.names[-1]] = node
+        self._record_change(new.binding.volume, parent)
+        self._detach(old)
+
+    @_system_call
+    def change_mode(self, path: str, mode: int) -> None:
+        location, node = self._find_changeable(path)
+        if not permissions.may_act_as_owner(self.access.user, node):
+            raise create_error(errno.EPERM)
+        if node.mode is not None:
+            node.mode = mode
+        self._record_change(location.binding.volume)
+
+    @_system_call
+    def change_owner(self, path: str, uid: Identity | None, gid: Identity | None, *, follow: bool = True) -> None:
+        location, node = self._find_changeable(path, follow=follow)
+        uid = node.uid if uid is None else uid
+        gid = node.gid if gid is None else gid
+        if not permissions.may_change_owner(self.access.user, node, uid, gid):
+            raise create_error(errno.EPERM)
+        node.uid = uid
+        node.gid = gid
+        self._record_change(location.binding.volume)
+
+    @_system_call
+    def set_modified(self, path: str, time: float | None = None) -> None:
+        """Set a file's modification time, by default to the present."""
+        location, node = self._find_changeable(path)
+        user = self.access.user
+        is_writer = time is None and permissions.is_permitted(user, node, WRITE)
+        if not is_writer and not permissions.may_act_as_owner(user, node):
+            raise create_error(errno.EACCES if time is None else errno.EPERM)
+        node.modified = self.access.meter.now if time is None else time
+        self._record_change(location.binding.volume)
+
+    def make_absolute(self, path: str) -> str:
+        return path if path.startswith("/") else f"{self.directory.rstrip('/')}/{path}"
+
+    def _resolve(self, path: str, *, follow: bool = True) -> Location:
+        if not path:
+            raise create_error(errno.ENOENT)
+        return self.access.mounts.resolve(self.make_absolute(path), self.access.user, follow=follow)
+
+    def _find_existing(self, path: str, *, follow: bool = True) -> tuple[Location, Node]:
+        location = self._resolve(path, follow=follow)
+        if location.node is None:
+            raise create_error(errno.ENOENT) if location.is_known else unknown_path(location.path)
+        return location, location.node
+
+    def _find_changeable(self, path: str, *, follow: bool = True) -> tuple[Location, Node]:
+        location, node = self._find_existing(path, follow=follow)
+        self._refuse_kernel_path(location)
+        _check_writable(location)
+        return location, node
+
+    def _check_access(self, node: Node, access: int) -> None:
+        if not permissions.is_permitted(self.access.user, node, access):
+            raise create_error(errno.EACCES)
+
+    def _check_removable(self, location: Location, node: Node) -> None:
+        bindings = self.access.mounts.bindings
+        if any(names[: len(location.names)] == location.names for names in bindings):
+            raise create_error(errno.EBUSY)
+        self._refuse_kernel_path(location)
+        _check_writable(location)
+        parent = location.parent
+        self._check_access(parent, WRITE | EXECUTE)
+        if (parent.mode or 0) & _STICKY and not permissions.may_act_as_owner(self.access.user, node, parent):
+            raise create_error(errno.EPERM)
+
+    def _refuse_kernel_path(self, location: Location) -> None:
+        is_in_image = location.binding is self.access.mounts.bindings[()]
+        if is_in_image and location.names and location.names[0] in _KERNEL_DIRECTORIES:
+            raise unsupported(f"changing {quote(location.path)}")
+
+    def _prepare_parent(self, location: Location) -> Node:
+        """Return the directory for a new entry. A script may write into unknown directories, which then exist."""
+        self._refuse_kernel_path(location)
+        _check_writable(location)
+        parent = location.parent
+        self._check_access(parent, WRITE | EXECUTE)
+        for name in location.names[len(location.names) - location.missing : -1]:
+            child = Node("directory")
+            location.binding.volume.resize(child, ENTRY_BYTES, 0)
+            parent.children[name] = child
+            parent = child
+        return parent
+
+    def _create(self, location: Location, node: Node) -> Node:
+        parent = self._prepare_parent(location)
+        volume = location.binding.volume
+        volume.resize(node, ENTRY_BYTES, node.size)
+        node.uid = self.access.user.uid
+        node.gid = self.access.user.gid
+        if (parent.mode or 0) & _SET_GROUP_ID:
+            node.gid = parent.gid
+            if node.kind == "directory" and node.mode is not None:
+                node.mode |= _SET_GROUP_ID
+        node.modified = self.access.meter.now
+        parent.children[location.names[-1]] = node
+        self._record_change(volume, parent)
+        return node
+
+    def _detach(self, location: Location) -> None:
+        parent = location.parent
+        volume = location.binding.volume
+        name = location.names[-1]
+        if parent.is_complete:
+            parent.children.pop(name, None)
+        else:
+            # Remembering that the name is absent takes memory too.
+            volume.resize(parent, parent.charged + ENTRY_BYTES // 4, 0)
+            parent.children[name] = None
+        self._record_change(volume, parent)
+
+    def _record_change(self, volume: Volume, modified: Node | None = None) -> None:
+        if modified is not None:
+            modified.modified = self.access.meter.now
+        self.access.has_written = True
+        volume.notify()
+
+
+def _check_writable(location: Location) -> None:
+    if location.binding.is_read_only:
+        raise create_error(errno.EROFS)
+
+
+def _describe(location: Location, node: Node) -> Stat:
+    size = 0 if node.kind == "device" else None if node.data is None else node.size
+    return Stat(location.path, node.kind, node.mode, node.uid, node.gid, size, node.modified)

@@ -1,0 +1,247 @@
+"""Utilities for processes, users and the environment."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from math import inf
+
+from kube32_sim.shell.errors import NotSimulated, quote, unsupported
+from kube32_sim.shell.system import loader
+from kube32_sim.shell.system.image import Identity
+from kube32_sim.shell.system.mounts import UNKNOWN_DIRECTORY
+from kube32_sim.shell.system.processes import Process
+from kube32_sim.shell.system.signals import KILLED, SIGINT, SIGKILL, SIGNALS, SIGQUIT, SIGTERM
+from kube32_sim.shell.system.streams import Device
+from kube32_sim.shell.text import is_digits
+from kube32_sim.shell.utilities.buffers import Reader
+from kube32_sim.shell.utilities.options import parse_count, parse_duration, parse_options, reject, require
+
+_TIMED_OUT = 124
+_XARGS_FAILED = 123
+_XARGS_BYTES = 30_000  # below every implementation's limit for one command
+
+
+def parse_signal(text: str) -> int:
+    number = int(text) if is_digits(text) else SIGNALS.get(text.removeprefix("SIG"))
+    if number is None or number not in SIGNALS.values():
+        raise unsupported(f"the signal {quote(text)}")
+    return number
+
+
+async def kill(process: Process, arguments: list[str]) -> int:
+    name, operands = "TERM", arguments
+    if arguments[:1] == ["-s"] and len(arguments) > 1:
+        name, operands = arguments[1], arguments[2:]
+    elif arguments and arguments[0].startswith("-"):
+        name, operands = arguments[0][1:], arguments[1:]
+    number = 0 if name == "0" else parse_signal(name)
+    if not operands or not all(is_digits(operand) and int(operand) for operand in operands):
+        raise unsupported(f"kill {quote(' '.join(arguments))}")
+    failures = 0
+    for operand in operands:
+        await process.meter.step(1 + len(process.kernel.processes) // 16)
+        if not process.kernel.send_signal(number, int(operand)):
+            await process.report(f"can't kill pid {operand}: No such process")
+            failures += 1
+    if failures and len(operands) > 1:
+        raise unsupported("the exit code of kill when it fails for one of several processes")
+    return failures
+
+
+async def sleep(process: Process, arguments: list[str]) -> int:
+    if not arguments:
+        await process.report("missing operand")
+        return 1
+    process.meter.charge(len(arguments) // 8)
+    await process.sleep(sum(inf if word in ("inf", "infinity") else parse_duration(word) for word in arguments))
+    return 0
+
+
+async def timeout(process: Process, arguments: list[str]) -> int:
+    options, operands = parse_options(process, arguments, "s:", gnu_names={"signal": "s"}, stops_at_operand=True)
+    if len(operands) < 2:
+        raise reject(process, arguments)
+    number = parse_signal(options.get("s", "TERM"))
+    seconds = parse_duration(operands[0])
+    if not seconds or seconds != int(seconds):
+        require(process, f"the duration {operands[0]}", "gnu")
+    deadline = process.meter.now + (seconds or inf)
+    if process.toolset != "busybox":
+        return await _supervise(process, operands[1:], deadline, number)
+
+    # BusyBox becomes the command itself, so a command that is process 1 ignores the signal.
+    async def watch(watcher: Process) -> int:
+        while process.status is None and watcher.meter.now < deadline:
+            await watcher.suspend(watcher.kernel.process_exit, deadline)
+        process.signal(number)
+        return 0
+
+    process.kernel.start(watch, {}, process).is_background = True
+    return await loader.execute(process, operands[1:])
+
+
+async def _supervise(process: Process, command: list[str], deadline: float, number: int) -> int:
+    """Run a command as GNU's timeout does, which signals the whole process group and forwards signals to it."""
+    process.group = process
+    child = process.spawn(lambda child: loader.execute(child, command))
+    process.caught = frozenset({SIGNALS["HUP"], SIGINT, SIGQUIT, SIGTERM})
+    is_timed_out = False
+    while child.status is None:
+        if process.pending or process.meter.now >= deadline:
+            require(process, "the effect of a timeout or signal", "gnu")
+            sent = process.pending.pop(0) if process.pending else number
+            if process.meter.now >= deadline:
+                is_timed_out = True
+                deadline = inf
+            for member in tuple(process.kernel.processes):
+                if member.group is process and member is not process:
+                    member.signal(sent)
+        else:
+            await process.suspend(deadline=deadline)
+    if is_timed_out:
+        return KILLED + SIGKILL if number == SIGKILL else _TIMED_OUT
+    return child.status
+
+
+async def env(process: Process, arguments: list[str]) -> int:
+    options, operands = parse_options(process, arguments, "iu:", stops_at_operand=True)
+    if operands[:1] == ["-"]:
+        raise reject(process, arguments)
+    environment = {} if "i" in options else dict(process.environment)
+    process.is_environment_complete |= "i" in options
+    for _, name in options.sequence:
+        environment.pop(name, None)
+    count = next((position for position, word in enumerate(operands) if "=" not in word), len(operands))
+    environment.update(word.partition("=")[::2] for word in operands[:count])
+    process.environment = environment
+    return await loader.execute(process, operands[count:]) if operands[count:] else await printenv(process, [])
+
+
+async def printenv(process: Process, arguments: list[str]) -> int:
+    _, names = parse_options(process, arguments)
+    environment = process.environment
+    status = 0
+    if not process.is_environment_complete and not (names and all(name in environment for name in names)):
+        process.kernel.assumption = process.kernel.assumption or "the environment"
+    for name in names or environment:
+        await process.meter.step()
+        if name not in environment:
+            status = 1
+        elif environment[name] is None:
+            raise NotSimulated(f"it reads the variable {name}, whose value is unknown")
+        else:
+            await process.write(f"{environment[name]}\n" if names else f"{name}={environment[name]}\n")
+    return status
+
+
+async def print_logical_directory(process: Process, arguments: list[str]) -> int:
+    options, operands = parse_options(process, arguments, "LP", program="pwd")
+    directory = process.files.directory
+    if directory.startswith(UNKNOWN_DIRECTORY):
+        raise NotSimulated("it needs the image's working directory, which is unknown")
+    if operands or len(options) > 1:
+        raise unsupported("pwd with these arguments")
+    await process.write(((await process.files.stat(directory)).path if "P" in options else directory) + "\n")
+    return 0
+
+
+async def pwd(process: Process, arguments: list[str]) -> int:
+    return await print_logical_directory(process, arguments or ["-P"])
+
+
+def format_identity(identity: Identity, names: Mapping[int, str] | None = None) -> str:
+    """Return a user or group ID, or its name in `names`. Raise NotSimulated if that is unknown."""
+    if isinstance(identity, str):
+        raise NotSimulated("it needs the image's user, which is unknown")
+    if names is not None and identity not in names:
+        raise NotSimulated(f"it needs the name for the ID {identity}, which is unknown")
+    return str(identity) if names is None else names[identity]
+
+
+async def print_identity(process: Process, arguments: list[str]) -> int:
+    options, operands = parse_options(process, arguments, "ugGn")
+    if operands or len(options.keys() - {"n"}) != bool(options):
+        raise reject(process, arguments)
+    user = process.kernel.container.user
+    image = process.kernel.container.image
+    groups = list(dict.fromkeys([user.gid, *sorted(user.groups, key=lambda gid: int(format_identity(gid)))]))
+
+    def describe(identity: Identity, names: Mapping[int, str]) -> str:
+        if options:
+            return format_identity(identity, names if "n" in options else None)
+        if image.lacks_account(identity):
+            return str(identity)
+        return f"{format_identity(identity)}({format_identity(identity, names)})"
+
+    if "u" in options:
+        text = describe(user.uid, image.user_names)
+    elif options:
+        text = " ".join(describe(gid, image.group_names) for gid in (groups if "G" in options else groups[:1]))
+    else:
+        listed = [describe(gid, image.group_names) for gid in groups]
+        text = f"uid={describe(user.uid, image.user_names)} gid={listed[0]} groups={','.join(listed)}"
+    await process.write(text + "\n")
+    return 0
+
+
+async def whoami(process: Process, arguments: list[str]) -> int:
+    if arguments:
+        raise reject(process, arguments)
+    return await print_identity(process, ["-un"])
+
+
+async def hostname(process: Process, arguments: list[str]) -> int:
+    name = process.kernel.container.hostname
+    if arguments not in ([], ["-s"]) or name is None:
+        raise reject(process, arguments)
+    await process.write((name.partition(".")[0] if arguments else name) + "\n")
+    return 0
+
+
+async def which(process: Process, arguments: list[str]) -> int:
+    if len(arguments) != 1 or arguments[0].startswith("-") or process.kernel.container.image.programs is None:
+        raise reject(process, arguments)
+    try:
+        executable = await loader.find_executable(process, arguments[0], process.environment.get("PATH"))
+    except OSError:
+        return 1
+    await process.write(executable.path + "\n")
+    return 0
+
+
+async def sync(process: Process, arguments: list[str]) -> int:
+    if arguments:
+        raise reject(process, arguments)
+    return 0
+
+
+async def xargs(process: Process, arguments: list[str]) -> int:
+    options, command = parse_options(process, arguments, "rn:I:", stops_at_operand=True)
+    command = command or ["echo"]
+    text = await Reader(process, process.get_stream(0), "-").read_all()
+    size = parse_count(process, options.get("n", str(_XARGS_BYTES)))
+    if len(text) > _XARGS_BYTES or not size or any(character in text for character in "'\"\\\0\v\f\r"):
+        raise unsupported("xargs with quotes or with much input")
+    if "I" in options:
+        marker = options["I"]
+        if "n" in options or not marker or marker in command[0] or sum(map(len, command)) > 256:
+            raise reject(process, arguments)
+        lines = filter(None, (line.lstrip(" \t") for line in text.split("\n")))
+        commands = ([word.replace(marker, line) for word in command] for line in lines)
+    else:
+        words = [word for word in text.replace("\t", " ").replace("\n", " ").split(" ") if word]
+        starts = range(0, len(words) or int("r" not in options), size)
+        commands = (command + words[start : start + size] for start in starts)
+    result = 0
+    for words in commands:
+        status = await run_child(process, words, with_input=False)
+        if status > _XARGS_FAILED:
+            raise unsupported(f"the exit code {status} under xargs")
+        result = _XARGS_FAILED if status else result
+    return result
+
+
+async def run_child(process: Process, command: list[str], *, with_input: bool = True) -> int:
+    await process.meter.step(1 + len(command) // 16)
+    child = process.spawn(lambda child: loader.execute(child, command), None if with_input else {0: Device()})
+    return await process.wait_for(child)
