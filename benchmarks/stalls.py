@@ -89,6 +89,21 @@ def _iter_cel_cases(bench: Bench) -> Iterator[Case]:
         yield f"CEL policy, {name}", requests
 
 
+def _iter_operator_cases(bench: Bench) -> Iterator[Case]:
+    """Yield a case with a CRD like the largest of real operators: about 1.3 MB of descriptions, with 300 CEL rules."""
+    fields = {f"f{number}": {"type": "string", "maxLength": 63, "description": "x" * 150} for number in range(20)}
+    sections = {}
+    for number in range(bench.scale_count(300)):
+        rule = {"rule": f"self.all(a, self.exists_one(b, a.f0 == b.f0 && a.f1.matches('^{number}[a-z]*$')))"}
+        items = {"type": "object", "properties": fields}
+        sections[f"s{number}"] = {"type": "array", "maxItems": 8, "items": items, "x-kubernetes-validations": [rule]}
+    crd = _build_crd_request("Operand", {"spec": {"type": "object", "properties": sections}}).body
+    crd |= {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"}
+    apply = Request("PATCH", f"{CRDS}/operands.example.com?fieldManager=a", crd, APPLY)
+    obj = _build_object("example.com/v1", "Operand", "a", spec={"s0": [{"f0": "a", "f1": "0a"}]})
+    yield "applying an operator's CRD twice", [apply, apply, Request("POST", "/apis/example.com/v1/operands", obj)]
+
+
 def _iter_pattern_cases(bench: Bench) -> Iterator[Case]:
     digits = "".join(f"{number:b}" for number in range(bench.scale_count(2800)))
     for title, kind, patterns, text in (
@@ -390,6 +405,7 @@ async def _measure(server: Process, session: aiohttp.ClientSession, title: str, 
 def _iter_cases_by_server(bench: Bench) -> Iterator[tuple[str, Iterable[Case]]]:
     """Yield server options with the cases to run on that server, which can depend on earlier cases."""
     yield "--profile=kubernetes", _iter_cel_cases(bench)
+    yield "--profile=kubernetes", _iter_operator_cases(bench)
     yield "--profile=kubernetes", _iter_pattern_cases(bench)
     yield "--profile=kubernetes", _iter_body_cases(bench)
     yield "--profile=kubernetes", _iter_controller_cases(bench)
