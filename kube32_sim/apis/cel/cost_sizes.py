@@ -6,7 +6,6 @@ apiserver's `pkg/cel/limits.go` and `pkg/cel/common/schemas.go`.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from math import ceil
@@ -14,7 +13,7 @@ from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field
 from kube32_sim.apis.cel.tree import CheckedType
-from kube32_sim.apis.cel.types import RESERVED_WORDS
+from kube32_sim.apis.cel.types import escape_property_name
 
 MAX_UINT64 = (1 << 64) - 1
 
@@ -231,18 +230,6 @@ def _compute_max_length(schema: JsonObject, bytes_per_char: int) -> int:
 
 def _get_limit_or_estimate(declared: int | None, estimate: int) -> int:
     return estimate if declared is None else max(declared, 0)
-
-
-_ESCAPES = {"__": "__underscores__", ".": "__dot__", "-": "__dash__", "/": "__slash__"}
-_ESCAPED = re.compile("__|[./-]")
-_PROPERTY = re.compile(r"[A-Za-z_./-][A-Za-z0-9_./-]*")
-
-
-def escape_property_name(name: str) -> str | None:
-    """Escape a property name as a CEL identifier (`a-b` becomes `a__dash__b`), or return None if impossible."""
-    if name in RESERVED_WORDS:
-        return f"__{name}__"
-    return _ESCAPED.sub(lambda match: _ESCAPES[match[0]], name) if _PROPERTY.fullmatch(name) else None
 
 
 # The cost budget follows `validation/cel_validation.go` and `validation/validation.go` in apiextensions-apiserver.

@@ -10,6 +10,14 @@ LIMIT_EXCEEDED = "operation cancelled: actual cost limit exceeded"
 class CompileError(ValueError):
     """An expression is invalid or has the wrong type. The message omits `compilation failed: `."""
 
+    stage = "compilation"
+
+
+class InstantiationError(CompileError):
+    """An expression has a constant that upstream rejects when it builds the program, after type checking."""
+
+    stage = "program instantiation"
+
 
 class EvaluationError(ValueError):
     """An expression failed during evaluation. The message matches cel-go, such as `no such key: x`."""
@@ -18,6 +26,9 @@ class EvaluationError(ValueError):
 _STATUS_CODE_PREFIX = re.compile(r"^[A-Z_]+: ")
 _COMPILE_REWRITES = (
     (re.compile(r" \[[A-Z_]+\]$"), ""),
+    # cel-go does not report the consequences of an earlier error.
+    (re.compile(r"\nERROR: <input>:\d+:\d+: expression of type '\*error\*' .*\n \| .*\n \| .*"), ""),
+    (re.compile("cannot be the range of a comprehension"), "cannot be range of a comprehension"),
     (
         re.compile(r"expression of type '(.*?)' cannot be the operand of a select operation"),
         r"type '\1' does not support field selection",

@@ -1,7 +1,8 @@
-"""Types and reserved words for checking CEL expressions, defined without importing the CEL library."""
+"""Types and field names for checking CEL expressions, defined without importing the CEL library."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
@@ -11,6 +12,26 @@ RESERVED_WORDS = frozenset(
         *("if", "import", "let", "loop", "package", "namespace", "return", "var", "void", "while"),
     )
 )
+
+_ESCAPES = {"__": "__underscores__", ".": "__dot__", "-": "__dash__", "/": "__slash__"}
+_ESCAPED = re.compile("__|[./-]")
+_UNESCAPES = {escape: text for text, escape in _ESCAPES.items()} | {f"__{word}__": word for word in RESERVED_WORDS}
+_ESCAPE_SEQUENCE = re.compile("__[a-z]+__")
+_PROPERTY = re.compile(r"[A-Za-z_./-][A-Za-z0-9_./-]*")
+
+
+def escape_property_name(name: str) -> str | None:
+    """Escape a property name as a CEL identifier (`a-b` becomes `a__dash__b`), or return None if impossible."""
+    if name in RESERVED_WORDS:
+        return f"__{name}__"
+    return _ESCAPED.sub(lambda match: _ESCAPES[match[0]], name) if _PROPERTY.fullmatch(name) else None
+
+
+def unescape_property_name(identifier: str) -> str:
+    """Return the property name for a CEL identifier. Text that is not an escape sequence is kept."""
+    if "__" not in identifier:
+        return identifier
+    return _ESCAPE_SEQUENCE.sub(lambda match: _UNESCAPES.get(match[0], match[0]), identifier)
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,35 +7,23 @@ resources to find mistakes such as unknown fields. The result does not affect ad
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from functools import cache
 from itertools import product
-from typing import Any
 
 from kube32_sim.apimachinery import schema
 from kube32_sim.apimachinery.groupkinds import split_api_version
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.admissionregistration.expressions import ExpressionCompiler
-from kube32_sim.apis.cel.cost_sizes import build_sized_type, escape_property_name
+from kube32_sim.apis.cel.cost_sizes import build_sized_type
 from kube32_sim.apis.cel.schema_types import to_cel_type
-from kube32_sim.apis.cel.types import (
-    BOOL,
-    BYTES,
-    DOUBLE,
-    DYN,
-    INT,
-    STRING,
-    TIMESTAMP,
-    CelType,
-    build_list_type,
-    build_map_type,
-    build_object_type,
-)
+from kube32_sim.apis.cel.types import DYN, CelType
 
 MAX_TYPES = 10  # stop collecting types once a single rule has matched this many
-_SCALAR_TYPES = {"boolean": BOOL, "integer": INT, "number": DOUBLE, "string": STRING}
-_FORMATS = {"byte": BYTES, "date-time": TIMESTAMP}
+MAX_WARNINGS_LENGTH = 500_000  # Each error quotes its line of source, and the policy must remain small enough to store.
+_INT_OR_STRING = "io.k8s.apimachinery.pkg.util.intstr.IntOrString"
+_OBJECT_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 
 
 def collect_type_warnings(policy: JsonObject, table: ResourceTable) -> list[JsonObject]:
@@ -50,13 +38,17 @@ def collect_type_warnings(policy: JsonObject, table: ResourceTable) -> list[Json
         for resource_type in _find_types_to_check(spec, table)
     ]
     warnings: list[JsonObject] = []
+    remaining = MAX_WARNINGS_LENGTH
     for index, validation in enumerate(spec.get("validations") or ()):
         for field in ("expression", "messageExpression"):
             source = validation.get(field)
             errors = [(name, compiler.compile(source).compile_error) for name, compiler in compilers] if source else []
             messages = [f"{name}: {error.removeprefix('compilation failed: ')}\n" for name, error in errors if error]
             if messages:
-                warnings.append({"fieldRef": f"spec.validations[{index}].{field}", "warning": "\n".join(messages)})
+                text = "\n".join(messages)
+                shown = text if len(text) <= remaining else f"{text[:remaining]}... (truncated)"
+                remaining = max(remaining - len(text), 0)
+                warnings.append({"fieldRef": f"spec.validations[{index}].{field}", "warning": shown})
     return warnings
 
 
@@ -106,42 +98,44 @@ def _build_params_cel_type(kind: JsonObject | None, table: ResourceTable) -> Cel
 
 
 def _build_resource_cel_type(resource_type: ResourceType) -> CelType:
-    if resource_type.custom is not None:
-        sized = build_sized_type(resource_type.custom.openapi_schema, resource_root=True)
-        return DYN if sized is None else to_cel_type(sized, f"{resource_type.kind}_type")
-    return _build_definition_cel_type(resource_type.schema) if resource_type.schema else DYN
+    """Return the CEL type of a resource's published schema, in which even a custom resource has a full ObjectMeta."""
+    if resource_type.custom is None:
+        return _build_builtin_cel_type(resource_type.kind, resource_type.schema) if resource_type.schema else DYN
+    root = resource_type.custom.openapi_schema
+    properties = {**root.get("properties", {}), "metadata": _expand_definition(_OBJECT_META, ())}
+    return _convert_root_schema(resource_type.kind, {**root, "properties": properties})
 
 
 @cache
-def _build_definition_cel_type(key: str) -> CelType:
-    return _build_object_cel_type(key, ())
+def _build_builtin_cel_type(kind: str, key: str) -> CelType:
+    return _convert_root_schema(kind, _expand_definition(key, ()))
 
 
-def _build_object_cel_type(key: str, ancestors: tuple[str, ...]) -> CelType:
-    """Return the CEL type of a schema definition. A recursive reference to one of `ancestors` becomes dyn."""
-    definition = schema.get_definition(key)
-    properties = definition.get("properties")
+def _convert_root_schema(kind: str, root: JsonObject) -> CelType:
+    """Convert a schema. As in upstream, fields without a single type, such as quantities, are undefined."""
+    properties = {**root.get("properties", {}), "apiVersion": {"type": "string"}, "kind": {"type": "string"}}
+    sized = build_sized_type({**root, "properties": properties}, resource_root=True)
+    return DYN if sized is None else to_cel_type(sized, f"{kind}_type")
+
+
+def _expand_definition(key: str, ancestors: tuple[str, ...]) -> JsonObject:
+    """Return a built-in definition without references. A recursive reference to one of `ancestors` has no fields."""
+    if key == _INT_OR_STRING:
+        return {"x-kubernetes-int-or-string": True}
     if key in ancestors:
-        return DYN
-    if not properties:
-        return _build_schema_cel_type(definition, (*ancestors, key))
-    escaped = ((escape_property_name(name), inner) for name, inner in properties.items())
-    fields = {name: _build_schema_cel_type(inner, (*ancestors, key)) for name, inner in escaped if name is not None}
-    return build_object_type(key.replace(".", "_").replace("-", "_"), fields)
+        return {"type": "object"}
+    return _expand_schema(schema.get_definition(key), (*ancestors, key))
 
 
-def _build_schema_cel_type(definition: Mapping[str, Any], ancestors: tuple[str, ...]) -> CelType:
-    key = schema.get_ref_key(dict(definition))
-    for part in definition.get("allOf", ()):
-        key = key or schema.get_ref_key(part)
-    if key is not None:
-        return _build_object_cel_type(key, ancestors)
-    kind = schema.get_json_type(dict(definition))
-    if kind == "array":
-        return build_list_type(_build_schema_cel_type(definition.get("items") or {}, ancestors))
-    if kind == "object":
-        values = definition.get("additionalProperties")
-        return build_map_type(_build_schema_cel_type(values, ancestors)) if isinstance(values, dict) else DYN
-    if kind == "string":
-        return _FORMATS.get(definition.get("format", ""), STRING)
-    return _SCALAR_TYPES.get(kind or "", DYN)
+def _expand_schema(node: JsonObject, ancestors: tuple[str, ...]) -> JsonObject:
+    for part in (node, *node.get("allOf", ())):
+        if (key := schema.get_ref_key(part)) is not None:
+            return _expand_definition(key, ancestors)
+    expanded: JsonObject = {"type": schema.get_json_type(node), "format": node.get("format")}
+    expanded["properties"] = {
+        name: _expand_schema(item, ancestors) for name, item in node.get("properties", {}).items()
+    }
+    for keyword in ("items", "additionalProperties"):
+        if isinstance(node.get(keyword), dict):
+            expanded[keyword] = _expand_schema(node[keyword], ancestors)
+    return expanded

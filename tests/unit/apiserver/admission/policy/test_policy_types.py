@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.admission.policy.typechecking import MAX_TYPES, collect_type_warnings
+from kube32_sim.apiserver.admission.policy.typechecking import MAX_TYPES, MAX_WARNINGS_LENGTH, collect_type_warnings
 from tests.support.policies import TABLE, policy
 
 
@@ -29,7 +29,7 @@ def format_warning(source: str, column: int, message: str, kind: str = "apps/v1,
     [
         "object.spec.replicas > 1",
         "oldObject == null || oldObject.spec.replicas > 1",
-        "object.spec.template.spec.containers.all(c, c.resources.limits.cpu == '1')",
+        "object.spec.template.spec.containers.all(c, c.resources.claims.all(claim, claim.name == 'a'))",
         "object.spec.template.spec.containers.all(c, c.ports.all(p, p.containerPort > 80))",
         "object.metadata.labels['a'] == 'b'",
         "object.metadata.creationTimestamp > timestamp('2020-01-01T00:00:00Z')",
@@ -51,6 +51,25 @@ def test_type_error_is_reported_for_each_matched_kind() -> None:
         for kind in ("Deployment", "StatefulSet")
     )
     assert warnings == [{"fieldRef": "spec.validations[1].expression", "warning": "\n".join(both)}]
+
+
+@pytest.mark.parametrize(
+    ("source", "column", "field"),
+    [
+        ("object.nope.a.b.all(c, c.d)", 7, "nope"),
+        ("object.spec.template.spec.overhead.cpu == '1'", 26, "overhead"),  # Upstream has no type for quantities.
+    ],
+)
+def test_undefined_field_is_reported_once(source: str, column: int, field: str) -> None:
+    (warning,) = collect_type_warnings(policy(source, rules=[DEPLOYMENTS]), TABLE)
+    assert warning["warning"] == format_warning(source, column, f"undefined field '{field}'")
+
+
+def test_warnings_are_truncated_so_that_policy_can_be_stored() -> None:
+    source = " || ".join(["object.nope"] * 10) + " " * 30_000
+    warnings = collect_type_warnings(policy(source, source, source, rules=[DEPLOYMENTS]), TABLE)
+    assert [item["warning"].endswith("(truncated)") for item in warnings] == [False, True, True]
+    assert sum(len(item["warning"]) for item in warnings) < MAX_WARNINGS_LENGTH + 100
 
 
 def test_warning_names_only_kind_that_lacks_field() -> None:
