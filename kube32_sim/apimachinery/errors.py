@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.floats import format_float
 
 MAX_FIELD_ERRORS = 1000  # per object, so that a body full of invalid items cannot exhaust CPU and memory
 MAX_ERROR_TEXT_LENGTH = 1 << 20  # total characters; a single error can quote an entire list
@@ -80,9 +81,15 @@ def collect_field_errors(validate: Callable[[], list[FieldError]]) -> list[Field
     return [*collector.errors, FieldError("FieldValueTooMany", "", "Too many errors: validation stopped early")]
 
 
+_HTML_ESCAPES = {ord(character): f"\\u{ord(character):04x}" for character in "<>&"}  # as in Go's JSON encoder
+
+
 def format_go_value(value: Any) -> str:
-    """Format a value as Go's field errors do: strings quoted, other values as compact JSON."""
-    return json.dumps(value, separators=(",", ":"), ensure_ascii=False)
+    """Format a value as Go's field errors do: strings quoted, floats like `%g`, other values as compact JSON."""
+    if isinstance(value, float):
+        return format_float(value)
+    text = json.dumps(value, separators=(",", ":"), ensure_ascii=False)
+    return text if isinstance(value, str) else text.translate(_HTML_ESCAPES)
 
 
 def format_go_list(values: Iterable[str]) -> str:
@@ -90,8 +97,12 @@ def format_go_list(values: Iterable[str]) -> str:
     return f"[{' '.join(map(format_go_value, values))}]"
 
 
+OMITTED_VALUE = object()
+"""Pass this as the value of a field error to leave the value out of the message."""
+
+
 def _format_message(kind: str, value: Any, detail: str) -> str:
-    head = f"{kind}: {format_go_value(value)}"
+    head = kind if value is OMITTED_VALUE else f"{kind}: {format_go_value(value)}"
     return f"{head}: {detail}" if detail else head
 
 

@@ -116,9 +116,11 @@ def get_definition_shape(key: str) -> Shape:
 
 
 def _build_inline_shape(field_schema: JsonObject, map_type: str | None) -> Shape:
-    if field_schema.get("x-kubernetes-int-or-string"):
+    if field_schema.get("x-kubernetes-int-or-string") and not field_schema.get("type"):
         return ANY_LEAF  # As in upstream, leave it to schema validation to reject other types.
     kind = schema.get_json_type(field_schema)
+    if kind == "string" and field_schema.get("format", "") not in ("", "byte"):
+        return _LEAVES["scalar"]  # Upstream takes a format such as date-time for a type of its own.
     if kind in _LEAF_TYPES:
         return _LEAVES[_LEAF_TYPES[kind]]
     if kind == "array":

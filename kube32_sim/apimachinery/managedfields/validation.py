@@ -10,6 +10,7 @@ from kube32_sim.apimachinery.managedfields.compare import build_path_element
 from kube32_sim.apimachinery.managedfields.fieldset import format_path
 from kube32_sim.apimachinery.managedfields.shapes import FREE_SHAPE, KEYED, MAP, SET, Shape
 
+DUPLICATE_MSG = "duplicate entries for key"
 _SCALARS: dict[str, tuple[type, ...]] = {
     "string": (str,),
     "boolean": (bool,),
@@ -78,7 +79,7 @@ def _validate_list(shape: Shape, values: Any, path: str) -> list[str]:
             ]
         key = format_path((element,))
         if element in seen:
-            errors.append(_prefix_with_path(path, f"duplicate entries for key {key}"))
+            errors.append(_prefix_with_path(path, f"{DUPLICATE_MSG} {key}"))
         seen.add(element)
         errors += validate_value(shape.item or FREE_SHAPE, value, path + key)
     return errors

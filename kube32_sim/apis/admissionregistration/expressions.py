@@ -199,7 +199,7 @@ class ExpressionCompiler:
         try:
             kind = environment.check(literals.checked)
         except CompileError as error:
-            message = f"compilation failed: {restore_type_names(str(error), literals)}"
+            message = f"{error.stage} failed: {restore_type_names(str(error), literals)}"
             return Expression(source, DYN, None, message)
         if returns and kind not in returns:
             message = restore_type_names(_format_wrong_type_message(returns, kind), literals)

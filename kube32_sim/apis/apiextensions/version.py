@@ -118,10 +118,14 @@ class CustomVersion:
         The storage version's defaults are applied here, whereas upstream applies them on every read. If the CRD has a
         conversion webhook, `obj` is returned unchanged, and the registry converts it.
         """
-        if self.matches_storage_schema or self._stored is None:
-            # Server-side apply keeps nulls, and validation accepts them in fields without a type.
-            return self.coerce(obj) if not self.uses_webhook and b":null" in orjson.dumps(obj) else obj
-        return self._stored.migrate(obj)
+        if self.uses_webhook:
+            return obj
+        if self._stored is not None and not self.matches_storage_schema:
+            return self._stored.migrate(obj)
+        # A create discards the status, including its default.
+        lacks_default = "status" not in obj and "default" in self._raw.get("properties", {}).get("status", {})
+        # Server-side apply keeps nulls, and validation accepts them in fields without a type.
+        return self.prune_and_default(obj) if lacks_default or b":null" in orjson.dumps(obj) else obj
 
     def apply_defaults(self, obj: JsonObject) -> None:
         """Apply defaults in place, raising a 413 if they would make the object too large."""

@@ -6,12 +6,12 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 
 from kube32_sim.apimachinery.serializer.protobuf.wire import read
-from kube32_sim.apis.apiextensions.structural.patterns import PatternLimitError, compile_matcher
+from kube32_sim.apis.apiextensions.structural.patterns import PatternError, PatternLimitError, compile_matcher
 from kube32_sim.apis.cel.functions.times import parse_duration, parse_timestamp
-from kube32_sim.apis.cel.messages import CompileError
+from kube32_sim.apis.cel.messages import CompileError, InstantiationError
 from kube32_sim.apis.cel.tree import Call, CheckedType, Constant, Expr, ListExpr, StructExpr, SyntaxTree, walk
 
-_NEEDS_CHECK_RE = re.compile(r"[\[{]|\b(?:matches|duration|timestamp)\b")
+_NEEDS_CHECK_RE = re.compile(r"[\[{]|\b(?:matches|find|findAll|duration|timestamp)\b")
 _PARSERS: dict[str, Callable[[str], object]] = {
     "duration": parse_duration,
     "timestamp": parse_timestamp,
@@ -32,6 +32,19 @@ def check_literals(tree: SyntaxTree, source: str) -> None:
     if errors:
         positions = _decode_positions(tree)
         raise CompileError("\n".join(_format_error(source, positions.get(id_, 0), reason) for id_, reason in errors))
+    for pattern in _find_search_patterns(tree):
+        try:
+            compile_matcher(pattern)
+        except PatternError as error:
+            raise InstantiationError(str(error)) from None
+
+
+def _find_search_patterns(tree: SyntaxTree) -> Iterator[str]:
+    """Yield the constant patterns that are passed to `find` and `findAll`."""
+    for expr in walk(tree.root):
+        match expr:
+            case Call(function="find" | "findAll", args=[Constant(value=str(pattern)), *_]):
+                yield pattern
 
 
 def _find_invalid_literals(tree: SyntaxTree) -> Iterator[tuple[int, str]]:

@@ -11,12 +11,20 @@ from contextlib import suppress
 from functools import cache, lru_cache, partial
 from typing import Any, NamedTuple, NoReturn
 
-from kube32_sim.apimachinery.errors import NIL_PATH, FieldError, duplicate, forbidden_field, invalid_value, required
+from kube32_sim.apimachinery.errors import (
+    NIL_PATH,
+    OMITTED_VALUE,
+    FieldError,
+    duplicate,
+    forbidden_field,
+    invalid_value,
+    required,
+)
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import report_work
 from kube32_sim.apis.apiextensions.structural.correlation import CorrelatedObject
 from kube32_sim.apis.cel.budget import OUT_OF_BUDGET_MSG, EvaluationBudget
-from kube32_sim.apis.cel.conversion import Converter, build_converter
+from kube32_sim.apis.cel.conversion import to_cel_value
 from kube32_sim.apis.cel.cost_sizes import build_sized_type
 from kube32_sim.apis.cel.environment import (
     CompileError,
@@ -86,11 +94,7 @@ class CompiledRule(NamedTuple):
 
 
 class RuleNode:
-    """A schema node that has rules or descendants with rules, like upstream's `Validator`.
-
-    Attributes:
-        convert: Converts a JSON value to the value of `self`. None if no conversion is needed.
-    """
+    """A schema node that has rules or descendants with rules, like upstream's `Validator`."""
 
     def __init__(self, validations: JsonObject, schema: JsonObject) -> None:
         self.schema = schema
@@ -99,7 +103,6 @@ class RuleNode:
             _compile_rule(rule, schema) for rule in validations.get(RULES) or () if rule.get("rule", "").strip()
         ]
         self.uses_old_self = any(rule.uses_old_self for rule in self.rules)
-        self.convert: Converter | None = build_converter(schema) if self.rules else None
         self.items = _build_child(validations.get("items"), schema.get("items"))
         self.values = _build_child(validations.get("additionalProperties"), schema.get("additionalProperties"))
         self.properties = _build_property_nodes(validations, schema)
@@ -163,7 +166,7 @@ def _compile_program(source: str, optional: bool) -> tuple[Program | None, str, 
     try:
         program = environment.compile(source)
     except CompileError as error:
-        return None, f"compilation failed: {error}", False
+        return None, f"{error.stage} failed: {error}", False
     return program, "", uses_old_self(environment, source)
 
 
@@ -308,7 +311,7 @@ class _RuleEvaluator:
                 self.errors.append(invalid_value(path, node.type, f"rule compile error: {rule.error}"))
                 continue
             variables = values
-            if rule.optional_old_self:
+            if rule.optional_old_self and not isinstance(values.get("oldSelf"), ValueError):
                 variables = values | {"oldSelf": OptionalValue(old is not None, values.get("oldSelf"))}
             result = self._run_program(rule.program, variables)
             if self._budget.is_exhausted:
@@ -316,7 +319,7 @@ class _RuleEvaluator:
             if isinstance(result, EvaluationError):
                 self._add_evaluation_error(path, node.type, rule, str(result))
             elif result is not True:
-                self._add_violation(node, path, rule, variables, correlation)
+                self._add_violation(node, path, rule, new, variables, correlation)
 
     def _run_program(self, program: Program, variables: JsonObject) -> Any:
         """Return the value of an expression, or its `EvaluationError`."""
@@ -341,7 +344,13 @@ class _RuleEvaluator:
             self.errors.append(invalid_value(path, kind, f"{error} evaluating rule: {rule.display_name}"))
 
     def _add_violation(
-        self, node: RuleNode, path: str, rule: CompiledRule, variables: JsonObject, correlation: _Correlation
+        self,
+        node: RuleNode,
+        path: str,
+        rule: CompiledRule,
+        value: Any,
+        variables: JsonObject,
+        correlation: _Correlation,
     ) -> None:
         if rule.field:
             path = rule.field if path == NIL_PATH else f"{path}.{rule.field}"
@@ -352,17 +361,24 @@ class _RuleEvaluator:
             reason = "no further validation rules will be run due to call cost exceeds limit for messageExpression"
             self._abort(path, node.type, f'{reason}: "{rule.rule["messageExpression"]}"')
         target = self.ratcheted if correlation.should_ratchet and not rule.uses_old_self else self.errors
-        target.append(
-            _build_field_error(path, node.type, _format_failure_message(rule, message), rule.rule.get("reason"))
-        )
+        shown = OMITTED_VALUE if node.type in ("object", "array") else value
+        target.append(_build_field_error(path, shown, _format_failure_message(rule, message), rule.rule.get("reason")))
 
 
 def _build_variables(node: RuleNode, new: Any, old: Any) -> JsonObject:
     """Return the CEL value of `self`, and that of `oldSelf` if there is an old value and a rule uses it."""
-    values = {"self": new}
+    values = {"self": _convert_variable(node.schema, new)}
     if node.uses_old_self and old is not None:
-        values["oldSelf"] = old
-    return values if node.convert is None else {name: node.convert(value) for name, value in values.items()}
+        values["oldSelf"] = _convert_variable(node.schema, old)
+    return values
+
+
+def _convert_variable(schema: JsonObject, value: Any) -> Any:
+    """Return the CEL value, or the conversion error, which the interpreter raises if a rule reads the variable."""
+    try:
+        return to_cel_value(schema, value)
+    except ValueError as error:
+        return error
 
 
 def _index_old_items(schema: JsonObject, old: Any) -> dict[str, Any]:
@@ -389,12 +405,12 @@ def _format_failure_message(rule: CompiledRule, result: Any) -> str:
     return str(message).strip() if message else f"failed rule: {rule.display_name}"
 
 
-def _build_field_error(path: str, kind: str, detail: str, reason: str | None) -> FieldError:
+def _build_field_error(path: str, value: Any, detail: str, reason: str | None) -> FieldError:
     match reason:
         case "FieldValueForbidden":
             return forbidden_field(path, detail)
         case "FieldValueRequired":
             return required(path, detail)
         case "FieldValueDuplicate":
-            return duplicate(path, kind)
-    return invalid_value(path, kind, detail)
+            return duplicate(path, value)
+    return invalid_value(path, value, detail)

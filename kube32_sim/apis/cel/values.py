@@ -6,7 +6,7 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Seq
 from typing import Any, NamedTuple
 
 from kube32_sim.apis.cel.budget import charge_work
-from kube32_sim.apis.cel.types import RESERVED_WORDS
+from kube32_sim.apis.cel.types import unescape_property_name
 
 NO_OVERLOAD_MSG = "no such overload"
 MIN_INT = -(2**63)
@@ -76,17 +76,32 @@ class MapOfMaps(dict[str, Any]):
         return {}
 
 
-class SchemaObject(dict[str, Any]):
-    """An object of a custom resource, with escaped field names as keys.
+class SchemaMap(dict[str, Any]):
+    """A map in a custom resource. It holds JSON values, and reading an entry calls `convert(key, value)` once."""
 
-    A null field counts as absent, and a field that is named after a reserved word is also found by its plain name.
-    """
+    __slots__ = ("_convert", "_converted")
 
-    def __contains__(self, name: Any) -> bool:
-        return self.get(f"__{name}__" if name in RESERVED_WORDS else name) is not None
+    def __init__(self, entries: Mapping[str, Any], convert: Callable[[str, Any], Any]) -> None:
+        super().__init__(entries)
+        self._convert = convert
+        self._converted: dict[str, Any] = {}
 
-    def __missing__(self, name: str) -> Any:
-        return self.get(f"__{name}__")
+    def __getitem__(self, key: str) -> Any:
+        if key not in self._converted:
+            self._converted[key] = self._convert(key, self.get(key))
+        return self._converted[key]
+
+
+class SchemaObject(SchemaMap):
+    """An object in a custom resource. A field is found by its escaped or plain name, and a null field is absent."""
+
+    __slots__ = ()
+
+    def __contains__(self, identifier: object) -> bool:
+        return isinstance(identifier, str) and self.get(unescape_property_name(identifier)) is not None
+
+    def __getitem__(self, identifier: str) -> Any:
+        return super().__getitem__(unescape_property_name(identifier))
 
 
 class UnorderedList(list[Any]):
@@ -124,7 +139,7 @@ def _to_hashable(value: Any) -> Any:
 
 NONE = OptionalValue(False)
 NUMBERS = (int, UInt, float)
-SIZED = (str, bytes, list, dict, UnorderedList, SchemaObject)
+SIZED = (str, bytes, list, dict, UnorderedList, SchemaMap, SchemaObject)
 TYPE_NAMES: dict[type, str] = {
     type(None): "null_type",
     bool: "bool",
@@ -136,6 +151,7 @@ TYPE_NAMES: dict[type, str] = {
     list: "list",
     UnorderedList: "list",
     dict: "map",
+    SchemaMap: "map",
     SchemaObject: "map",
     LazyObject: "map",
     MapOfMaps: "map",
@@ -195,7 +211,7 @@ def _are_maps_equal(left: dict[Any, Any], right: dict[Any, Any]) -> bool:
     if len(left) != len(right):
         return False
     charge_work(visits=1 + len(left))
-    return left.keys() == right.keys() and all(are_equal(item, right[key]) for key, item in left.items())
+    return left.keys() == right.keys() and all(are_equal(left[key], right[key]) for key in left)
 
 
 def contains(values: list[Any], target: Any) -> bool:

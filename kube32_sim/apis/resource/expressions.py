@@ -32,7 +32,7 @@ def validate_device_expression(expression: str) -> list[str]:
     try:
         kind = _ENVIRONMENT.check(expression)
     except CompileError as error:
-        return [f"compilation failed: {error}"]
+        return [f"{error.stage} failed: {error}"]
     return [] if kind in (BOOL, DYN) else [f"must evaluate to bool or the unknown type, not {kind.format_name()}"]
 
 

@@ -50,7 +50,7 @@ from kube32_sim.apimachinery.managedfields.shapes import (
     get_schemaless_resource_shape,
 )
 from kube32_sim.apimachinery.managedfields.update import ManagedWrite, reconcile_with_schema, track_create, track_update
-from kube32_sim.apimachinery.managedfields.validation import validate_value
+from kube32_sim.apimachinery.managedfields.validation import DUPLICATE_MSG, validate_value
 from kube32_sim.apimachinery.meta import get_managed_fields, strip_managed_fields
 from kube32_sim.apimachinery.redaction import SENSITIVE_KINDS, redact_message
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
@@ -421,6 +421,8 @@ class FieldManager:
             live = build_empty_object(resource_type)
         else:
             live = conversion.from_storage_version(resource_type, strip_managed_fields(old))
+            if resource_type.custom is not None:  # Only the schema of a custom resource can change.
+                _validate_live_object(write.shape, resource_type.api_version, resource_type.kind, live)
         owners = self._decode_owners(resource_type, get_managed_fields(old))
         if not owners:
             owners = track_update(
@@ -494,20 +496,31 @@ def _build_scale_write(writer: ManagerInfo) -> ManagedWrite:
 
 def _validate_configuration(shape: Shape, version: str, kind: str, config: JsonObject) -> None:
     metadata = config.get("metadata")
-    meta = metadata if isinstance(metadata, Mapping) else {}
-    if meta.get("managedFields") is not None:
+    if isinstance(metadata, Mapping) and metadata.get("managedFields") is not None:
         raise errors.bad_request("metadata.managedFields must be nil")
-    messages = validate_value(shape, config)
-    if messages:
-        group_version = version if "/" in version else f"/{version}"
-        description = f"{meta.get('namespace') or ''}/{meta.get('name') or ''}; {group_version}, Kind={kind}"
-        if len(messages) == 1:
-            reason = messages[0]
-        else:
-            reason = "errors:" + "".join(f"\n  {message}" for message in messages[:MAX_ERRORS])
-        if kind in SENSITIVE_KINDS:
-            reason = redact_message(reason)
-        raise errors.bad_request(f"failed to create typed patch object ({description}): {reason}")
+    if messages := validate_value(shape, config):
+        raise errors.bad_request(
+            f"failed to create typed patch object {_describe_mismatch(version, kind, config, messages)}"
+        )
+
+
+def _validate_live_object(shape: Shape, version: str, kind: str, live: JsonObject) -> None:
+    if messages := [message for message in validate_value(shape, live) if DUPLICATE_MSG not in message]:
+        raise errors.bad_request(
+            f"failed to create typed live object {_describe_mismatch(version, kind, live, messages)}"
+        )
+
+
+def _describe_mismatch(version: str, kind: str, obj: JsonObject, messages: list[str]) -> str:
+    metadata = obj.get("metadata")
+    meta = metadata if isinstance(metadata, Mapping) else {}
+    group_version = version if "/" in version else f"/{version}"
+    description = f"{meta.get('namespace') or ''}/{meta.get('name') or ''}; {group_version}, Kind={kind}"
+    if len(messages) == 1:
+        reason = messages[0]
+    else:
+        reason = "errors:" + "".join(f"\n  {message}" for message in messages[:MAX_ERRORS])
+    return f"({description}): {redact_message(reason) if kind in SENSITIVE_KINDS else reason}"
 
 
 def _get_last_applied(obj: JsonObject) -> str:

@@ -75,7 +75,7 @@ class Exchange:
         Warnings and the field errors of a 422 are compared one by one, as described in `_compare_messages`.
 
         Args:
-            reword: Rewrites each field error of both servers before the comparison.
+            reword: Rewrites each field error and warning of both servers before the comparison.
         """
         real, simulated = normalize(self.real), normalize(self.simulated)
         same_code = real["code"] == simulated["code"]
@@ -84,7 +84,8 @@ class Exchange:
         errors = [[reword(error) for error in _pop_field_errors(response)] for response in (real, simulated)]
         differences = _compare_messages("errors", *errors)
         if same_code:
-            differences += _compare_messages("warnings", real.pop("warnings"), simulated.pop("warnings"))
+            warnings = [[reword(warning) for warning in response.pop("warnings")] for response in (real, simulated)]
+            differences += _compare_messages("warnings", *warnings)
             differences += compare(real, simulated)
         return differences
 

@@ -32,7 +32,7 @@ not implemented:
             - name: a
               attributes:
                 xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx: {version: a}
-  - reason: Go escapes HTML characters in a value unless its type is a plain string. The simulator never does.
+  - reason: Go escapes HTML characters in a string of a named type. The simulator escapes them only in lists and objects.
     pattern: '\\u003c'
     replacement: <
   - reason: Decoding drops most empty lists, maps and byte strings, so errors show them as null.

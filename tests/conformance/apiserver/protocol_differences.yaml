@@ -176,6 +176,10 @@ intended:
       - {do: GET /apis/autoscaling/v2}
 
 version:
+  rewordings:
+  - reason: For a failed rule, 1.36 reports a scalar's value and omits other values. 1.34 reports the type (validateExpressions).
+    pattern: '(Invalid value): (?:\\?"[^"]*"|[\w.+-]+)(?=: (?:bad|very bad|failed rule))|(\b(?:spec|status)(?:\.(?:count|text|port|list|map|nested|entries\[\d\]\.value))?: Duplicate value): (?:\\?"[^"]*"|[\w.+-]+)'
+    replacement: '\1\2'
   differences:
   - reason: 1.36 also checks the format of integers (recorded in cases/crd/schema.json).
     request: /widgets

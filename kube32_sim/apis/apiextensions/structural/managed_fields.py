@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from kube32_sim.apimachinery.managedfields.shapes import (
     FREE_SHAPE,
     MAP,
@@ -12,8 +14,8 @@ from kube32_sim.apimachinery.managedfields.shapes import (
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural.embedded import is_embedded
 from kube32_sim.apis.apiextensions.structural.values import get_additional_properties, get_items_schema
-from kube32_sim.apis.apiextensions.structural.visitor import build_visitor
 
+_PRESERVE = "x-kubernetes-preserve-unknown-fields"
 _META: JsonObject = {
     "apiVersion": {"type": "string"},
     "kind": {"type": "string"},
@@ -25,21 +27,23 @@ def build_object_shape(schema: JsonObject) -> Shape:
     """Return the shape of a root schema. Its metadata is always ObjectMeta, regardless of the schema."""
     if not schema:
         return get_schemaless_resource_shape()
-    typed = _with_typed_metadata(schema)
+    typed = _add_implied_keywords(schema, preserved=False)
     inner = compile_shape({key: value for key, value in typed.items() if key != "x-kubernetes-map-type"})
-    allows_unknown = (
-        schema.get("x-kubernetes-preserve-unknown-fields") or schema.get("additionalProperties") is not None
-    )
+    allows_unknown = schema.get(_PRESERVE) or schema.get("additionalProperties") is not None
     item = inner.item or FREE_SHAPE if allows_unknown else None
     return Shape(MAP, properties={**(typed.get("properties") or {}), **_META}, item=item)
 
 
-def _with_typed_metadata(schema: JsonObject) -> JsonObject:
-    """Return the schema with apiVersion, kind and ObjectMeta added to every embedded resource."""
-    if build_visitor(schema, is_embedded) is None:
-        return schema
-    result = dict(schema)
-    properties = {name: _with_typed_metadata(child) for name, child in (schema.get("properties") or {}).items()}
+def _add_implied_keywords(schema: JsonObject, *, preserved: bool) -> JsonObject:
+    """Return the schema as upstream's field manager reads it.
+
+    Embedded resources get apiVersion, kind and ObjectMeta. Unlike in pruning, preserving unknown fields extends to all
+    descendants, so an apply may contain unknown fields there, which are then pruned.
+    """
+    preserved = preserved or bool(schema.get(_PRESERVE))
+    adapt = partial(_add_implied_keywords, preserved=preserved)
+    result = {**schema, _PRESERVE: preserved}
+    properties = {name: adapt(child) for name, child in (schema.get("properties") or {}).items()}
     if is_embedded(schema):
         properties |= _META
     if properties:
@@ -47,7 +51,7 @@ def _with_typed_metadata(schema: JsonObject) -> JsonObject:
     additional = get_additional_properties(schema)
     items = get_items_schema(schema)
     if additional is not None:
-        result["additionalProperties"] = _with_typed_metadata(additional)
+        result["additionalProperties"] = adapt(additional)
     if items is not None:
-        result["items"] = _with_typed_metadata(items)
+        result["items"] = adapt(items)
     return result

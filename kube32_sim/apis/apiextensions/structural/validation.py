@@ -79,12 +79,13 @@ class SchemaViolation:
         """Convert to a field error. `base` is the path of the validated value, or "" for a whole object."""
         name = "" if self.code is ViolationCode.PATHLESS or self.name == "." else self.name.removeprefix(".")
         path = ".".join(part for part in (base, name) if part) or NIL_PATH
+        value = self.value if isinstance(self.value, float) else to_go_json(self.value)
         match self.code:
             case ViolationCode.REQUIRED:
                 return required(path)
             case ViolationCode.ENUM:
                 texts = [item if isinstance(item, str) else _to_json(item) for item in self.constraint]
-                return not_supported(path, to_go_json(self.value), texts)
+                return not_supported(path, value, texts)
             case ViolationCode.TOO_LONG:
                 return too_long(path, self.constraint)
             case ViolationCode.TOO_MANY:
@@ -93,7 +94,7 @@ class SchemaViolation:
                 return FieldError(
                     "FieldValueTypeInvalid", path, f"Invalid value: {format_go_value(self.value)}: {self.message}"
                 )
-        return invalid_value(path, "" if self.value is None else to_go_json(self.value), self.message)
+        return invalid_value(path, "" if value is None else value, self.message)
 
 
 def _to_json(value: Any) -> str:

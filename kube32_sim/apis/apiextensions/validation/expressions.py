@@ -132,7 +132,7 @@ def _check_message_expression(
         return budget.add_message_expression(path, compiled.cost)
     if compiled.error == _WRONG_TYPE:
         return [invalid_value(path, format_rule(rule), "messageExpression must evaluate to a string")]
-    return [invalid_value(path, format_rule(rule), f"messageExpression {compiled.error}")]
+    return [invalid_value(path, format_rule(rule), f"messageExpression {compiled.error.removeprefix('program ')}")]
 
 
 _WRONG_TYPE = "wrong type"
@@ -152,7 +152,7 @@ class _RuleCompiler:
         try:
             kind, tree = environment.compile_to_tree(source)
         except CompileError as error:
-            return _CompilationResult(0, f"compilation failed: {error}", False)
+            return _CompilationResult(0, f"{error.stage} failed: {error}", False)
         if kind != returns:
             return _CompilationResult(0, _WRONG_TYPE, False)
         return _CompilationResult(estimate_cost(tree, self.sized).max, "", tree.refers_to("oldSelf"))

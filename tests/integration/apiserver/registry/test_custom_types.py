@@ -11,10 +11,13 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES
+from kube32_sim.apiserver.admission.policy.typechecking import collect_type_warnings
 from kube32_sim.client import NAMESPACES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.crds import CRDS, crd_resource, custom_object, definition, object_schema, version
 from tests.support.objects import MAPS, config_map
+from tests.support.policies import policy
+from tests.support.wire import connected
 
 WIDGETS = crd_resource()
 API_SERVICES = Resource("apiregistration.k8s.io", "v1", "apiservices")
@@ -237,10 +240,80 @@ SPEC_WITH_RULES = {
 }
 
 
+async def test_status_default_survives_create(cluster: Cluster) -> None:
+    status = object_schema(phase={"type": "string"}) | {"default": {"phase": "Pending"}}
+    await create_crd(cluster, version(schema=object_schema(status=status), subresources={"status": {}}))
+    created = await cluster.client.create(WIDGETS, "default", custom_object("a", status={"phase": "Done"}))
+    assert created["status"] == (await cluster.client.get(WIDGETS, "default", "a"))["status"] == {"phase": "Pending"}
+
+
+async def apply_spec(cluster: Cluster, spec: JsonObject) -> JsonObject:
+    """Return the applied object, or the Status of the failure."""
+    path = "/apis/example.com/v1/namespaces/default/widgets/a?fieldManager=test"
+    headers = {"Content-Type": "application/apply-patch+yaml"}
+    async with connected(cluster.port) as wire:
+        result: JsonObject = (await wire("PATCH", path, custom_object("a", spec=spec), **headers)).json()
+    return result
+
+
+async def test_apply_prunes_unknown_fields_below_object_that_preserves_them(cluster: Cluster) -> None:
+    inner = object_schema(n={"type": "integer"})
+    spec = object_schema(open=object_schema(inner=inner) | {"x-kubernetes-preserve-unknown-fields": True}, closed=inner)
+    await create_crd(cluster, version(schema=object_schema(spec=spec)))
+    applied = await apply_spec(cluster, {"open": {"inner": {"n": 1, "extra": 2}}})
+    assert applied["spec"] == {"open": {"inner": {"n": 1}}}
+    assert "field not declared in schema" in (await apply_spec(cluster, {"closed": {"extra": 2}}))["message"]
+
+
+async def test_apply_checks_scalars_by_declared_type_and_format(cluster: Cluster) -> None:
+    size = {"type": "string", "x-kubernetes-int-or-string": True}
+    spec = object_schema(size=size, when={"type": "string", "format": "date-time"})
+    await create_crd(cluster, version(schema=object_schema(spec=spec)))
+    assert ".spec.size: expected string" in (await apply_spec(cluster, {"size": 1}))["message"]
+    assert (await apply_spec(cluster, {"when": 1}))["code"] == 422
+
+
+async def test_apply_fails_if_stored_object_does_not_match_new_schema(cluster: Cluster) -> None:
+    await create_crd(cluster)
+    await apply_spec(cluster, {"size": "large"})
+    versions = [version(schema=object_schema(spec=object_schema(size={"type": "integer"})))]
+    await cluster.client.patch(CRDS, "", "widgets.example.com", {"spec": {"versions": versions}})
+    assert (await apply_spec(cluster, {"size": 1}))["message"] == (
+        "failed to create typed live object (default/a; example.com/v1, Kind=Widget): "
+        ".spec.size: expected numeric (int or float), got string"
+    )
+    await cluster.client.patch(WIDGETS, "default", "a", {"spec": {"size": 1}})
+    assert (await apply_spec(cluster, {"size": 2}))["reason"] == "Conflict"
+
+
+async def test_large_float_is_reported_as_go_prints_it(cluster: Cluster) -> None:
+    await create_crd(cluster, version(schema=object_schema(spec={"type": "number", "maximum": 1})))
+    error = await expect_error(cluster.client.create(WIDGETS, "default", custom_object("a", spec=1e19)))
+    assert "spec: Invalid value: 1e+19: " in error.message
+
+
+async def test_object_in_error_is_encoded_as_go_encodes_it(cluster: Cluster) -> None:
+    keyed = {"x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["k"]}
+    spec = {"type": "array", "items": object_schema(k={"type": "string"}) | {"required": ["k"]}, **keyed}
+    await create_crd(cluster, version(schema=object_schema(spec=spec)))
+    error = await expect_error(cluster.client.create(WIDGETS, "default", custom_object("a", spec=[{"k": "<"}] * 2)))
+    assert error.message.endswith(r'Duplicate value: {"k":"\u003c"}')
+
+
+async def test_policy_type_checking_knows_metadata_of_custom_resource(cluster: Cluster) -> None:
+    await create_crd(cluster)
+    rules = [{"operations": ["*"], "apiGroups": ["example.com"], "apiVersions": ["v1"], "resources": ["widgets"]}]
+    checked = policy(
+        "object.metadata.labels.a == object.metadata.namespace + object.kind", "object.metadata.nope", rules=rules
+    )
+    warnings = collect_type_warnings(checked, cluster.registry.table)
+    assert [warning["fieldRef"] for warning in warnings] == ["spec.validations[1].expression"]
+
+
 async def test_cel_rules_run_unless_schema_validation_fails(cluster: Cluster) -> None:
     await create_crd(cluster, version(schema=object_schema(spec=SPEC_WITH_RULES)))
     error = await expect_error(cluster.client.create(WIDGETS, "default", custom_object("a", spec={"size": 7})))
-    assert error.message == 'Widget.example.com "a" is invalid: spec: Invalid value: "object": too big'
+    assert error.message == 'Widget.example.com "a" is invalid: spec: Invalid value: too big'
     error = await expect_error(cluster.client.create(WIDGETS, "default", custom_object("a", spec={"color": "red"})))
     assert "spec.size: Required value" in error.message
     assert "some validation rules were not checked because the object was invalid" in error.message

@@ -31,7 +31,7 @@ def _object(properties: JsonObject, *rules: str | JsonObject, **extra: Any) -> J
 
 
 _INT, _STRING = {"type": "integer"}, {"type": "string"}
-_FAILS = 'Invalid value: "object": failed rule: '
+_FAILS = "Invalid value: failed rule: "
 
 
 def test_schema_rules_are_truthy_only_if_rules_exist() -> None:
@@ -57,14 +57,14 @@ def test_error_uses_message_reason_and_field_path_of_rule() -> None:
     )
     assert _validate(_spec(schema), {"n": 1}) == [
         f"spec: {_FAILS}self.n > 10",
-        'spec: Invalid value: "object": too small',
-        'spec: Invalid value: "object": not 1',
-        'spec: Invalid value: "object": instead',
+        "spec: Invalid value: too small",
+        "spec: Invalid value: not 1",
+        "spec: Invalid value: instead",
         f"spec: {_FAILS}self.n > 10",
         f"spec: {_FAILS}self.n > 10",
         "spec.n: Forbidden: failed rule: self.n > 10",
         "spec.m[a.b]: Required value: failed rule: self.n > 10",
-        'spec.o.p.q: Duplicate value: "object"',
+        "spec.o.p.q: Duplicate value",
         f"spec: {_FAILS}self.n > 10",
     ]
 
@@ -123,9 +123,9 @@ def test_rules_apply_at_every_level() -> None:
     value = {"list": ["ok", "bad", None, "worse"], "map": {"a": 9, "b": 1}, "null": None, "unknown": 1}
     assert _validate(_spec(schema), value) == [
         f"spec: {_FAILS}size(self.list) == 9",
-        "spec.list[3]: Invalid value: \"string\": failed rule: self != 'worse'",
-        "spec.list[1]: Invalid value: \"string\": failed rule: self != 'bad'",
-        'spec.map[a]: Invalid value: "integer": failed rule: self < 5',
+        "spec.list[3]: Invalid value: \"worse\": failed rule: self != 'worse'",
+        "spec.list[1]: Invalid value: \"bad\": failed rule: self != 'bad'",
+        "spec.map[a]: Invalid value: 9: failed rule: self < 5",
     ]
 
 
@@ -193,6 +193,19 @@ def test_field_named_after_reserved_word_has_two_spellings(field: str) -> None:
     assert _validate(rules, {"namespace": "x"}) == _validate(rules, {}) == [f"spec: {_FAILS}{rule}"]
 
 
+def test_stored_value_of_wrong_type_is_an_error_only_if_rule_reads_it() -> None:
+    spec = {"n": "one", "m": 1}
+    assert _validate(_spec(_object({"n": _INT, "m": _INT}, "self.m == 1")), spec, spec) == []
+    numbers = {"type": "object", "additionalProperties": _INT, **_rules("self.all(key, key != '')")}
+    assert _validate(_spec(numbers), spec, spec) == []
+    problem = "invalid data, expected int, got string evaluating rule: self == oldSelf"
+    assert _validate(_spec(_object({"n": _INT}, "self == oldSelf")), spec, spec) == [
+        f'spec: Invalid value: "object": {problem}'
+    ]
+    rules = _spec(_object({"n": {**_INT, **_rules("self > 0", "self == oldSelf")}}))
+    assert _validate(rules, {"n": 1}, spec) == [f'spec.n: Invalid value: "integer": {problem}']
+
+
 def test_null_field_counts_as_absent() -> None:
     rules = _spec(_object({"n": {**_INT, "nullable": True}}, "!has(self.n) || self.n > 0", "self.?n.orValue(1) == 1"))
     assert _validate(rules, {"n": None}) == []
@@ -224,7 +237,7 @@ def test_transition_rules_need_an_old_value() -> None:
     rules = _spec(schema)
     assert _validate(rules, {"n": 1}) == []
     assert _validate(rules, {"n": 1}, {"n": 1}) == []
-    assert _validate(rules, {"n": 1}, {"n": 2}) == ['spec.n: Invalid value: "integer": failed rule: self >= oldSelf']
+    assert _validate(rules, {"n": 1}, {"n": 2}) == ["spec.n: Invalid value: 1: failed rule: self >= oldSelf"]
     assert _validate(rules, {"n": 1}, {}) == []
     assert _validate(rules, {}, {"n": 1}) == [f"spec: {_FAILS}!has(oldSelf.n) || has(self.n)"]
 
@@ -237,10 +250,10 @@ def test_optional_old_self_runs_rule_without_old_value() -> None:
     }
     rules = _spec(_object({"n": {**_INT, **_rules(rule, "self >= oldSelf")}}))
     assert _validate(rules, {"n": 0}) == []
-    assert _validate(rules, {"n": 1}) == ['spec.n: Invalid value: "integer": was -1']
+    assert _validate(rules, {"n": 1}) == ["spec.n: Invalid value: 1: was -1"]
     assert _validate(rules, {"n": 1}, {"n": 2}) == [
-        'spec.n: Invalid value: "integer": was 2',
-        'spec.n: Invalid value: "integer": failed rule: self >= oldSelf',
+        "spec.n: Invalid value: 1: was 2",
+        "spec.n: Invalid value: 1: failed rule: self >= oldSelf",
     ]
 
 
@@ -267,16 +280,16 @@ def test_ratcheting_ignores_errors_in_unchanged_values() -> None:
         allOf=[{"properties": {"a": _rules("self > 7")}}],
     )
     old = {"a": 1, "b": 1, "list": [{"name": "x", "n": 1}, {"name": "y", "n": 1}]}
-    nested = 'spec.a: Invalid value: "integer": failed rule: self > 7'
+    nested = "spec.a: Invalid value: 1: failed rule: self > 7"
     assert _validate(_spec(schema), old, old) == [
         nested,
-        'spec.b: Invalid value: "integer": failed rule: self > oldSelf',
+        "spec.b: Invalid value: 1: failed rule: self > oldSelf",
     ]
     changed = {**old, "b": 2, "list": [{"name": "y", "n": 2}, {"name": "x", "n": 1}]}
     assert _validate(_spec(schema), changed, old) == [
         f"spec: {_FAILS}self.a > 6",
         nested,
-        'spec.list[0].n: Invalid value: "integer": failed rule: self > 5',
+        "spec.list[0].n: Invalid value: 2: failed rule: self > 5",
     ]
     assert len(_validate(_spec(schema), old)) == 5
 

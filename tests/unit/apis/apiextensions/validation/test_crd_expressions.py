@@ -87,6 +87,20 @@ def test_rule_that_does_not_match_schema_is_rejected(rule: str, message: str) ->
     assert f": {message}\n | {rule}\n | " in detail
 
 
+@pytest.mark.parametrize("call", ["find('{}')", "findAll('{}')[0]", "findAll('{}', 1)[0]"])
+@pytest.mark.parametrize(
+    ("pattern", "reason"),
+    [("(", "missing closing )"), ("a?" * 7000, "expression too large")],
+    ids=["invalid", "oversized"],
+)
+def test_unusable_constant_pattern_in_find_is_rejected(call: str, pattern: str, reason: str) -> None:
+    source = f"self.text.{call.format(pattern)}"
+    [(_, detail)] = _rule_errors(_with_rule(f"{source} == ''", _TYPES))
+    assert f": program instantiation failed: error parsing regexp: {reason}" in detail
+    [(_, detail)] = _rule_errors(_with_rule("true", _TYPES, messageExpression=source))
+    assert f": messageExpression instantiation failed: error parsing regexp: {reason}" in detail
+
+
 def test_rule_must_return_bool_and_message_expression_string() -> None:
     path = "s.x-kubernetes-validations[0]"
     assert _rule_errors(_with_rule("self.n", _TYPES)) == [
@@ -155,7 +169,7 @@ def test_per_rule_cost_limit_is_skipped_for_unchanged_schema() -> None:
 
 def test_defaults_must_satisfy_rules() -> None:
     schema = {"type": "object", "properties": {"n": _with_rule("self > 5", {**_INT, "default": 1})}}
-    assert _rule_errors(schema) == [("s.properties[n].default", 'Invalid value: "integer": failed rule: self > 5')]
+    assert _rule_errors(schema) == [("s.properties[n].default", "Invalid value: 1: failed rule: self > 5")]
 
 
 def test_rule_on_untyped_value_is_rejected() -> None:
