@@ -65,7 +65,7 @@ BENCHMARKS: dict[str, Benchmark] = {
     "month": clock.measure_idle_month,
     "month-blocked": clock.measure_blocked_months,
     "failure": clock.measure_node_failure,
-    "scripts": scripts.measure_logging_pods,
+    "scripts": scripts.measure_scripts,
     "snapshot": snapshots.measure_snapshots,
     "metrics": metrics.measure_metrics_endpoint,
     "fixture": fixtures.measure_fixture_overhead,

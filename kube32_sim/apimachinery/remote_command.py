@@ -19,7 +19,14 @@ class ProcessStreams(Protocol):
 
     @property
     def tty(self) -> bool:
-        """Whether the client asked for a terminal."""
+        """Whether the client asked for a terminal. The process must then echo input and translate line endings."""
+
+    @property
+    def is_congested(self) -> bool:
+        """Whether the client has left so much output unread that the process should wait."""
+
+    async def drain(self) -> None:
+        """Wait until the client is not congested. The caller counts as idle, as in `read_stdin`."""
 
     async def read_stdin(self) -> bytes:
         """Return the next piece of input, or an empty result at the end of the input.

@@ -172,7 +172,7 @@ class Cluster:
     async def _start_server(self) -> ApiServer:
         """Start serving, and set `port`, `url` and `access`."""
         crd_controller = self._components.crd_controller
-        self._stop_stack += [self.registry.dynamic_admission, crd_controller.recovery]
+        self._stop_stack += [self.runtime, self.registry.dynamic_admission, crd_controller.recovery]
         # Register the stored CRDs first, so that no request for a custom resource gets a 404 after a restart.
         await crd_controller.start()
         server = await self._listen(self._components.handler)
@@ -274,6 +274,7 @@ class Cluster:
         return None if self.candidate is None else self.candidate.elector.is_leader
 
     async def _on_started_leading(self) -> None:
+        self.runtime.volumes.forget_all()
         await self._components.crd_controller.start()
         await self._ensure_default_objects()
         await self._resume_unfinished_work()
@@ -303,7 +304,7 @@ class Cluster:
             clock=self.clock,
             ids=self.ids,
             journal=self.journal,
-            logs=self.logs,
+            runtime=self.runtime,
             credentials=self._credentials,
             quota=self._components.forks.quota,
             port=port,

@@ -99,7 +99,7 @@ async def build_components(
     backend = await _build_backend(options, profile, deps)
     registry = backend.registry
     faults = load_faults(options, registry)
-    runtime = _build_runtime(profile, deps, registry)
+    runtime = _build_runtime(options, profile, deps, registry)
     executor = ContainerExecutor(runtime)
     forks = LazyForkResource(factory=callbacks.create_fork, registry=registry, quota=deps.fork_quota)
     virtual_resources = register_virtual_resources(
@@ -196,10 +196,18 @@ def _build_authorizer(options: ServeOptions, deps: ClusterDependencies) -> Autho
     return build_authorizer(options.authorization_modes, deps.store, superusers, allow_certificates=allow_all)
 
 
-def _build_runtime(profile: Profile, deps: ClusterDependencies, registry: Registry) -> ContainerRuntime:
+def _build_runtime(
+    options: ServeOptions, profile: Profile, deps: ClusterDependencies, registry: Registry
+) -> ContainerRuntime:
     if deps.logs:
         registry.logs.restore(deps.logs)
-    runtime = ContainerRuntime(deps.clock, registry.logs, strict=profile.api.strict)
+    runtime = ContainerRuntime(
+        deps.clock,
+        registry.logs,
+        strict=profile.api.strict,
+        fails_unsimulated=options.on_unsimulated == "fail",
+        state=deps.runtime,
+    )
     runtime.follow_store(deps.store)
     return runtime
 

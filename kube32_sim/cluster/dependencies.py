@@ -27,6 +27,7 @@ from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.cluster.store_factory import ensure_profile, open_store, resolve_stored_profile
 from kube32_sim.cluster.wiring import Stoppable
 from kube32_sim.features.why.journal import Journal
+from kube32_sim.kubelet.runtime.manager import RuntimeState
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.interface import Store, StoreUnavailableError
 from kube32_sim.storage.logs import LogsByPod
@@ -45,6 +46,7 @@ class ClusterDependencies:
     Attributes:
         journal: The recent writes, for `why`.
         logs: The initial container logs.
+        runtime: The containers' initial files and scripts.
         rejections: Counts rejected requests. A fork's server counts them even before its cluster has started.
         fork_quota: The quota that a fork shares with its parent, or None for a new cluster.
         closers: Resources to stop after all other components.
@@ -58,6 +60,7 @@ class ClusterDependencies:
     credentials: Credentials
     journal: Journal
     logs: LogsByPod = field(default_factory=dict)
+    runtime: RuntimeState = field(default_factory=RuntimeState)
     rejections: RejectionCounter = field(default_factory=RejectionCounter)
     fork_quota: ForkQuota | None = None
     closers: Sequence[Stoppable] = ()
@@ -137,6 +140,7 @@ def build_fork_dependencies(state: ForkState) -> ClusterDependencies:
         credentials=state.credentials,
         journal=state.journal,
         logs=state.logs,
+        runtime=state.runtime,
         rejections=state.handler.rejections,
         fork_quota=state.quota,
     )

@@ -32,7 +32,7 @@ from kube32_sim.features.preview.source.server_options import publish_options
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.kubelet.resume import list_local_nodes
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
-from kube32_sim.kubelet.runtime.sources import may_run_script
+from kube32_sim.kubelet.runtime.sources import may_exit_by_itself
 from kube32_sim.options import OptionError, ServeOptions
 
 if TYPE_CHECKING:
@@ -89,7 +89,9 @@ def build_admission_config(options: ServeOptions) -> AdmissionConfig:
         controllers=frozenset(profile.controllers),
         storage_provisioners=frozenset(options.storage_provisioners),
         annotation_warnings=profile.has_controllers,
-        may_run_script=partial(may_run_script, strict=profile.api.strict),
+        may_exit_by_itself=partial(
+            may_exit_by_itself, strict=profile.api.strict, fails_unsimulated=options.on_unsimulated == "fail"
+        ),
         quota_by_status=profile.api.quota_in_admission,
         quota_recount=options.store_config.kind == "etcd",
         max_object_bytes=options.limits.max_object_bytes,

@@ -21,12 +21,12 @@ from kube32_sim.kubelet.pod_state import (
     format_pod,
 )
 from kube32_sim.kubelet.restarts import build_backoff_event, compute_next_backoff, find_restart_action, should_restart
-from kube32_sim.kubelet.runtime.container import START_ERROR
 from kube32_sim.kubelet.runtime.interface import (
+    START_ERROR,
     Attempt,
+    AttemptPlan,
     ContainerKind,
     ProbeRequest,
-    RunPlan,
     RuntimeView,
     get_hook,
     get_security_setting,
@@ -66,7 +66,7 @@ class ContainerLifecycle:
     runtime: RuntimeView
     effects: Effects
     config_error: str = ""
-    _plans: dict[Attempt, RunPlan] = field(default_factory=dict, init=False)
+    _plans: dict[Attempt, AttemptPlan] = field(default_factory=dict, init=False)
 
     def get_next_time(self, container: ContainerState, now: float, *, may_start: bool) -> float:
         """Return the time of the next scheduled transition, or infinity. `now` is the time of the latest step."""
@@ -92,7 +92,7 @@ class ContainerLifecycle:
             return container
         return self._step_waiting(container, now)
 
-    def _get_plan(self, attempt: Attempt) -> RunPlan:
+    def _get_plan(self, attempt: Attempt) -> AttemptPlan:
         if attempt not in self._plans:  # The runtime's answers do not change during one `advance` call.
             self._plans[attempt] = self.runtime.get_plan(attempt)
         return self._plans[attempt]
@@ -327,7 +327,7 @@ def get_grace_period(pod: JsonObject) -> float:
     return float(DEFAULT_GRACE_SECONDS if grace is None else grace)
 
 
-def _compute_exit(attempt: Attempt, stop: Stop | None, plan: RunPlan) -> tuple[float, int, str]:
+def _compute_exit(attempt: Attempt, stop: Stop | None, plan: AttemptPlan) -> tuple[float, int, str]:
     """Return the time, exit code and reason with which an attempt ends, by itself or because it is being stopped."""
     exits_at = attempt.started_at + plan.duration
     if stop is not None and not stop.held:

@@ -12,7 +12,9 @@ from kube32_sim.apis.resource.pod_claims import is_reserved_for, list_claim_refe
 from kube32_sim.apis.sim.annotations import ASSUME_SECRETS, ASSUME_SECRETS_FOR, get_installation_name
 from kube32_sim.client import NAMESPACES, SERVICE_ACCOUNTS, Client, Resource
 from kube32_sim.kubelet.admission import CONFIG_ERROR, FAILED_DEVICES, FAILED_MOUNT, Rejection
+from kube32_sim.kubelet.runtime.pod_data import PodData
 from kube32_sim.kubelet.runtime.pod_runtime import PodRuntime
+from kube32_sim.kubelet.runtime.volumes import get_claim_name
 
 CERTIFICATES = Resource("cert-manager.io", "v1", "certificates")
 _KINDS = {
@@ -38,9 +40,7 @@ async def check_environment(runtime: PodRuntime, pod: JsonObject) -> tuple[Rejec
             if "env" in container or "envFrom" in container:
                 problem = await _check_references(client, pod, container, sources)
             if not problem and any("subPathExpr" in mount for mount in container.get("volumeMounts") or ()):
-                from kube32_sim.kubelet.runtime.shell.environment import PodData  # The shell is slow to import.
-
-                problem = await PodData(runtime, client).check_sub_paths(container)
+                problem = await PodData(runtime).check_sub_paths(container)
             if problem:
                 rejections.append(Rejection(CONFIG_ERROR, problem, container["name"]))
     runtime.environment_sources = sources or None
@@ -110,13 +110,6 @@ def list_used_volumes(spec: JsonObject) -> list[JsonObject]:
         for mount in (*(container.get("volumeMounts") or ()), *(container.get("volumeDevices") or ()))
     }
     return [volume for volume in volumes if volume["name"] in used]
-
-
-def get_claim_name(pod: JsonObject, volume: JsonObject) -> str:
-    """Return the name of the PersistentVolumeClaim behind one of a pod's volumes, or ""."""
-    if "ephemeral" in volume:
-        return f"{get_name(pod)}-{volume['name']}"
-    return get_nested(volume, "persistentVolumeClaim.claimName") or ""
 
 
 async def check_volumes(client: Client, pod: JsonObject) -> Rejection | None:

@@ -12,6 +12,7 @@ from kube32_sim.kubelet.admission import (
 )
 from kube32_sim.kubelet.cached_pod import CachedPod
 from kube32_sim.kubelet.pod_state import PodLifecycleEvent, PodState
+from kube32_sim.kubelet.runtime import unsimulated
 from kube32_sim.kubelet.runtime.pod_runtime import PodRuntime
 
 INITIAL_RETRY_DELAY = 0.5
@@ -77,6 +78,11 @@ class PodEntry:
         pod = self.cached.peek_object()
         is_pending = self.resize_due or (self.state is not None and self.state.pending_resize is not None)
         return resize.build_allocated_pod(pod) if is_pending else pod
+
+    def collect_notices(self) -> None:
+        """Queue a warning event for each command that the runtime has newly found not to be simulated."""
+        notices = self.runtime.pop_notices()
+        self.pending_events.extend(PodLifecycleEvent("Warning", unsimulated.REASON, notice) for notice in notices)
 
     def warn_about_annotations(self) -> None:
         """Queue a warning event for each new annotation problem."""

@@ -40,7 +40,7 @@ from kube32_sim.kubelet.pod_state import (
     interrupt_attempt,
     is_waiting_for_hook,
 )
-from kube32_sim.kubelet.runtime.interface import RunPlan, RuntimeView, iter_containers
+from kube32_sim.kubelet.runtime.interface import AttemptPlan, RuntimeView, iter_containers
 
 BROWNOUT_MESSAGE = "Brownout detector was triggered"  # printed by an ESP32 when low voltage resets it
 POWER_LOSS_FAILURE = Rejection("Terminated", "Pod was lost because the node was powered off")
@@ -109,7 +109,7 @@ def restart_containers(
 
 def kill_container(state: PodState, name: str, code: int, reason: str) -> PodState:
     """Return the state in which a container exits during the next `advance`, if it is running."""
-    injected = RunPlan(duration=0.0, exit_code=code, reason=reason)
+    injected = AttemptPlan(duration=0.0, exit_code=code, reason=reason)
     containers = (
         container._replace(injected_exit=injected) if container.name == name and container.running else container
         for container in state.all_containers

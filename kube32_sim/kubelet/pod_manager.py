@@ -271,7 +271,6 @@ class PodManager:
 
     def _apply(self, entry: PodEntry, result: AdvanceResult) -> bool:
         """Adopt a pod's new state and carry out its effects. Return whether a script ended as soon as it started."""
-        was_running = entry.state is not None and not entry.state.is_terminal
         entry.state = result.state
         entry.pending_events.extend(result.events)
         entry.checkpoints = (entry.checkpoints + result.checkpoints)[-MAX_CHECKPOINTS:]
@@ -280,6 +279,7 @@ class PodManager:
         running = {container.name for container in result.state.all_containers if container.running is not None}
         entry.runtime.stop_all_except(running)
         script_ended = bool(result.starts) and entry.runtime.start(result.starts, running)
+        entry.collect_notices()
         for container in result.state.all_containers:
             if container.in_post_start:
                 entry.runtime.run_hook(container.name, "postStart")
@@ -290,8 +290,6 @@ class PodManager:
         for request in result.probe_requests:
             entry.runtime.run_probe(request)
         if result.state.is_terminal:
-            if was_running and all(container.succeeded for container in result.state.containers):
-                entry.runtime.warn_about_default_success()
             entry.runtime.release()
         return script_ended
 
@@ -396,12 +394,9 @@ class PodManager:
     def _resume(self, entry: PodEntry, state: PodState) -> None:
         """Give the containers of a restored pod to the runtime. This waits for a sync, when the node has power."""
         entry.resume_due = False
-        for container in state.all_containers:
-            finished = container.terminated or container.last_terminated
-            if container.running is None and finished is not None:
-                entry.runtime.add_finished(container.name, container.restarts, finished.started)
         attempts = [container.running for container in state.all_containers if container.running is not None]
-        entry.runtime.start(attempts, {attempt.name for attempt in attempts}, resumed=True)
+        ended = [each.name for each in state.all_containers if each.terminated or each.last_terminated]
+        entry.runtime.resume(attempts, ended)
 
     async def _look_up_volumes(self, entry: PodEntry) -> None:
         entry.volumes = await list_attachable_volumes(self._client, entry.pod)

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kubelet.admission import Rejection
-from kube32_sim.kubelet.runtime.interface import Attempt, ProbeKind, ProbeRequest, RunPlan
+from kube32_sim.kubelet.runtime.interface import Attempt, AttemptPlan, ProbeKind, ProbeRequest
 
 CRASH_LOOP_BACK_OFF = "CrashLoopBackOff"
 STATUS_UNKNOWN = "ContainerStatusUnknown"
@@ -124,7 +124,7 @@ class ContainerState(NamedTuple):
     probes: tuple[ProbeState, ...] = ()
     stop: Stop | None = None
     in_post_start: bool = False
-    injected_exit: RunPlan | None = None
+    injected_exit: AttemptPlan | None = None
     restart_at: float | None = None
 
     @property

@@ -10,8 +10,7 @@ from math import floor
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kubelet.pod_state import ProbeState
-from kube32_sim.kubelet.runtime.container import ProbeResult
-from kube32_sim.kubelet.runtime.interface import ProbeKind
+from kube32_sim.kubelet.runtime.interface import ProbeKind, ProbeResult
 
 PROBE_FIELDS: dict[ProbeKind, str] = {
     "startup": "startupProbe",

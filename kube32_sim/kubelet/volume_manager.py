@@ -8,7 +8,8 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.csi import find_csi_volume, requires_attachment
 from kube32_sim.client import CLAIMS, CSI_DRIVERS, VOLUMES, Client, Resource
 from kube32_sim.kubelet.admission import FAILED_MOUNT, Rejection
-from kube32_sim.kubelet.environment import get_claim_name, list_used_volumes
+from kube32_sim.kubelet.environment import list_used_volumes
+from kube32_sim.kubelet.runtime.volumes import get_claim_name
 from kube32_sim.scheduler.kubernetes.volume_matching import is_accessible
 
 

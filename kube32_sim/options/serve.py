@@ -239,6 +239,13 @@ class ServeOptions(OptionSet):
         section=Section.SIMULATION,
         inherited=False,
     ).field()
+    on_unsimulated: str = Option(
+        Choice(("assume", "fail"), "MODE"),
+        help="What a container of a Job, a Helm test or a pod with restartPolicy Never does if its command is not "
+        "simulated: assume that it works, or fail with exit code 127. The pytest fixtures default to fail.",
+        default="assume",
+        section=Section.SIMULATION,
+    ).field()
     controllers: str = Option(
         Text("LIST"),
         help="Comma-separated list of controllers to run. `*` enables all, `NAME` enables one, `-NAME` disables "
@@ -551,6 +558,7 @@ class OptionKeywords(TypedDict, total=False):
     seed: int | None
     faults: PathLike | None
     container_behaviors: PathLike | None
+    on_unsimulated: str
     controllers: str
     scheduler_profile: str | None
     storage_provisioners: Sequence[str]

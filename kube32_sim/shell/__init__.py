@@ -15,10 +15,11 @@ The public interface takes ordinary strings. Inside the package, each character 
 
 from kube32_sim.shell.errors import HistoryLost, NotSimulated, StartError
 from kube32_sim.shell.fork import Fork
-from kube32_sim.shell.session import Output, Session, is_simulated_program
+from kube32_sim.shell.session import Output, Session, is_simulated_program, list_simulated_programs
 from kube32_sim.shell.system.container import Container
 from kube32_sim.shell.system.image import Dialect, Image, Toolset, User
 from kube32_sim.shell.system.limits import Budget
+from kube32_sim.shell.system.loader import is_never_a_program
 from kube32_sim.shell.system.signals import SIGNALS
 from kube32_sim.shell.system.volumes import Mount, Volume
 
@@ -38,5 +39,7 @@ __all__ = [
     "Toolset",
     "User",
     "Volume",
+    "is_never_a_program",
     "is_simulated_program",
+    "list_simulated_programs",
 ]

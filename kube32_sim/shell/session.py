@@ -53,6 +53,11 @@ def is_simulated_program(word: str) -> bool:
     return (not directory or directory in PROGRAM_DIRECTORIES) and name in _load_programs()
 
 
+def list_simulated_programs() -> list[str]:
+    """Return the names of the simulated shells and utilities."""
+    return list(_load_programs())
+
+
 class Session:
     """A container's command, an exec command, a probe or a hook, with the processes that it starts.
 
@@ -131,6 +136,11 @@ class Session:
         It would not if the command has changed a file, waited, sent a signal, or used the time or a random number.
         """
         return self._kernel.is_repeatable and not self._kernel.access.has_written
+
+    @property
+    def handles_signals(self) -> bool:
+        """Whether a process has a trap for a signal other than SIGINT, which shells catch anyway."""
+        return any(process.caught - {SIGNALS["INT"]} for process in self._kernel.processes)
 
     @property
     def steps(self) -> int:
@@ -214,6 +224,11 @@ class Session:
         if not self.is_finished:
             self._finish(KILLED + SIGKILL)
             self.on_wake()
+
+    def give_up(self, error: NotSimulated) -> None:
+        """End all the session's processes, because the caller cannot provide what they need."""
+        if not self.is_finished:
+            self._finish(error)
 
     def continue_from(self, original: Session, copier: Copier) -> None:
         """Make this new session a fork of `original`. Its first `run` replays the original's history."""

@@ -42,6 +42,7 @@ class _FixtureCluster:
 
 
 _CLUSTERS = pytest.StashKey[list[_FixtureCluster]]()
+_FAILURE = pytest.StashKey[str]()  # the text of a failed test's report
 
 
 class _PlainImporter:
@@ -95,11 +96,12 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
         from kube32_sim.testing.report import describe_cluster
 
         try:
-            lines = entry.cluster.run(describe_cluster(entry.cluster.cluster, entry.first_request))
+            lines = entry.cluster.run(describe_cluster(entry.cluster.cluster, entry.first_request, report.longreprtext))
         except Exception as error:  # An exception in this hook would abort the whole run.
             lines = [f"  cannot describe the cluster: {error!r}"]
         if lines:
             report.sections.append((f"kube32-sim: cluster of the {entry.fixture} fixture", "\n".join(lines)))
+        item.stash[_FAILURE] = "\n".join([item.stash.get(_FAILURE, report.longreprtext), *lines])
 
 
 @pytest.hookimpl(trylast=True)
@@ -115,7 +117,10 @@ def pytest_runtest_teardown(item: pytest.Item) -> None:
             texts += entry.cluster.cluster.faults.describe_unused_rules()
     clusters[:] = [entry for entry in clusters if not entry.cluster.is_closed]
     for text in texts:
-        _issue_warning(item, text)
+        # The report of a failure already says which commands were not run. A warning starts with its subject.
+        _, _, message = text.partition(": ")
+        if " is not run: " not in message or message not in item.stash.get(_FAILURE, ""):
+            _issue_warning(item, text)
 
 
 def _issue_warning(item: pytest.Item, text: str) -> None:

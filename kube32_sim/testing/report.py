@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import VirtualClock
@@ -19,6 +19,8 @@ from kube32_sim.cluster.sync.wait import (
 )
 from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.request_log import ClientRequest
+from kube32_sim.kubelet.runtime import unsimulated
+from kube32_sim.kubelet.runtime.explain import list_skipped_commands
 
 MIN_POLLS = 3  # identical reads that show that a client is waiting for a change
 DUE_HORIZON = 1800.0  # seconds; later timers, such as the expiry of Events, are not what a client waits for
@@ -28,15 +30,19 @@ FROZEN_CLOCK_HINT = (
 )
 
 
-async def describe_cluster(cluster: RunningCluster, first_request: int) -> list[str]:
+async def describe_cluster(cluster: RunningCluster, first_request: int, failure: str = "") -> list[str]:
     """Return lines about unready pods, warning Events, rejected requests and container behaviors, if there are any.
 
-    `first_request` is the count of the cluster's request log when the test began.
+    `first_request` is the count of the cluster's request log when the test began. A command that is not run is left
+    out if the text of the test's `failure` already mentions it.
     """
     requests = cluster.log_requests().list_requests(after=first_request)
     pods = (await cluster.client.list(PODS)).items
     unready = [pod for pod in pods if not is_ready(pod) and pod.get("status", {}).get("phase") != "Succeeded"]
     events = (await cluster.client.list(EVENTS, field_selector="type=Warning")).items
+    events = [event for event in events if not unsimulated.is_notice(event)]
+    skipped = {message for pod in pods for message in list_skipped_commands(pod, cluster.runtime)}
+    mentioned = [message for message in skipped if message in failure]
     rejections = Counter(
         f"{request}: {request.code} {request.message}" for request in requests if (request.code or 0) >= 400
     )
@@ -46,7 +52,8 @@ async def describe_cluster(cluster: RunningCluster, first_request: int) -> list[
         lines.append(f"  hint: {FROZEN_CLOCK_HINT.format(activity=activity)}")
     lines += [f"  hint: {text}" for text in cluster.faults.describe_unused_rules()]
     lines += [f"  hint: {hint}" for hint in collect_hints(cluster.registry.store, unready, cluster.options.profile)]
-    lines += format_pod_problems(cluster.registry, pods)
+    problems = format_pod_problems(cluster.registry, pods)
+    lines += [_shorten(line, mentioned) for line in problems]
     lines += format_section(
         "warning events", [format_event(event) for event in sorted(events, key=get_event_time)], last=True
     )
@@ -55,9 +62,15 @@ async def describe_cluster(cluster: RunningCluster, first_request: int) -> list[
         [text if count == 1 else f"{text} (x{count})" for text, count in rejections.items()],
         last=True,
     )
-    lines += describe_skipped_commands(pods, cluster.runtime)
+    lines += describe_skipped_commands(pods, cluster.runtime, "\n".join([failure, *lines]))
     lines += format_section("ContainerBehaviors that match no existing container", _list_unmatched(cluster, pods))
     return lines
+
+
+def _shorten(line: str, mentioned: Iterable[str]) -> str:
+    for message in mentioned:
+        line = line.replace(message, "see above")
+    return line
 
 
 def _list_unmatched(cluster: RunningCluster, pods: Sequence[JsonObject]) -> list[str]:

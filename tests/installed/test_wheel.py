@@ -53,7 +53,7 @@ def test_wheel_contains_every_file_of_both_packages() -> None:
 def test_plugin_imports_no_dependency_until_a_fixture_is_used() -> None:
     code = "import sys, kube32_sim.testing.plugin; print(*sys.modules)"
     modules = subprocess.check_output([sys.executable, "-c", code], text=True).split()
-    assert {"aiohttp", "bashkit", "google", "kubernetes", "numpy", "orjson", "yaml"} & set(modules) == set()
+    assert {"aiohttp", "google", "kubernetes", "numpy", "orjson", "yaml"} & set(modules) == set()
 
 
 def test_pytest_does_not_rewrite_the_simulator() -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import queue
+import select
 import subprocess
 import threading
 import time
@@ -95,6 +96,21 @@ class Kubectl:
                 process.wait()
                 lines.join()
 
+    @contextmanager
+    def in_terminal(self, *arguments: str) -> Iterator[Terminal]:
+        """Run a command such as `exec -it` in a pseudo-terminal, and stop it on exit."""
+        master, slave = os.openpty()
+        process = subprocess.Popen(
+            self._command(arguments), stdin=slave, stdout=slave, stderr=slave, env=self._environment({}), cwd=self.home
+        )
+        try:
+            yield Terminal(master, process)
+        finally:
+            process.terminate()
+            process.wait()
+            os.close(master)
+            os.close(slave)
+
     def _command(self, arguments: tuple[str, ...]) -> list[str]:
         if arguments[:1] == ("wait",):  # Replace kubectl's default of 30s. A later --timeout takes precedence.
             arguments = ("wait", f"--timeout={WAIT_TIMEOUT}s", *arguments[1:])
@@ -108,6 +124,25 @@ class Kubectl:
     def _environment(self, extra: Mapping[str, str]) -> dict[str, str]:
         inherited = {name: value for name, value in os.environ.items() if not name.startswith("KUBE")}
         return inherited | {"HOME": str(self.home), "KUBECACHEDIR": str(self.home / "cache")} | dict(extra)
+
+
+@dataclass(frozen=True)
+class Terminal:
+    """The user's side of a pseudo-terminal, and the process on its other side."""
+
+    descriptor: int
+    process: subprocess.Popen[bytes]
+
+    def type(self, keys: str) -> None:
+        os.write(self.descriptor, keys.encode())
+
+    def read_until(self, end: str) -> str:
+        """Return the new output, up to and including `end`."""
+        output = b""
+        while not output.endswith(end.encode()):
+            assert select.select([self.descriptor], [], [], WAIT_TIMEOUT)[0], f"no {end!r} in {output!r}"
+            output += os.read(self.descriptor, 1)
+        return output.decode()
 
 
 class LineReader:

@@ -165,7 +165,7 @@ def test_dependency_groups_repeat_the_build_requirements() -> None:
 def test_only_libraries_whose_internals_we_use_have_an_upper_bound() -> None:
     requirements = map(Requirement, PYPROJECT["project"]["dependencies"])
     bounded = {item.name for item in requirements if any(clause.operator != ">=" for clause in item.specifier)}
-    assert bounded == {"bashkit", "cel-expr-python"}
+    assert bounded == {"cel-expr-python"}
 
 
 @pytest.mark.parametrize("group", read_requirements())

@@ -38,13 +38,6 @@ ALLOWED = {
         "asyncio.timeout",
     },
     "kube32_sim/apimachinery/util/ids.py": {"random.Random"},
-    # Scripts have limits on real CPU time, and their random numbers are seeded from the pod's UID.
-    "kube32_sim/kubelet/runtime/shell/process.py": {
-        "time.process_time",
-        "kube32_sim.apimachinery.util.clock.RealClock",
-    },
-    "kube32_sim/kubelet/runtime/shell/interpreter.py": {"time.thread_time"},
-    "kube32_sim/kubelet/runtime/shell/script_files.py": {"random.Random"},
     # Secrets must be unpredictable.
     "kube32_sim/cluster/credentials.py": {"secrets.token_urlsafe"},
     "kube32_sim/apiserver/registry/tokens.py": {"secrets.token_bytes"},

@@ -88,6 +88,7 @@ class ActiveTaskCounter:
         self.times_idle = 0  # constant during one uninterrupted period of work
         self._waiters: list[asyncio.Future[None]] = []
         self._settle_waiters: list[asyncio.Future[None]] = []  # also wait for external calls
+        self._last_in_line: list[asyncio.Future[None]] = []  # busy tasks that wait for the other tasks
 
     def increment(self) -> None:
         self._busy += 1
@@ -104,6 +105,8 @@ class ActiveTaskCounter:
         self._external -= 1
 
     def _wake(self) -> None:
+        if self._last_in_line and self._busy <= self._external + len(self._last_in_line):
+            _wake_waiters(self._last_in_line)
         if self._busy <= self._external:
             self.times_idle += 1
             _wake_waiters(self._waiters)
@@ -123,6 +126,11 @@ class ActiveTaskCounter:
         """Wait until every task is idle. Unlike `wait_until_idle`, also wait for calls to external programs."""
         while self._busy > 0:
             await _wait_until_woken(self._settle_waiters)
+
+    async def wait_for_others(self) -> None:
+        """Wait until every other task is idle or waiting for an external program. The caller still counts as busy."""
+        if self._busy > self._external + len(self._last_in_line) + 1:
+            await _wait_until_woken(self._last_in_line)
 
     async def wait_until_idle(self) -> None:
         """Wait until every task is idle or waiting for an external program.
@@ -215,6 +223,11 @@ class Clock(ABC):
     @abstractmethod
     def now(self) -> float:
         """Return the current Unix time in seconds."""
+
+    @property
+    def is_moving(self) -> bool:
+        """Whether time passes by itself or is being advanced."""
+        return True
 
     def now_rfc3339(self) -> str:
         return _format_seconds(int(self.now()))
@@ -399,6 +412,10 @@ class VirtualClock(Clock):
 
     def now(self) -> float:
         return self._now
+
+    @property
+    def is_moving(self) -> bool:
+        return self.speed > 0 or self._advance_lock.locked()
 
     def restore(self, stored: float) -> None:
         """Continue from the time that a store has recorded. Call this before any timer is scheduled."""

@@ -48,8 +48,8 @@ _USER_PATTERN = r"(\d{1,9}|[A-Za-z_][\w.-]*)(:[\w.-]+)?"
 _SECONDS_BEFORE_EXIT = 1.0  # duration of a run that sets only how it exits
 
 
-class Run(NamedTuple):
-    """One attempt of a container. None leaves a property to the later sources.
+class AttemptBehavior(NamedTuple):
+    """An entry of `runs`, which describes one attempt of a container. None leaves a property to the later sources.
 
     Attributes:
         duration: Seconds until the container exits, or infinity for `forever`.
@@ -84,7 +84,8 @@ class ContainerBehavior(NamedTuple):
     name: str
     match: Mapping[str, str]
     image_pull: ImagePull | None
-    runs: tuple[Run, ...]
+    script: str | None
+    runs: tuple[AttemptBehavior, ...]
     ready_after: float | None
     stop_after: float | None
     probes: Mapping[str, bool]
@@ -105,9 +106,9 @@ class ContainerBehavior(NamedTuple):
             return False
         return parse_label_selector(self.match.get("labelSelector") or "").matches(metadata.get("labels") or {})
 
-    def get_run(self, attempt: int) -> Run:
+    def get_run(self, attempt: int) -> AttemptBehavior:
         """Return the entry of `runs` for an attempt, counted from 0. The last entry repeats."""
-        return self.runs[min(attempt, len(self.runs) - 1)] if self.runs else Run()
+        return self.runs[min(attempt, len(self.runs) - 1)] if self.runs else AttemptBehavior()
 
     def find_exec_answer(self, command: Sequence[str]) -> ExecAnswer | None:
         """Return the first entry of `exec` that matches a command and its arguments, if any."""
@@ -123,6 +124,7 @@ def parse_container_behavior(obj: JsonObject) -> ContainerBehavior:
         name=obj["metadata"]["name"],
         match=spec.get("match") or {},
         image_pull=ImagePull(to_seconds(pull.get("duration") or 0), pull.get("error") or "") if pull else None,
+        script=spec.get("script") or None,
         runs=tuple(_parse_run(run or {}) for run in spec.get("runs") or ()),
         ready_after=_parse_optional_duration(spec.get("readyAfter")),
         stop_after=_parse_optional_duration(spec.get("stopAfter")),
@@ -146,13 +148,13 @@ def _parse_optional_duration(value: str | int | None) -> float | None:
     return float("inf") if value == FOREVER else to_seconds(value)
 
 
-def _parse_run(run: JsonObject) -> Run:
+def _parse_run(run: JsonObject) -> AttemptBehavior:
     reason = run.get("reason") or ""
     exit_code = run.get("exitCode")
     duration = _parse_optional_duration(run.get("duration"))
     if duration is None and (reason or exit_code is not None):
         duration = _SECONDS_BEFORE_EXIT
-    return Run(
+    return AttemptBehavior(
         duration=duration,
         exit_code=_IMPLIED_EXIT_CODES.get(reason) if exit_code is None else exit_code,
         reason=reason,
@@ -266,6 +268,10 @@ def build_definitions() -> dict[str, JsonObject]:
                 "io.k8s.apimachinery.pkg.util.intstr.IntOrString",
                 "The ID or name of the user that the image runs as. With runAsNonRoot and no runAsUser, the container "
                 "does not start if this is 0 or a name.",
+            ),
+            "script": describe_string(
+                "A Bash script that stands in for the container's program, with its environment and files. Its "
+                "parameters are the words after the program in command, followed by args."
             ),
             "runs": describe_sim_ref_array(
                 "ContainerRun",

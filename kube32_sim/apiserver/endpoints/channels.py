@@ -11,6 +11,7 @@ import binascii
 from base64 import b64decode, b64encode
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from enum import IntEnum
 
@@ -27,8 +28,7 @@ from kube32_sim.apiserver.endpoints.watch import BACKLOG_FLAGS, SLOW_READER_BYTE
 V5 = "v5.channel.k8s.io"
 PROTOCOLS = (V5, "v4.channel.k8s.io", "v4.base64.channel.k8s.io", "channel.k8s.io", "base64.channel.k8s.io")
 MAX_STDIN_BYTES = 1 << 20  # unread input above which the server stops reading from the client
-MAX_OUTPUT_BACKLOG_BYTES = 64 << 20  # one write can be a whole archive for `kubectl cp`
-_END_OF_INPUT_KEY = b"\x04"  # Ctrl-D
+MAX_OUTPUT_BACKLOG_BYTES = 8 << 20  # for attach, because a container does not wait for a slow client
 
 
 class Channel(IntEnum):
@@ -54,14 +54,14 @@ class StreamOptions:
 class ChannelConnection:
     """The WebSocket of an exec or attach request. Implements `ProcessStreams`.
 
-    With `tty`, it does the part of a terminal's work that a raw client depends on: it echoes input, translates line
-    endings and merges stderr into stdout. The terminal's size is ignored.
+    With `tty`, stderr is merged into stdout. The terminal's size is ignored.
     """
 
     def __init__(self, context: RequestContext, options: StreamOptions, clock: Clock, streams: StreamTracker) -> None:
         self._request = context.request
         self.group_resource = context.resource_type.group_resource
         self._options = options
+        self._clock = clock
         self._streams = streams
         offered = websockets.list_protocols(context.request)
         self._protocol = V5 if V5 in offered else websockets.select_protocol(context.request, PROTOCOLS)
@@ -110,16 +110,10 @@ class ChannelConnection:
             self._add_input(message[1:])
 
     def _add_input(self, data: bytes) -> None:
-        end_key = b""
-        if self.tty:
-            data, end_key, _ = data.replace(b"\r", b"\n").partition(_END_OF_INPUT_KEY)
-            self.write_stdout(data)
         if data:
             self._input.append(data)
             self._input_bytes += len(data)
             self._input_ready.set()
-        if end_key:
-            self.close_input()
 
     def close_input(self) -> None:
         self._input_closed = True
@@ -134,9 +128,28 @@ class ChannelConnection:
         self._input_consumed.set()
         return data
 
+    @property
+    def is_congested(self) -> bool:
+        return self.get_backlog_bytes() > SLOW_READER_BYTES
+
+    async def drain(self) -> None:
+        if not self.is_congested:
+            return
+        drained = self._clock.new_signal()
+        waiter = asyncio.create_task(self._wait_for_client())
+        waiter.add_done_callback(lambda _: drained.set())
+        try:
+            await drained.wait()
+        finally:
+            waiter.cancel()
+
+    async def _wait_for_client(self) -> None:
+        with suppress(ConnectionError):
+            await self._request.writer.drain()
+
     def write_stdout(self, data: bytes) -> None:
         if self._options.stdout:
-            self._write(Channel.STDOUT, data.replace(b"\n", b"\r\n") if self.tty else data)
+            self._write(Channel.STDOUT, data)
 
     def write_stderr(self, data: bytes) -> None:
         if self.tty:
@@ -169,7 +182,7 @@ class ChannelConnection:
 
     def get_backlog_bytes(self) -> int:
         transport = self._request.transport
-        return 0 if transport is None else transport.get_write_buffer_size()
+        return 0 if transport is None or transport.is_closing() else transport.get_write_buffer_size()
 
     def terminate(self) -> None:
         """Disconnect a client that does not read its output."""

@@ -16,7 +16,7 @@ from kube32_sim.apiserver.endpoints.request_context import RequestContext
 from kube32_sim.apiserver.endpoints.responses import build_response, build_warning_header, encode_websocket_message
 from kube32_sim.apiserver.endpoints.watch import StreamTracker
 from kube32_sim.apiserver.registry import logs
-from kube32_sim.apiserver.registry.logs import ContainerRun, LogContents, LogFormatter
+from kube32_sim.apiserver.registry.logs import AttemptIdentity, LogContents, LogFormatter
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.storage.logs import LogChunk, LogStore
 from kube32_sim.storage.objects import StoredObject
@@ -60,8 +60,8 @@ async def serve_log(
     return response
 
 
-def watch_run(
-    broadcaster: WatchBroadcaster, context: RequestContext, run: ContainerRun, on_end: Callable[[], None]
+def watch_attempt(
+    broadcaster: WatchBroadcaster, context: RequestContext, run: AttemptIdentity, on_end: Callable[[], None]
 ) -> Watcher:
     """Call `on_end`, possibly more than once, when the requested pod is deleted or its status no longer shows `run`.
 
@@ -144,7 +144,7 @@ class LogStream:
         self.end()
         await self._send_until_done()
 
-    async def follow(self, run: ContainerRun, broadcaster: WatchBroadcaster, store: LogStore) -> None:
+    async def follow(self, run: AttemptIdentity, broadcaster: WatchBroadcaster, store: LogStore) -> None:
         def on_output(attempt: int, chunk: LogChunk) -> None:
             if chunk.stamp:  # Only uploads have their own stamp. A board numbers its attempts differently.
                 self._uploaded = True
@@ -152,7 +152,7 @@ class LogStream:
                 return
             self._append(chunk)
 
-        watcher = watch_run(broadcaster, self._context, run, self._on_exit)
+        watcher = watch_attempt(broadcaster, self._context, run, self._on_exit)
         unfollow = store.follow(run.uid, run.container, on_output)
         try:
             await self._send_until_done()

@@ -16,11 +16,11 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apiserver.endpoints import websockets
 from kube32_sim.apiserver.endpoints.channels import ChannelConnection, StreamOptions
-from kube32_sim.apiserver.endpoints.log_stream import watch_run
+from kube32_sim.apiserver.endpoints.log_stream import watch_attempt
 from kube32_sim.apiserver.endpoints.request_context import RequestContext
 from kube32_sim.apiserver.endpoints.watch import StreamTracker
 from kube32_sim.apiserver.registry import connections, logs
-from kube32_sim.apiserver.registry.logs import ContainerRun
+from kube32_sim.apiserver.registry.logs import AttemptIdentity
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.storage.logs import LogChunk
 from kube32_sim.storage.watch import WatchBroadcaster
@@ -51,7 +51,7 @@ class RemoteCommandHandler:
         connection = ChannelConnection(context, options, self._registry.clock, self._streams)
         session = _Session(self._registry, self._commands, connection, pod, run)
         # Nothing is awaited between reading the pod and watching it, or the container's exit could be missed.
-        watcher = watch_run(self._broadcaster, context, run, session.on_container_exit)
+        watcher = watch_attempt(self._broadcaster, context, run, session.on_container_exit)
         self._streams.add(connection)
         command: asyncio.Task[None] | None = None
         try:
@@ -59,7 +59,7 @@ class RemoteCommandHandler:
             if context.info.subresource == "exec":
                 command = session.start_command(context.query["command"])
                 self._streams.add_detached(command)
-                await session.wait_for_command()
+                await session.wait_for_command(command)
             else:
                 await session.attach(context)
         finally:
@@ -72,7 +72,7 @@ class RemoteCommandHandler:
 
     def _find_running_container(
         self, context: RequestContext, options: StreamOptions
-    ) -> tuple[JsonObject, ContainerRun]:
+    ) -> tuple[JsonObject, AttemptIdentity]:
         """Validate a request, and return its pod and container.
 
         The choice of protocol is checked last. kubectl retries a rejected WebSocket with SPDY and shows only the second
@@ -83,10 +83,10 @@ class RemoteCommandHandler:
         context.observed_revision = self._registry.store.revision
         container = logs.resolve_container(pod, context.info.name, (context.query.get("container") or ("",))[0])
         connections.check_node_assigned(self._registry, pod)
-        run = logs.get_current_run(pod, container)
+        run = logs.get_current_attempt(pod, container)
         if run is None and (attempt := self._commands.find_attempt(pod, container)) is not None:
             # The status does not show a container until its postStart hook has ended.
-            run = ContainerRun(pod["metadata"]["uid"], container, attempt[0], format_rfc3339(attempt[1]))
+            run = AttemptIdentity(pod["metadata"]["uid"], container, attempt[0], format_rfc3339(attempt[1]))
         connections.check_node_reachable(self._registry, pod["spec"]["nodeName"])
         if run is not None:
             self._commands.check_supported(pod, container, action)
@@ -121,7 +121,7 @@ class _Session:
         commands: RemoteCommands,
         connection: ChannelConnection,
         pod: JsonObject,
-        run: ContainerRun,
+        run: AttemptIdentity,
     ) -> None:
         self._registry = registry
         self._commands = commands
@@ -146,12 +146,15 @@ class _Session:
         self._container_exit.add_done_callback(lambda _: task.cancel())
         return task
 
-    async def wait_for_command(self) -> None:
+    async def wait_for_command(self, command: asyncio.Task[None]) -> None:
         """Relay the command's streams until it exits or the client disconnects."""
-        try:
-            await self._wait_until_ended()
-        finally:
-            self._connection.close_input()
+        # A disconnection cancels this call, but input that has already arrived must still reach the command.
+        receiver = asyncio.create_task(self._connection.receive_input(self._ended.set))
+        receiver.add_done_callback(lambda _: self._connection.close_input())
+        command.add_done_callback(lambda _: receiver.cancel())
+        await self._ended.wait()
+        receiver.cancel()
+        await asyncio.wait([receiver])
         await self._finish(self._status or _build_exit_status(KILLED_EXIT_CODE))
 
     async def _run_command(self, command: Sequence[str]) -> None:
@@ -174,7 +177,10 @@ class _Session:
             # `kubectl run -i` attaches as soon as it can. A real container takes time to start, but a simulated one has
             # always written its first output by then.
             if spec.get("stdinOnce"):
-                self._send_earlier_output(context)
+                self._send_chunks(self._read_earlier_output(context))
+            elif spec.get("tty"):  # An unfinished line is a prompt, which a real shell would print after the attach.
+                last_line = self._read_earlier_output(context, tail_lines=1)
+                self._send_chunks(last_line if last_line and not last_line[-1].text.endswith(b"\n") else ())
             cleanup.callback(self._registry.logs.follow(self._run.uid, self._run.container, self._on_output))
             if self._connection.has_stdin and spec.get("stdin"):
                 forward = self._forward_stdin(detach=not spec.get("stdinOnce"))
@@ -185,12 +191,16 @@ class _Session:
             await self._registry.clock.task_counter.wait_until_idle()  # Let the container answer the last input.
         await self._finish(SUCCESS)
 
-    def _send_earlier_output(self, context: RequestContext) -> None:
+    def _read_earlier_output(self, context: RequestContext, tail_lines: int | None = None) -> Sequence[LogChunk]:
+        options = LogOptions(self._run.container, tail_lines=tail_lines)
         try:
-            earlier = logs.read(self._registry, context.to_write_request(), LogOptions(self._run.container))
+            earlier = logs.read(self._registry, context.to_write_request(), options)
         except errors.ApiError:
-            return  # The pod was deleted during the handshake.
-        for chunk in earlier.chunks if earlier else ():
+            return ()  # The pod was deleted during the handshake.
+        return earlier.chunks if earlier else ()
+
+    def _send_chunks(self, chunks: Sequence[LogChunk]) -> None:
+        for chunk in chunks:
             self._on_output(self._run.restarts, chunk)
 
     def _on_output(self, attempt: int, chunk: LogChunk) -> None:

@@ -33,8 +33,8 @@ _WAITING_DESCRIPTIONS = {
 
 
 @dataclass(frozen=True, slots=True)
-class ContainerRun:
-    """The identity of one run of a container, between restarts."""
+class AttemptIdentity:
+    """Identifies one attempt of a container, as its pod's status shows it."""
 
     uid: str
     container: str
@@ -54,7 +54,7 @@ class LogContents:
     """
 
     chunks: Sequence[LogChunk]
-    run: ContainerRun | None
+    run: AttemptIdentity | None
     uploaded: bool = False
     annotated: bool = False
     truncated: bool = False
@@ -92,7 +92,7 @@ def read(registry: Registry, request: WriteRequest, options: LogOptions) -> LogC
     chunks = list(log.chunks) if options.tail_lines is None else select_last_lines(log.chunks, options.tail_lines)
     return LogContents(
         chunks,
-        run=None if options.previous else get_current_run(pod, container),
+        run=None if options.previous else get_current_attempt(pod, container),
         uploaded=uploaded,
         annotated=annotation is not None,
         truncated=log.truncated and options.tail_lines is None,
@@ -149,20 +149,22 @@ def _check_kubelet_answers(registry: Registry, pod: JsonObject, container: str) 
         raise errors.ApiError(500, "", f'Get "{url}": dial tcp {address}: i/o timeout')
 
 
-def get_current_run(pod: JsonObject, container: str) -> ContainerRun | None:
+def get_current_attempt(pod: JsonObject, container: str) -> AttemptIdentity | None:
     """Return a container's current run, or None if it is not running."""
     status = _get_container_status(pod, container)
     running = (status.get("state") or {}).get("running")
     if running is None:
         return None
-    return ContainerRun(pod["metadata"]["uid"], container, status.get("restartCount", 0), running.get("startedAt", ""))
+    return AttemptIdentity(
+        pod["metadata"]["uid"], container, status.get("restartCount", 0), running.get("startedAt", "")
+    )
 
 
-def has_run_ended(pod: JsonObject, run: ContainerRun) -> bool:
+def has_run_ended(pod: JsonObject, run: AttemptIdentity) -> bool:
     """Return whether a pod's status no longer shows a run. One that it does not show yet has not ended."""
     status = _get_container_status(pod, run.container)
     is_starting = "waiting" in (status.get("state") or ()) and not status.get("lastState") and not is_finished(pod)
-    return not is_starting and get_current_run(pod, run.container) != run
+    return not is_starting and get_current_attempt(pod, run.container) != run
 
 
 def resolve_container(pod: JsonObject, pod_name: str, requested: str) -> str:

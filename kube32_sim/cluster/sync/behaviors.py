@@ -51,6 +51,7 @@ class BehaviorFields(Run, total=False):
     pull_duration: Duration
     pull_error: str
     user: int | str
+    script: str
     runs: Sequence[Run]
     ready_after: Duration
     stop_after: Duration
@@ -67,7 +68,13 @@ _MATCH_FIELDS = {
 }
 _PULL_FIELDS = {"pull_duration": "duration", "pull_error": "error"}
 # Examples for the arguments that are easily mistaken for a list or a dict.
-_TEXT_FIELDS = {"image": "etl:*", "command": "python app.py*", "labels": "app=etl", "log": "first\nsecond\n"}
+_TEXT_FIELDS = {
+    "image": "etl:*",
+    "command": "python app.py*",
+    "labels": "app=etl",
+    "script": "sleep 5; exit 1",
+    "log": "first\nsecond\n",
+}
 _DURATION_FIELDS = ("duration", "readyAfter", "stopAfter")
 _GENERATED_NAME = re.compile(r"behavior-(\d{6})")
 

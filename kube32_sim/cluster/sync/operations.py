@@ -404,6 +404,7 @@ class ClusterOperations:
             name: The object's name. By default, a name is chosen that takes precedence over earlier calls.
             image, command, container: Glob patterns that select containers. By default, all containers match.
             namespace, labels: The pod's namespace, and a label selector such as `app=etl`.
+            script: A shell script that stands in for the container's program, and gets its arguments.
             duration, exit_code, reason, log, message: How every attempt ends, its log and its termination message.
             runs: Instead, one dict with those five keys for each attempt. The last one repeats.
             pull_duration, pull_error: How long the image pull takes, and the message with which it fails.

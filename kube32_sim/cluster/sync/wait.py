@@ -25,9 +25,9 @@ from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.faults.resource import FaultScenarioResource
 from kube32_sim.features.request_log import RequestLog
 from kube32_sim.features.why.diagnosis import PodDiagnoser
-from kube32_sim.kubelet.admission import is_wasm_container
+from kube32_sim.kubelet.runtime import unsimulated
 from kube32_sim.kubelet.runtime.exec import ContainerExecutor
-from kube32_sim.kubelet.runtime.explain import explain_containers
+from kube32_sim.kubelet.runtime.explain import list_skipped_commands
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.options import ServeOptions
 
@@ -271,18 +271,14 @@ class RunningCluster(Protocol):
     def watchers(self, group_resource: GroupResource | None = None) -> int: ...
 
 
-def describe_skipped_commands(pods: Iterable[JsonObject], runtime: ContainerRuntime) -> Iterable[str]:
-    """Yield a section on the running Linux containers that follow the defaults because their commands are not run."""
-    lines = []
+def describe_skipped_commands(pods: Iterable[JsonObject], runtime: ContainerRuntime, shown: str) -> Iterable[str]:
+    """Yield a section on the commands, probes and hooks that are not run, other than those that `shown` mentions."""
+    first_pods: dict[str, str] = {}  # by message, which the pods of a workload have in common
     for pod in pods:
-        is_running = pod.get("status", {}).get("phase") == "Running"
-        is_simulated = pod["metadata"]["uid"] in runtime.pods
-        if not is_running or not is_simulated or is_wasm_container(pod, pod["spec"]["containers"][0]):
-            continue
-        for container in explain_containers(pod, runtime):
-            if container.source == "Default":
-                lines.append(f"{pod['metadata']['name']}/{container.name}: {container.message}")
-    return format_section("containers without a ContainerBehavior", lines)
+        for message in list_skipped_commands(pod, runtime):
+            first_pods.setdefault(message, pod["metadata"]["name"])
+    lines = [f"pod/{name}: {message}" for message, name in first_pods.items() if message not in shown]
+    return format_section("commands that are not simulated", lines)
 
 
 async def poll_real_time(condition: Callable[[], object], seconds: float) -> bool:
@@ -438,8 +434,10 @@ class ConditionWaiter:
             for event in events.items
             if event.get("involvedObject", {}).get("uid") in uids or self._is_event_for(event, obj)
         ]
-        lines += format_section("events", sorted(format_event(event) for event in related), last=True)
-        lines += describe_skipped_commands([obj] if self._target.resource == PODS else pods, self._cluster.runtime)
+        lines += format_section(
+            "events", sorted(format_event(event) for event in related if not unsimulated.is_notice(event)), last=True
+        )
+        lines += describe_skipped_commands(subjects, self._cluster.runtime, "\n".join(lines))
         return lines
 
     def _is_event_for(self, event: JsonObject, obj: JsonObject) -> bool:

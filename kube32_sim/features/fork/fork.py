@@ -25,10 +25,11 @@ from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.features.fork.lazy_handler import LazyHandler
 from kube32_sim.features.fork.resource import ForkQuota
 from kube32_sim.features.why.journal import Journal
+from kube32_sim.kubelet.runtime.manager import ContainerRuntime, RuntimeState
 from kube32_sim.options import SERVE_OPTIONS, ServeOptions
 from kube32_sim.storage.clone import ClonedStore, clone_store
 from kube32_sim.storage.interface import Store
-from kube32_sim.storage.logs import LogsByPod, LogStore
+from kube32_sim.storage.logs import LogsByPod
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.objects import StoredObject
 
@@ -48,6 +49,7 @@ class ForkState:
     ids: IdGenerator
     journal: Journal
     logs: LogsByPod
+    runtime: RuntimeState
     credentials: Credentials
     server: ApiServer
     handler: LazyHandler
@@ -150,7 +152,7 @@ async def create_fork(
     clock: Clock,
     ids: IdGenerator,
     journal: Journal,
-    logs: LogStore,
+    runtime: ContainerRuntime,
     credentials: Credentials,
     quota: ForkQuota,
     port: int,
@@ -192,7 +194,8 @@ async def create_fork(
         clock=fork_clock,
         ids=fork_ids,
         journal=journal.fork(fork_clock),
-        logs=logs.export(),
+        logs=runtime.logs.export(),
+        runtime=runtime.state.copy(),
         credentials=credentials,
         server=server,
         handler=handler,

@@ -6,24 +6,18 @@ import logging
 import shlex
 from collections.abc import Awaitable, Callable, Sequence
 from copy import deepcopy
-from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.remote_command import KILLED_EXIT_CODE, ProcessStreams, RemoteCommandError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.kubelet.admission import is_wasm_container
-from kube32_sim.kubelet.runtime.container import Container
+from kube32_sim.kubelet.runtime import sources, unsimulated
+from kube32_sim.kubelet.runtime.attempt import AttemptRuntime
 from kube32_sim.kubelet.runtime.exec_functions import ExecFunction, ExecFunctionCall, ExecResult
 from kube32_sim.kubelet.runtime.explain import explain_containers
 from kube32_sim.kubelet.runtime.interface import find_container
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 
-if TYPE_CHECKING:
-    from kube32_sim.kubelet.runtime.shell.sandbox import PodSandbox
-
 log = logging.getLogger(__name__)
-
-NOT_FOUND_EXIT_CODE = 127
 
 
 class ContainerExecutor:
@@ -46,8 +40,8 @@ class ContainerExecutor:
             self.start_kubelets = None
 
     def find_attempt(self, pod: JsonObject, container: str) -> tuple[int, float] | None:
-        found = self._runtime.find_container(pod["metadata"]["uid"], container)
-        return (found.restart_count, found.started_at) if found is not None and found.running else None
+        running = self._find_running(pod, container)
+        return None if running is None else (running.record.attempt.restart_count, running.record.attempt.started_at)
 
     def check_supported(self, pod: JsonObject, container: str, action: str) -> None:
         if pod["metadata"]["uid"] not in self._runtime.pods:
@@ -62,50 +56,32 @@ class ContainerExecutor:
         if result is None:
             result = self._ask_behavior(pod, spec, command)
         if result is not None:
-            result.write_to(streams)
+            await result.write_to(streams)
             return result.exit_code
-        if is_wasm_container(pod, spec):
-            raise _report_missing_program(pod, command, "a WebAssembly image has no shell")
-        return await self._run_in_shell(pod, container, command, streams)
+        outcome = sources.find_shell_obstacle(pod, spec, strict=self._runtime.strict) or await self._run_in_shell(
+            pod, container, command, streams
+        )
+        if isinstance(outcome, str):
+            raise _report_not_simulated(pod, command, outcome)
+        return outcome
 
     def _ask_behavior(self, pod: JsonObject, spec: JsonObject, command: Sequence[str]) -> ExecResult | None:
         behavior = self._runtime.behaviors.find(pod, spec)
         answer = None if behavior is None else behavior.find_exec_answer(command)
         return None if answer is None else ExecResult(answer.stdout, answer.stderr, answer.exit_code)
 
-    async def _run_in_shell(self, pod: JsonObject, name: str, command: Sequence[str], streams: ProcessStreams) -> int:
-        # Importing the shell and tarfile would slow down the start of every cluster.
-        from kube32_sim.kubelet.runtime.shell.sandbox import SandboxLimitError, UnknownProgramError
-        from kube32_sim.kubelet.runtime.tar import parse_tar_command, run_tar
-
-        found = self._find_sandbox(pod, name)
-        if found is None:
+    async def _run_in_shell(
+        self, pod: JsonObject, name: str, command: Sequence[str], streams: ProcessStreams
+    ) -> int | str:
+        attempt = self._find_running(pod, name)
+        if attempt is None:
             raise RemoteCommandError(f'container "{name}" is not running', KILLED_EXIT_CODE)
-        sandbox, container = found
-        if tar_command := parse_tar_command(command):
-            try:
-                await run_tar(tar_command, await sandbox.open_files(container), streams)
-            finally:
-                container.owner.notify_files_changed()
-            return 0
-        try:
-            return await sandbox.exec(container, command, streams)
-        except UnknownProgramError:
-            raise _report_missing_program(pod, command, "a simulated container has only standard utilities") from None
-        except SandboxLimitError as limit:
-            error = _report_limit(pod, command, f"kube32-sim: {limit}", limit.exit_code)
-            if limit.exit_code == 0:
-                return 0  # Some clients merge stderr into the output, which a notice would corrupt.
-            raise error from None
+        return await attempt.get_shell().exec(command, streams)
 
-    def _find_sandbox(self, pod: JsonObject, name: str) -> tuple[PodSandbox, Container] | None:
-        """Return a container and its sandbox, or None if the container has exited since its status was written."""
+    def _find_running(self, pod: JsonObject, name: str) -> AttemptRuntime | None:
+        """Return a container's attempt, or None if it has exited since its status was written."""
         pod_runtime = self._runtime.pods.get(pod["metadata"]["uid"])
-        container = None if pod_runtime is None else pod_runtime.containers.get(name)
-        if pod_runtime is None or container is None or not container.running:
-            return None
-        sandbox = pod_runtime.get_sandbox()
-        return None if sandbox is None else (sandbox, container)
+        return None if pod_runtime is None else pod_runtime.running.get(name)
 
     async def _ask_functions(
         self, pod: JsonObject, container: str, command: Sequence[str], streams: ProcessStreams
@@ -135,25 +111,19 @@ class ContainerExecutor:
             if explanation.name == container and explanation.source == "Default":
                 notice = f"kube32-sim: container {container}: {explanation.message}\n"
                 streams.write_stderr(notice.encode(errors="replace"))
-        if found := self._find_sandbox(pod, container):
-            sandbox, running = found
-            await sandbox.forward_stdin(running, streams)
+        if attempt := self._find_running(pod, container):
+            await attempt.forward_input(streams, close=bool(find_container(pod, container)[0].get("stdinOnce")))
 
 
-def _report_missing_program(pod: JsonObject, command: Sequence[str], reason: str) -> RemoteCommandError:
-    problem = f'exec: "{command[0]}": executable file not found in $PATH: {reason}'
-    return _report_limit(pod, command, problem, NOT_FOUND_EXIT_CODE)
-
-
-def _report_limit(pod: JsonObject, command: Sequence[str], problem: str, exit_code: int) -> RemoteCommandError:
-    """Log that the simulator could not answer a command faithfully, and return the error for the client.
+def _report_not_simulated(pod: JsonObject, command: Sequence[str], obstacle: str) -> RemoteCommandError:
+    """Log that a command is not simulated, and return the error for the client.
 
     The log is the only evidence if the client reads neither stderr nor the exit code.
     """
     message = (
-        f"{problem}; "
-        "to answer this command, add an exec entry to a ContainerBehavior, or use the pytest fixture's on_exec"
+        f"kube32-sim: the command is not simulated: {obstacle}; "
+        "to answer it, add an exec entry to a ContainerBehavior, or use the pytest fixture's on_exec"
     )
     metadata = pod["metadata"]
     log.warning("`%.200s` in pod %s/%s: %s", shlex.join(command), metadata["namespace"], metadata["name"], message)
-    return RemoteCommandError(message, exit_code)
+    return RemoteCommandError(message, unsimulated.EXIT_CODE)

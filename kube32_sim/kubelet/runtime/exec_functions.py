@@ -15,6 +15,8 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 
 MAX_STDIN_BYTES = 64 << 20
+_WRITE_BYTES = 64 << 10
+_END_OF_INPUT_KEY = b"\x04"  # Ctrl-D
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,9 +51,13 @@ class ExecResult:
         if type(self.exit_code) is not int or not 0 <= self.exit_code <= 255:
             raise ValueError(f"exit_code must be an integer between 0 and 255, not {self.exit_code!r}")
 
-    def write_to(self, streams: ProcessStreams) -> None:
-        streams.write_stdout(self.stdout.encode() if isinstance(self.stdout, str) else self.stdout)
-        streams.write_stderr(self.stderr.encode() if isinstance(self.stderr, str) else self.stderr)
+    async def write_to(self, streams: ProcessStreams) -> None:
+        for output, write in ((self.stdout, streams.write_stdout), (self.stderr, streams.write_stderr)):
+            data = output.encode() if isinstance(output, str) else output
+            for start in range(0, len(data), _WRITE_BYTES):
+                piece = data[start : start + _WRITE_BYTES]
+                await streams.drain()
+                write(piece.replace(b"\n", b"\r\n") if streams.tty else piece)
 
 
 ExecReturn = ExecResult | str | bytes | None
@@ -91,7 +97,11 @@ class ExecFunctionCall:
 
     async def _collect_stdin(self) -> None:
         data = bytearray()
-        while chunk := await self._streams.read_stdin():
+        end_key = b""
+        while not end_key and (chunk := await self._streams.read_stdin()):
+            if self._streams.tty:  # The client's own terminal is in raw mode.
+                chunk, end_key, _ = chunk.replace(b"\r", b"\n").partition(_END_OF_INPUT_KEY)
+                await ExecResult(chunk).write_to(self._streams)
             data += chunk
             if len(data) > MAX_STDIN_BYTES:
                 self._stdin.set_exception(ValueError(f"the input exceeds the limit of {MAX_STDIN_BYTES} bytes"))

@@ -7,14 +7,14 @@ from typing import Literal, NamedTuple
 
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.sim.annotations import EXIT_CODE, LOG, READY_AFTER_SECONDS, RUN_SECONDS
-from kube32_sim.kubelet.runtime import sources
-from kube32_sim.kubelet.runtime.container import Container
+from kube32_sim.apis.sim.container_behaviors import ContainerBehavior
+from kube32_sim.kubelet.admission import is_wasm_container
+from kube32_sim.kubelet.runtime import commands, sources, unsimulated
 from kube32_sim.kubelet.runtime.container_ids import is_imported
 from kube32_sim.kubelet.runtime.interface import ContainerKind, find_container
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
-from kube32_sim.kubelet.runtime.pod_runtime import IMPORTED_REASON
+from kube32_sim.kubelet.runtime.records import PodRecord
 
 Source = Literal["Annotations", "ContainerBehavior", "Shell", "Default"]
 
@@ -38,54 +38,68 @@ def explain_containers(pod: JsonObject, runtime: ContainerRuntime) -> list[Conta
     return [_explain(pod, entry, runtime) for entry in entries if entry.get("name") in names]
 
 
+def list_skipped_commands(pod: JsonObject, runtime: ContainerRuntime) -> list[str]:
+    """Return the messages of a pod's NotSimulated Events, and one for each Linux server that is not run."""
+    record = runtime.find_record(pod)
+    if record is None:
+        return []
+    notices = dict(record.notices)
+    if RUN_SECONDS not in get_annotations(pod) and not is_wasm_container(pod, pod["spec"]["containers"][0]):
+        for name, attempt in record.attempts.items():
+            if attempt.is_running and attempt.obstacle and attempt.behavior is None:
+                spec, kind = find_container(pod, name)
+                description = _describe_skipped_command(pod, spec, kind, None, attempt.obstacle)
+                notices.setdefault((name, unsimulated.COMMAND), description)
+    return [unsimulated.format_message(name, notice) for (name, _), notice in notices.items()]
+
+
 def _explain(pod: JsonObject, status: JsonObject, runtime: ContainerRuntime) -> ContainerExplanation:
     spec, kind = find_container(pod, status["name"])
-    container = runtime.find_container(pod["metadata"]["uid"], spec["name"])
+    name = spec["name"]
+    known = runtime.find_record(pod) or PodRecord()
     container_id = status.get("containerID") or ""
-    if container is not None and container.container_id != container_id:
-        container = None  # Only its status is known, because another kubelet started it.
-    if container is not None:
-        behavior = container.behavior
-    elif container_id:
-        behavior = runtime.behaviors.find_by_container_id(container_id)
-    else:
-        behavior = runtime.behaviors.find(pod, spec)
+    record = known.attempts.get(name)
+    if record is not None and record.attempt.container_id == container_id:
+        behavior = record.behavior
+        obstacle = record.obstacle
+    else:  # It has not started, or another kubelet started it.
+        behaviors = runtime.behaviors
+        behavior = behaviors.find_by_container_id(container_id) if container_id else behaviors.find(pod, spec)
+        if container_id and kind != "init" and is_imported(container_id):
+            obstacle = sources.IMPORTED
+        else:
+            obstacle = sources.find_command_obstacle(pod, spec, kind, behavior, strict=runtime.strict)
 
     clauses: list[tuple[Source, str]] = []
-    applied = [name for name in _ANNOTATIONS if name in get_annotations(pod)] if kind == "container" else []
+    applied = [key for key in _ANNOTATIONS if key in get_annotations(pod)] if kind == "container" else []
     if applied:
         clauses.append(("Annotations", f"follows the pod's annotations ({', '.join(applied)})"))
     if behavior is not None:
         clauses.append(("ContainerBehavior", f"follows ContainerBehavior {behavior.name}"))
-    if container is not None:
-        obstacle = "" if container.runs_script else container.fallback_reason
-    elif container_id and kind != "init" and is_imported(container_id):
-        obstacle = IMPORTED_REASON
+    notices = {subject: notice for (container, subject), notice in known.notices.items() if container == name}
+    command_notice = notices.pop(unsimulated.COMMAND, "")
+    if obstacle:
+        clauses.append(("Default", command_notice or _describe_skipped_command(pod, spec, kind, behavior, obstacle)))
     else:
-        obstacle = sources.find_command_obstacle(pod, spec, kind, strict=runtime.strict)
-    if not obstacle:
-        clauses.append(("Shell", _describe_script(spec, container)))
-    else:
-        text = f"its command is not run: {obstacle}"
-        has_duration = (kind == "container" and RUN_SECONDS in applied) or (
-            behavior is not None and any(run.duration is not None for run in behavior.runs)
-        )
-        clauses.append(("Default", text if has_duration else f"{text}; {_describe_default(pod, spec, kind, obstacle)}"))
-    return ContainerExplanation(spec["name"], clauses[0][0], "; ".join(text for _, text in clauses))
+        clauses.append(("Shell", _describe_program(spec, behavior, has_started=record is not None)))
+    return ContainerExplanation(name, clauses[0][0], "; ".join([*(text for _, text in clauses), *notices.values()]))
 
 
-def _describe_script(spec: JsonObject, container: Container | None) -> str:
-    if sources.is_pause_container(spec):
+def _describe_program(spec: JsonObject, behavior: ContainerBehavior | None, *, has_started: bool) -> str:
+    has_script = behavior is not None and behavior.script is not None
+    if not has_script and commands.is_pause_container(spec):
         return "its pause image waits until it is stopped"
-    if container is None:
-        return "the sandboxed shell runs its command if it can"
-    if container.fallback_reason:
-        return f"it keeps running, but its endless script no longer does: {container.fallback_reason}"
-    return "the sandboxed shell runs its command"
+    subject = "the behavior's script" if has_script else "its command"
+    return f"the simulated shell runs {subject}" + ("" if has_started else " if it can")
 
 
-def _describe_default(pod: JsonObject, spec: JsonObject, kind: ContainerKind, obstacle: str) -> str:
-    duration = inf if obstacle == IMPORTED_REASON else sources.get_default_duration(pod, spec, kind)
-    if duration == inf:
-        return "by default it runs until it is stopped"
-    return f"by default it exits after {format_duration(duration)}" if duration else "by default it exits at once"
+def _describe_skipped_command(
+    pod: JsonObject, spec: JsonObject, kind: ContainerKind, behavior: ContainerBehavior | None, obstacle: str
+) -> str:
+    skipped = unsimulated.describe_skipped_command(behavior, obstacle)
+    if kind == "container" and RUN_SECONDS in get_annotations(pod):
+        return skipped
+    if behavior is not None and any(run.duration is not None for run in behavior.runs):
+        return skipped
+    duration = inf if obstacle == sources.IMPORTED else unsimulated.get_assumed_duration(pod, spec, kind)
+    return f"{skipped}; {unsimulated.describe_assumed_duration(duration)}"

@@ -12,10 +12,13 @@ from typing import Literal, NamedTuple, Protocol
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.container_behaviors import ImagePull
-from kube32_sim.kubelet.runtime.container import HookKind, HookResult, ProbeResult
 
 ProbeKind = Literal["startup", "readiness", "liveness"]
 ContainerKind = Literal["container", "init", "sidecar", "ephemeral"]
+HookKind = Literal["postStart", "preStop"]
+
+START_ERROR = "StartError"  # the termination reason of a command that cannot be executed
+PROJECTED_VOLUME_TYPES = ("configMap", "secret", "downwardAPI", "projected")
 
 
 class Attempt(NamedTuple):
@@ -27,7 +30,7 @@ class Attempt(NamedTuple):
     container_id: str
 
 
-class RunPlan(NamedTuple):
+class AttemptPlan(NamedTuple):
     """What an attempt does if nothing stops it. Times are in seconds, and infinity means never or not known yet.
 
     Attributes:
@@ -52,6 +55,29 @@ class ProbeRequest(NamedTuple):
     due: float
 
 
+class ProbeResult(NamedTuple):
+    """The answer to a probe.
+
+    Attributes:
+        output: The text for the Unhealthy Event.
+        stable: The answer stays the same until the container's files change. The kubelet does not repeat a stable
+            probe before then.
+        errored: The probe could not be attempted, which never restarts a container.
+    """
+
+    success: bool
+    output: str = ""
+    stable: bool = True
+    errored: bool = False
+
+
+class HookResult(NamedTuple):
+    """Whether a lifecycle hook has succeeded, and the Unix time at which it ended."""
+
+    success: bool
+    time: float
+
+
 class DiskUsage(NamedTuple):
     """The bytes in a pod's `emptyDir` volumes and in its running containers' writable layers, by name.
 
@@ -74,7 +100,7 @@ class RuntimeView(Protocol):
     def derive_container_id(self, name: str, restart_count: int) -> str:
         """Return the ID for an attempt that starts now."""
 
-    def get_plan(self, attempt: Attempt) -> RunPlan:
+    def get_plan(self, attempt: Attempt) -> AttemptPlan:
         """Return what an attempt does. The answer changes when its script exits or the pod's annotations change."""
 
     def get_termination_message(self, attempt: Attempt, exit_code: int) -> str:
@@ -124,3 +150,8 @@ def find_container(pod: JsonObject, name: str) -> tuple[JsonObject, ContainerKin
         if spec["name"] == name:
             return spec, kind
     raise KeyError(name)
+
+
+def find_volume(pod: JsonObject, name: str) -> JsonObject:
+    """Return the entry of a pod's `volumes` with this name, or {} if there is none."""
+    return next((volume for volume in pod["spec"].get("volumes") or () if volume["name"] == name), {})

@@ -1,4 +1,4 @@
-"""Number the attempts of a Job's containers across the Job's pods."""
+"""Find a pod's Job, and number the attempts of its containers across the Job's pods."""
 
 from __future__ import annotations
 
@@ -9,24 +9,32 @@ from kube32_sim.client import JOBS, PODS, Client
 _JOB_NAME_LABELS = ("batch.kubernetes.io/job-name", "job-name")
 
 
-async def count_earlier_failures(client: Client, pod: JsonObject) -> int:
-    """Return how many pods of a pod's Job had failed when the pod was created, or 0 if it has no Job."""
+async def find_job(client: Client, pod: JsonObject) -> JsonObject | None:
+    """Return the Job that owns a pod, or None if there is none."""
     metadata = pod["metadata"]
     owner = next((owner for owner in metadata.get("ownerReferences") or () if owner.get("kind") == "Job"), None)
     if owner is None:
-        return 0
+        return None
     try:
-        job = await client.get(JOBS, metadata["namespace"], owner["name"])
+        return await client.get(JOBS, metadata["namespace"], owner["name"])
     except ApiError as error:
         if error.code == 404:
-            return 0
+            return None
         raise
+
+
+async def count_earlier_failures(client: Client, pod: JsonObject) -> int:
+    """Return how many pods of a pod's Job had failed when the pod was created, or 0 if it has no Job."""
+    job = await find_job(client, pod)
+    if job is None:
+        return 0
+    metadata = pod["metadata"]
     labels = metadata.get("labels") or {}
     selector = next((f"{label}={labels[label]}" for label in _JOB_NAME_LABELS if label in labels), "")
     failed = await client.list(
         PODS, metadata["namespace"], label_selector=selector, field_selector="status.phase=Failed"
     )
-    siblings = [other for other in failed.items if _has_owner(other, owner["uid"])]
+    siblings = [other for other in failed.items if _has_owner(other, job["metadata"]["uid"])]
     is_serial = job["spec"].get("parallelism", 1) <= 1
     earlier = sum(_failed_before(sibling, pod, is_serial=is_serial) for sibling in siblings)
     # The Job's status also counts failed pods that have been deleted since.

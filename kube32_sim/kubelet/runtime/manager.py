@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.group_resources import EVENTS
@@ -13,19 +14,43 @@ from kube32_sim.apimachinery.util.timers import Callback, do_nothing
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apis.sim.container_behaviors import PLURAL, ContainerBehavior
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
-from kube32_sim.kubelet.runtime.container import Container
 from kube32_sim.kubelet.runtime.pod_runtime import PodRuntime
+from kube32_sim.kubelet.runtime.records import PodRecord
+from kube32_sim.kubelet.runtime.volumes import PersistentVolumes
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.logs import LogStore
 from kube32_sim.storage.objects import Event
 
 if TYPE_CHECKING:
-    from kube32_sim.kubelet.runtime.shell.process import ShellHost
-    from kube32_sim.kubelet.runtime.shell.sandbox import PodSandbox
+    from kube32_sim.kubelet.runtime.scripts.runner import ScriptRunner
+    from kube32_sim.shell import Budget
 
 log = logging.getLogger(__name__)
 
 MAX_LOGGED_WARNINGS = 100
+
+
+@dataclass(slots=True)
+class RuntimeState:
+    """What a fork inherits from a cluster's containers, other than their logs.
+
+    Attributes:
+        pods: By UID and node, because kube32 rebinds an evicted pod under its UID.
+        budget: What the scripts have used of the cluster's limits, or None until the first script.
+    """
+
+    pods: dict[tuple[str, str], PodRecord] = field(default_factory=dict)
+    volumes: PersistentVolumes = field(default_factory=PersistentVolumes)
+    budget: Budget | None = None
+
+    def copy(self) -> RuntimeState:
+        fork = None
+        if self.budget is not None:
+            from kube32_sim.shell import Budget, Fork  # See `ContainerRuntime.get_script_runner`.
+
+            fork = Fork(Budget())
+        pods = {key: record.copy(fork) for key, record in self.pods.items()}
+        return RuntimeState(pods, self.volumes.copy(fork), None if fork is None else fork.budget)
 
 
 class ContainerRuntime:
@@ -33,29 +58,48 @@ class ContainerRuntime:
 
     Attributes:
         strict: No shell is available, as on real boards.
+        fails_unsimulated: `--on-unsimulated` is `fail`.
         pods: The pods that the kubelets track, by UID.
-        on_warning: Also receives the subject and text of each warning.
+        on_warning: Receives the subject and text of each warning, instead of the log.
     """
 
-    def __init__(self, clock: Clock, logs: LogStore, *, strict: bool = False) -> None:
+    def __init__(
+        self,
+        clock: Clock,
+        logs: LogStore,
+        *,
+        strict: bool = False,
+        fails_unsimulated: bool = False,
+        state: RuntimeState | None = None,
+    ) -> None:
         self.clock = clock
         self.logs = logs
         self.strict = strict
+        self.fails_unsimulated = fails_unsimulated
+        self.state = state or RuntimeState()
+        self.records = self.state.pods
+        self.volumes = self.state.volumes
         self.behaviors = BehaviorSet(self._on_behaviors_changed)
         self.pods: dict[str, PodRuntime] = {}
         self.on_warning: Callable[[str, str], None] | None = None
         self._logged_warnings: set[str] = set()
-        self._shell_host: ShellHost | None = None
+        self._script_runner: ScriptRunner | None = None
         self._store: Store | None = None
         self._write_callbacks: list[Callback] = []
         self._unsubscribe: Callback = do_nothing
 
     def follow_store(self, store: Store) -> None:
-        """Read the ContainerBehaviors directly from a store, so that each applies as soon as it is written."""
+        """Read ContainerBehaviors and claims directly from a store, so that each applies as soon as it is written."""
         self._store = store
         resource = (GROUP, PLURAL)
         self.behaviors.replace_all(stored.get_object() for stored in store.list(resource))
         store.subscribe(lambda event: self.behaviors.apply_event(event.type, event.stored.get_object()), [resource])
+        self.volumes.follow_store(store)
+
+    async def stop(self) -> None:
+        """Wait until no script is running. Stop the kubelets first."""
+        if self._script_runner is not None:
+            await self._script_runner.stop()
 
     def call_on_next_write(self, callback: Callback) -> bool:
         """Call `callback` once, on the store's next write other than a heartbeat or an Event.
@@ -82,27 +126,27 @@ class ContainerRuntime:
         """Return whether kubelets must leave a pod's status as it is. Only a preview freezes pods."""
         return False
 
-    def find_container(self, pod_uid: str, name: str) -> Container | None:
-        """Return the latest attempt of a container, or None if no local kubelet has started or resumed it."""
-        pod = self.pods.get(pod_uid)
-        return None if pod is None else pod.containers.get(name)
+    def find_record(self, pod: JsonObject) -> PodRecord | None:
+        """Return what is known about a pod's containers, or None if no local kubelet has seen the pod."""
+        return self.records.get((pod["metadata"]["uid"], pod["spec"].get("nodeName", "")))
 
     def warn(self, subject: str, text: str) -> None:
         """Tell the user about a limit of the simulation. The log gets each text only once."""
-        if text not in self._logged_warnings and len(self._logged_warnings) < MAX_LOGGED_WARNINGS:
-            self._logged_warnings.add(text)
-            log.warning("%s: %s", subject, text)
         if self.on_warning is not None:
             self.on_warning(subject, text)
+        elif text not in self._logged_warnings and len(self._logged_warnings) < MAX_LOGGED_WARNINGS:
+            self._logged_warnings.add(text)
+            log.warning("%s: %s", subject, text)
 
-    def create_sandbox(self, pod: PodRuntime) -> PodSandbox:
-        # Importing the shell takes several milliseconds, and many clusters never run a command.
-        from kube32_sim.kubelet.runtime.shell.process import ShellHost
-        from kube32_sim.kubelet.runtime.shell.sandbox import PodSandbox
+    def get_script_runner(self) -> ScriptRunner:
+        if self._script_runner is None:
+            # Importing the shell takes several milliseconds, and many clusters never run a command.
+            from kube32_sim.kubelet.runtime.scripts.runner import ScriptRunner
+            from kube32_sim.shell import Budget
 
-        if self._shell_host is None:
-            self._shell_host = ShellHost()
-        return PodSandbox(pod, pod.client, self.clock, self._shell_host)
+            self.state.budget = self.state.budget or Budget()
+            self._script_runner = ScriptRunner(self.clock, self.state.budget)
+        return self._script_runner
 
     def _on_behaviors_changed(self, changed: list[ContainerBehavior]) -> None:
         # Probes, and pulls that are in progress, are all that a change can affect in an existing container.

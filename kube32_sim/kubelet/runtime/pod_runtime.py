@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-import textwrap
 from collections.abc import Callable, Collection, Iterable, Sequence
 from math import inf
 from typing import TYPE_CHECKING, NamedTuple, Protocol
@@ -13,38 +11,42 @@ from kube32_sim.apimachinery.quantity import is_quantity, parse_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis.sim.annotations import MEMORY_USAGE
-from kube32_sim.apis.sim.container_behaviors import ContainerBehavior, ImagePull, Run
+from kube32_sim.apis.sim.container_behaviors import AttemptBehavior, ContainerBehavior, ImagePull
 from kube32_sim.client import Client
 from kube32_sim.kubelet.admission import is_wasm_container
 from kube32_sim.kubelet.cached_pod import CachedPod
-from kube32_sim.kubelet.runtime import sources
+from kube32_sim.kubelet.runtime import sources, unsimulated
+from kube32_sim.kubelet.runtime.attempt import AttemptRuntime
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
-from kube32_sim.kubelet.runtime.container import Container, EnvironmentSources, HookKind, HookResult, ProbeResult
 from kube32_sim.kubelet.runtime.container_ids import format_container_id, is_imported
 from kube32_sim.kubelet.runtime.interface import (
     Attempt,
-    ContainerKind,
+    AttemptPlan,
     DiskUsage,
+    HookKind,
+    HookResult,
     ProbeKind,
     ProbeRequest,
-    RunPlan,
-    get_hook,
+    ProbeResult,
+    find_volume,
     is_sidecar,
     iter_containers,
 )
-from kube32_sim.kubelet.runtime.job_attempts import count_earlier_failures
+from kube32_sim.kubelet.runtime.job_attempts import count_earlier_failures, find_job
+from kube32_sim.kubelet.runtime.program import ProgramExit
+from kube32_sim.kubelet.runtime.records import AttemptRecord, EnvironmentSources, PodRecord
 from kube32_sim.kubelet.runtime.stock_images import find_stock_image
+from kube32_sim.kubelet.runtime.volumes import PersistentVolumes, VolumeLocation, locate_volume
 from kube32_sim.storage.logs import LogStore, Stream
 
 if TYPE_CHECKING:
-    from kube32_sim.kubelet.runtime.shell.sandbox import PodSandbox
+    from kube32_sim.kubelet.runtime.scripts.runner import ScriptRunner
 
 MAX_TERMINATION_MESSAGE_LENGTH = 4096
 MIN_MEMORY_LIMIT = 1 << 20  # bytes; the container runtime's own setup needs more
-IMPORTED_REASON = "it was already running when it was imported"
 
 _SUCCESS = ProbeResult(success=True)
-_NO_RUN = Run()
+_NO_RUN = AttemptBehavior()
 
 
 class SharedRuntime(Protocol):
@@ -53,12 +55,15 @@ class SharedRuntime(Protocol):
     clock: Clock
     logs: LogStore
     strict: bool
+    fails_unsimulated: bool
     behaviors: BehaviorSet
+    volumes: PersistentVolumes
+    records: dict[tuple[str, str], PodRecord]
     pods: dict[str, PodRuntime]
 
     def is_frozen(self, pod: JsonObject) -> bool: ...
 
-    def create_sandbox(self, pod: PodRuntime) -> PodSandbox: ...
+    def get_script_runner(self) -> ScriptRunner: ...
 
     def warn(self, subject: str, text: str) -> None: ...
 
@@ -73,54 +78,49 @@ class NodeHandle(NamedTuple):
     wake: Callable[[PodRuntime], None]
 
 
-class _ExecProbe:
-    """The latest run of an exec probe. `result` is None until it has finished."""
-
-    __slots__ = ("due", "outdated", "result", "task")
-
-    def __init__(self, due: float) -> None:
-        self.due = due
-        self.result: ProbeResult | None = None
-        self.outdated = False
-        self.task: asyncio.Task[None] | None = None
-
-
 class PodRuntime:
-    """The containers of one pod. It is the lifecycle's `RuntimeView` and the sandbox's `PodHandle`.
+    """The containers of one pod. It is the lifecycle's `RuntimeView`, and the `AttemptOwner` of its attempts.
 
     Attributes:
         cached: The latest known revision of the pod.
-        containers: The latest attempt of each container that has started, by name and in start order.
+        running: The attempts that are running, by container name.
         environment_sources: The data that the kubelet read when it last checked the containers' variables.
     """
 
     __slots__ = (
         "_earlier_failures",
-        "_exec_probes",
         "_identity",
+        "_is_release_hook",
+        "_limits_disk_usage",
+        "_new_notices",
         "_node",
-        "_sandbox",
+        "_node_name",
         "cached",
-        "containers",
         "environment_sources",
         "key",
         "pod_ip",
+        "record",
+        "running",
         "uid",
     )
 
     def __init__(self, node: NodeHandle, cached: CachedPod) -> None:
-        metadata = cached.get_object()["metadata"]
+        pod = cached.get_object()
+        metadata = pod["metadata"]
         self.key: tuple[str, str] = (metadata["namespace"], metadata["name"])
         self.uid: str = metadata["uid"]
         self.cached = cached
         self.pod_ip = ""
-        self.containers: dict[str, Container] = {}
+        self.running: dict[str, AttemptRuntime] = {}
         self.environment_sources: EnvironmentSources | None = None
         self._node = node
+        self._node_name: str = pod["spec"].get("nodeName", "")
         self._identity: JsonObject | None = None
-        self._sandbox: PodSandbox | None = None
-        self._exec_probes: dict[tuple[str, ProbeKind], _ExecProbe] = {}
         self._earlier_failures: int | None = None
+        self._is_release_hook: bool | None = None
+        self._limits_disk_usage: bool | None = None
+        self._new_notices: tuple[str, ...] = ()
+        self.record = node.runtime.records.setdefault((self.uid, self._node_name), PodRecord())
         node.runtime.pods[self.uid] = self
 
     @property
@@ -142,21 +142,6 @@ class PodRuntime:
     def get_container_spec(self, name: str) -> JsonObject:
         return self.cached.find_container(name)[0]
 
-    def get_sandbox(self) -> PodSandbox | None:
-        """Return the pod's sandbox, creating it on first use, or None in strict mode."""
-        if self._sandbox is None and not self._node.runtime.strict:
-            self._add_skipped_containers()
-            self._sandbox = self._node.runtime.create_sandbox(self)
-        return self._sandbox
-
-    def _add_skipped_containers(self) -> None:
-        """On a board, list the containers other than the first as not run, so that their volumes count as unknown."""
-        if self._node.on_board:
-            spec = self.pod["spec"]
-            for skipped in (*(spec.get("initContainers") or ()), *spec["containers"][1:]):
-                self.add_finished(skipped["name"], restart_count=0, started_at=self.clock.now())
-                self.containers[skipped["name"]].fallback_reason = "a board runs only the first container"
-
     # The lifecycle's questions.
 
     def get_image_pull(self, name: str) -> ImagePull | None:
@@ -175,29 +160,27 @@ class PodRuntime:
         behavior_name = "" if behavior is None else behavior.name
         return format_container_id(self.uid, name, restart_count, on_board=self._node.on_board, behavior=behavior_name)
 
-    def get_plan(self, attempt: Attempt) -> RunPlan:
-        pod = self.pod
+    def get_plan(self, attempt: Attempt) -> AttemptPlan:
         spec, kind = self.cached.find_container(attempt.name)
-        container = self._get_container(attempt)
-        script = _get_script_outcome(container)
-        if self._sandbox is not None and self._sandbox.handles_sigterm(container):
-            script = script._replace(stop_after=inf)
-        return sources.resolve_plan(pod, spec, kind, container.behavior, self._get_run(container), script)
+        record = self._get_record(attempt)
+        return sources.resolve_plan(self.pod, spec, kind, record, self._get_run(record))
 
     def get_termination_message(self, attempt: Attempt, exit_code: int) -> str:
-        container = self._get_container(attempt)
-        run = self._get_run(container)
-        message = run.message or container.termination_message
-        if not message and exit_code and container.spec.get("terminationMessagePolicy") == "FallbackToLogsOnError":
+        record = self._get_record(attempt)
+        run = self._get_run(record)
+        message = run.message or (record.exit.message if record.exit else "")
+        if not message and record.shell is not None:
+            message = record.shell.read_termination_message(MAX_TERMINATION_MESSAGE_LENGTH)
+        policy = self.get_container_spec(attempt.name).get("terminationMessagePolicy")
+        if not message and exit_code and policy == "FallbackToLogsOnError":
             tail = self._node.runtime.logs.get_tail(self.pod, attempt.name, attempt.restart_count)
             # An attempt that ends at once has not written its behavior's log yet.
             message = sources.get_annotated_log(self.pod) or tail.decode(errors="replace") or run.log or ""
         return message[-MAX_TERMINATION_MESSAGE_LENGTH:]
 
     def get_probe_result(self, name: str, kind: ProbeKind, due: float | None) -> ProbeResult | None:
-        pod = self.pod
-        spec, _ = self.cached.find_container(name)
-        behavior = self._node.runtime.behaviors.find(pod, spec)
+        spec = self.get_container_spec(name)
+        behavior = self._find_behavior(name)
         if behavior is not None and kind in behavior.probes:
             return ProbeResult(behavior.probes[kind], f"ContainerBehavior {behavior.name} sets probes.{kind} to false")
         command = (spec[f"{kind}Probe"].get("exec") or {}).get("command")
@@ -205,19 +188,20 @@ class PodRuntime:
             return _check_probe_port(spec, spec[f"{kind}Probe"])
         if behavior is not None and (answer := behavior.find_exec_answer(command)) is not None:
             return ProbeResult(answer.exit_code == 0, answer.stdout + answer.stderr)
-        if self._node.runtime.strict or is_wasm_container(pod, spec):
+        if self._node.runtime.strict:
             return _SUCCESS
-        probe = self._exec_probes.get((name, kind))
-        if probe is None or probe.result is None:
-            return None
-        return probe.result if probe.due == due or (probe.result.stable and not probe.outdated) else None
+        return self.running[name].get_probe_result(kind, due) if name in self.running else None
 
     def get_hook_result(self, attempt: Attempt, kind: HookKind) -> HookResult | None:
-        return self._get_container(attempt).hooks.get(kind)
+        return self._get_record(attempt).hooks.get(kind)
 
     def get_disk_usage(self) -> DiskUsage:
         """Return what scripts have written. The kubelet is woken when that changes, if the pod limits it."""
-        return DiskUsage({}, {}) if self._sandbox is None else self._sandbox.get_disk_usage()
+        volumes = {name: volume.files for name, volume in self.record.volumes.items() if volume.files is not None}
+        return DiskUsage(
+            {name: files.used for name, files in volumes.items() if "emptyDir" in find_volume(self.pod, name)},
+            {name: record.shell.root.used for name, record in self.record.attempts.items() if record.shell is not None},
+        )
 
     def _find_behavior(self, name: str) -> ContainerBehavior | None:
         behaviors = self._node.runtime.behaviors
@@ -225,181 +209,147 @@ class PodRuntime:
             return None
         return behaviors.find(self.pod, self.get_container_spec(name))
 
-    def _get_container(self, attempt: Attempt) -> Container:
+    def _find_record(self, attempt: Attempt) -> AttemptRecord | None:
+        record = self.record.attempts.get(attempt.name)
+        if record is None or record.attempt.container_id != attempt.container_id:
+            return None
+        # A board that reboots reuses IDs. A fork knows start times from the status, without fractions of a second.
+        return record if record.is_inherited or record.attempt == attempt else None
+
+    def _get_record(self, attempt: Attempt) -> AttemptRecord:
         """Return an attempt's record. One that `start` has not been given yet is described as it would start."""
-        container = self.containers.get(attempt.name)
-        if container is not None and container.container_id == attempt.container_id:
-            return container
-        return self._describe_attempt(attempt, resumed=False)
+        return self._find_record(attempt) or self._create_record(attempt, lacks_history=False)
 
-    def _describe_attempt(self, attempt: Attempt, *, resumed: bool) -> Container:
-        pod = self.pod
+    def _create_record(self, attempt: Attempt, *, lacks_history: bool) -> AttemptRecord:
+        runtime = self._node.runtime
         spec, kind = self.cached.find_container(attempt.name)
-        container = Container(self, attempt.name, attempt.restart_count, attempt.started_at, resumed=resumed)
-        container.container_id = attempt.container_id
-        container.behavior = self._node.runtime.behaviors.find_by_container_id(attempt.container_id)
-        container.fallback_reason = self._find_obstacle(pod, spec, kind, container)
-        container.runs_script = not container.fallback_reason and not sources.is_pause_container(spec)
-        return container
-
-    def _find_obstacle(self, pod: JsonObject, spec: JsonObject, kind: ContainerKind, container: Container) -> str:
+        record = AttemptRecord(attempt, runtime.behaviors.find_by_container_id(attempt.container_id))
+        record.lacks_history = record.has_unknown_files = lacks_history
         # Annotations cannot end an init container, so an imported one is left to finish by itself.
-        if container.resumed and kind != "init" and is_imported(container.container_id):
-            return IMPORTED_REASON
-        return sources.find_command_obstacle(pod, spec, kind, strict=self._node.runtime.strict)
+        if lacks_history and kind != "init" and is_imported(attempt.container_id):
+            record.obstacle = sources.IMPORTED
+        else:
+            record.obstacle = sources.find_command_obstacle(
+                self.pod, spec, kind, record.behavior, strict=runtime.strict
+            )
+        if record.obstacle and not lacks_history:
+            self._fail_if_required(record, attempt.started_at)
+        return record
 
-    def _get_run(self, container: Container) -> Run:
-        if container.behavior is None:
+    def _get_run(self, record: AttemptRecord) -> AttemptBehavior:
+        if record.behavior is None:
             return _NO_RUN
-        return container.behavior.get_run(container.restart_count + (self._earlier_failures or 0))
+        return record.behavior.get_run(record.attempt.restart_count + (self._earlier_failures or 0))
 
     # The kubelet's commands.
 
     async def prepare(self) -> None:
-        """Read what the next transitions depend on: the number of the Job's earlier failures, once it matters."""
-        if self._earlier_failures is not None or not self._node.runtime.behaviors:
-            return
-        pod = self.pod
-        specs = (*(pod["spec"].get("initContainers") or ()), *pod["spec"]["containers"])
-        behaviors = (self._node.runtime.behaviors.find(pod, spec) for spec in specs)
-        if any(behavior is not None and len(behavior.runs) > 1 for behavior in behaviors):
-            self._earlier_failures = await count_earlier_failures(self.client, pod)
+        """Read what the next transitions depend on from the pod's Job, once it matters."""
+        runtime = self._node.runtime
+        if runtime.fails_unsimulated and self._is_release_hook is None and not self._node.on_board:
+            job = await find_job(self.client, self.pod)  # Helm's annotation is on the Job, and not on its pods.
+            self._is_release_hook = unsimulated.is_release_hook(job or self.pod)
+        if self._earlier_failures is None and runtime.behaviors:
+            pod = self.pod
+            behaviors = (runtime.behaviors.find(pod, spec) for spec, _ in iter_containers(pod))
+            if any(behavior is not None and len(behavior.runs) > 1 for behavior in behaviors):
+                self._earlier_failures = await count_earlier_failures(self.client, pod)
 
-    def add_finished(self, name: str, restart_count: int, started_at: float) -> None:
-        """Record an attempt that ended before this kubelet saw it. What it wrote is unknown."""
-        container = Container(self, name, restart_count, started_at, resumed=True)
-        container.running = False
-        self.containers[name] = container
+    def resume(self, attempts: Sequence[Attempt], finished: Iterable[str]) -> None:
+        """Continue the attempts that the pod's status shows as running. `finished` names containers that have ended.
 
-    def start(self, attempts: Iterable[Attempt], running: Collection[str], *, resumed: bool = False) -> bool:
-        """Start or resume attempts, and return whether one of their scripts has already ended or fallen back.
+        A fork has inherited their records. Otherwise, what they did so far is unknown.
+        """
+        known = self.record.attempts
+        if any(name not in known for name in finished) or any(not self._can_continue(each) for each in attempts):
+            self.record.has_lost_state = True
+            for spec, _ in iter_containers(self.pod):
+                for location in self.list_written_volumes(spec["name"]):
+                    location.volume.forget()
+        self._start(attempts, {attempt.name for attempt in attempts}, resumed=True)
+
+    def start(self, attempts: Iterable[Attempt], running: Collection[str]) -> bool:
+        """Start attempts, and return whether the program of one has already ended.
 
         The attempts of containers that are not named in `running` have ended already, and only write their logs.
         """
-        # A script must be able to see which of the containers that start with it are not run.
-        containers = [self._add_attempt(attempt, resumed=resumed) for attempt in attempts]
-        self.stop_all_except(running)
-        scripts = [container for container in containers if container.running and container.runs_script]
-        for container in scripts:
-            sandbox = self.get_sandbox()
-            assert sandbox is not None  # Strict mode runs no scripts.
-            sandbox.start(container)
-        return any(container.script_exit is not None or not container.runs_script for container in scripts)
+        return any(started.record.exit is not None for started in self._start(attempts, running, resumed=False))
 
-    def _add_attempt(self, attempt: Attempt, *, resumed: bool) -> Container:
-        if previous := self.containers.pop(attempt.name, None):
-            self._stop(previous)
-        container = self._describe_attempt(attempt, resumed=resumed)
-        self.containers[attempt.name] = container
-        if not attempt.restart_count:  # A restart does not always follow a check.
-            container.environment_sources = self.environment_sources
-        self.warn_if_never_ending(container)
-        logs = self._node.runtime.logs
-        if resumed and logs.has_output(self.pod, attempt.name, attempt.restart_count):
-            container.logged_until = self.clock.now()  # A fork has inherited the log.
-        elif log := self._get_run(container).log:
-            logs.write(self.pod, attempt.name, attempt.restart_count, log.encode(), attempt.started_at)
-        return container
+    def _start(self, attempts: Iterable[Attempt], running: Collection[str], *, resumed: bool) -> list[AttemptRuntime]:
+        # A script must be able to see which of the containers that start with it are not run.
+        added = [self._add_attempt(attempt, resumed=resumed) for attempt in attempts]
+        self.stop_all_except(running)
+        started = [attempt for attempt in added if attempt.record.is_running]
+        for attempt in started:
+            attempt.start()
+        return started
+
+    def _can_continue(self, attempt: Attempt) -> bool:
+        record = self._find_record(attempt)
+        if record is None or not record.is_inherited:
+            return False
+        return record.is_running or record.exit is not None or bool(record.obstacle)
+
+    def _add_attempt(self, attempt: Attempt, *, resumed: bool) -> AttemptRuntime:
+        self._stop(attempt.name)
+        # In a fork, even an attempt that seems new may have started in the parent, just before the status was written.
+        if self._can_continue(attempt):
+            record = self.record.attempts[attempt.name]
+            record.is_running = True
+            record.is_inherited = False
+            record.attempt = attempt
+        else:
+            self._release_inherited(attempt.name)
+            record = self.record.attempts[attempt.name] = self._create_record(attempt, lacks_history=resumed)
+            if not attempt.restart_count and not resumed:  # A restart does not always follow a check.
+                record.environment_sources = self.environment_sources
+            if log := self._get_run(record).log:
+                self._write_log(record, log.encode(), "stdout", attempt.started_at)
+            if record.obstacle:
+                self._report_skipped_command(record)
+        if record.obstacle:
+            self._set_unknown_writer(record, is_running=True)
+        self.running[attempt.name] = AttemptRuntime(self, record)
+        return self.running[attempt.name]
 
     def send_sigterm(self, name: str, time: float) -> None:
-        """Signal a running container's script at a Unix time. Repeated calls send one signal."""
-        if self._sandbox is not None and name in self.containers:
-            self._sandbox.send_sigterm(self.containers[name], time)
-
-    def stop_all_except(self, running: Collection[str] = ()) -> None:
-        """End the attempts of all containers other than the named ones."""
-        for container in self.containers.values():
-            if container.name not in running:
-                self._stop(container)
-
-    def _stop(self, container: Container) -> None:
-        if not container.running:
-            return
-        container.mark_stopped()
-        for key in [key for key in self._exec_probes if key[0] == container.name]:
-            if task := self._exec_probes.pop(key).task:
-                task.cancel()
-        if self._sandbox is not None:
-            self._sandbox.stop(container)
+        """Signal a running container's program at a Unix time. Repeated calls send one signal."""
+        if name in self.running:
+            self.running[name].send_sigterm(time)
 
     def run_probe(self, request: ProbeRequest) -> None:
         """Start an exec probe. The kubelet is woken when it has finished."""
-        container = self.containers.get(request.name)
-        if container is not None and container.running:
-            probe = _ExecProbe(request.due)
-            self._exec_probes[request.name, request.kind] = probe
-            probe.task = self.clock.spawn(self._run_probe(container, request.kind, probe), f"{request.kind} probe")
-
-    async def _run_probe(self, container: Container, kind: ProbeKind, probe: _ExecProbe) -> None:
-        settings = container.spec[f"{kind}Probe"]
-        sandbox = self.get_sandbox()
-        assert sandbox is not None  # Strict mode requests no probes.
-        probe.result = await sandbox.run_probe(
-            container, settings["exec"]["command"], settings.get("timeoutSeconds") or 1
-        )
-        probe.task = None
-        self.wake()
+        if request.name in self.running:
+            self.running[request.name].start_probe(request.kind, request.due)
 
     def run_hook(self, name: str, kind: HookKind) -> None:
         """Start a running container's exec or sleep hook, at most once. The kubelet is woken when it has ended."""
-        container = self.containers.get(name)
-        if container is not None and container.running and kind not in container.hooks:
-            container.hooks = {**container.hooks, kind: None}
-            container.on_stop(self.clock.spawn(self._run_hook(container, kind), f"{kind} hook").cancel)
+        if name in self.running:
+            self.running[name].start_hook(kind)
 
-    async def _run_hook(self, container: Container, kind: HookKind) -> None:
-        hook = get_hook(container.spec, kind)
-        success = True
-        if "sleep" in hook:
-            await self.clock.sleep(hook["sleep"].get("seconds") or 0)
-        elif command := hook["exec"].get("command"):
-            success = await self._run_hook_command(container, command)
-        container.hooks = {**container.hooks, kind: HookResult(success, self.clock.now())}
-        self.wake()
+    def stop_all_except(self, running: Collection[str] = ()) -> None:
+        """End the attempts of all containers other than the named ones."""
+        for name in [name for name in self.running if name not in running]:
+            self._stop(name)
 
-    async def _run_hook_command(self, container: Container, command: Sequence[str]) -> bool:
-        behavior = self._find_behavior(container.name)
-        if behavior is not None and (answer := behavior.find_exec_answer(command)) is not None:
-            return answer.exit_code == 0
-        sandbox = None if is_wasm_container(self.pod, container.spec) else self.get_sandbox()
-        return sandbox is None or await sandbox.run_hook(container, command)
+    def _stop(self, name: str) -> None:
+        if (attempt := self.running.pop(name, None)) is not None:
+            attempt.stop()
+            if attempt.record.obstacle:
+                self._set_unknown_writer(attempt.record, is_running=False)
 
-    def warn_about_default_success(self) -> None:
-        """Warn about the containers of a succeeded pod that exited with 0 only because their commands were not run."""
-        annotated = sources.parse_annotations(self.pod)
-        if annotated.duration is not None or annotated.exit_code is not None:
-            return
-        pod_spec = self.pod["spec"]
-        init = [spec for spec in pod_spec.get("initContainers") or () if not is_sidecar(spec)]
-        for spec in pod_spec["containers"][:1] if self._node.on_board else (*init, *pod_spec["containers"]):
-            container = self.containers.get(spec["name"])
-            if container is None or container.runs_script or not container.fallback_reason:
-                continue
-            run = self._get_run(container)
-            if run.duration is None and run.exit_code is None:
-                self._warn_about_default(container, "succeeded by default")
+    def _release_inherited(self, name: str) -> None:
+        """End an attempt that was running when this fork was made, but that the kubelet has not resumed."""
+        record = self.record.attempts.get(name)
+        if record is not None and record.is_running:
+            self.running[name] = AttemptRuntime(self, record)
+            self._stop(name)
 
-    def warn_if_never_ending(self, container: Container) -> None:
-        if container.resumed or self._node.on_board or not container.fallback_reason:
-            return
-        pod = self.pod
-        # Other policies are also those of servers, such as JupyterHub's.
-        if pod["spec"].get("restartPolicy") != "Never" or self._get_run(container).duration is not None:
-            return
-        spec, kind = self.cached.find_container(container.name)
-        is_endless = kind == "container" and sources.get_default_duration(pod, spec, kind) == inf
-        if is_endless and sources.parse_annotations(pod).duration is None:
-            self._warn_about_default(container, "runs until it is stopped")
-
-    def _warn_about_default(self, container: Container, result: str) -> None:
-        spec = container.spec
-        # Equal texts are reported once, so the text must tell commands apart.
-        command = textwrap.shorten(" ".join([*spec.get("command", ()), *spec.get("args", ())])[:1000], 80)
-        subject = f"image {spec.get('image')}" + (f", command `{command}`" if command else "")
-        self.warn(
-            f'container "{spec["name"]}" ({subject}) {result}, because its command was not run: '
-            f"{container.fallback_reason}; use a ContainerBehavior to choose its result"
-        )
+    def pop_notices(self) -> tuple[str, ...]:
+        """Return the messages for the NotSimulated Events that the kubelet has not recorded yet."""
+        notices = self._new_notices
+        self._new_notices = ()
+        return notices
 
     def warn_about_memory_limits(self) -> None:
         """Warn if a real Linux node would kill the pod's containers, because the simulator enforces no limits."""
@@ -428,43 +378,120 @@ class PodRuntime:
     def release(self) -> None:
         """End all attempts and free the pod's files."""
         self.stop_all_except()
-        if self._sandbox is not None:
-            self._sandbox.close()
-            self._sandbox = None
+        for name in self.record.attempts:
+            self._release_inherited(name)
+        for volume in self.record.volumes.values():
+            volume.forget()
+        self.record.volumes.clear()
 
     def remove(self) -> None:
         """Release the pod, and remove it from the runtime."""
         self.release()
-        self.containers.clear()  # Break the reference cycles, so that memory is freed at once.
-        pods = self._node.runtime.pods
+        runtime = self._node.runtime
+        runtime.records.pop((self.uid, self._node_name), None)
         # kube32 can rebind a pod to another node, whose kubelet may have seen it already.
-        if pods.get(self.uid) is self:
-            del pods[self.uid]
+        if runtime.pods.get(self.uid) is self:
+            del runtime.pods[self.uid]
 
-    # The sandbox's reports.
+    # Commands that are not run.
 
-    def write_log(self, container: Container, data: bytes, stream: Stream, time: float) -> None:
-        if time > container.logged_until and self._get_run(container).log is None:
-            logs = self._node.runtime.logs
-            logs.write(self._get_identity(), container.name, container.restart_count, data, time, stream)
+    def handle_given_up(self, record: AttemptRecord) -> None:
+        assert record.given_up_at is not None
+        if not self.record.has_lost_state:
+            self._fail_if_required(record, record.given_up_at)
+        self._set_unknown_writer(record, is_running=True)
+        self._report_skipped_command(record)
 
-    def _get_identity(self) -> JsonObject:
-        """Return the parts of the pod that identify its logs. Decoding the pod for every line would be slow."""
-        if self._identity is None:
+    def _fail_if_required(self, record: AttemptRecord, time: float) -> None:
+        """Apply `--on-unsimulated fail` to an attempt whose command is not run."""
+        if not self._node.runtime.fails_unsimulated or self._node.on_board or self._is_release_hook:
+            return
+        pod = self.pod
+        spec, kind = self.cached.find_container(record.attempt.name)
+        if unsimulated.is_task(pod, spec, kind) and not sources.is_end_described(pod, kind, self._get_run(record)):
+            notice = unsimulated.format_command_notice(spec, record, unsimulated.FAILURE)
+            message = unsimulated.format_message(spec["name"], notice)
+            record.exit = ProgramExit(unsimulated.EXIT_CODE, time, unsimulated.REASON, message)
+
+    def _report_skipped_command(self, record: AttemptRecord) -> None:
+        """Tell the user about a command that is not run, unless it is a server that keeps running, as servers do."""
+        pod = self.pod
+        spec, kind = self.cached.find_container(record.attempt.name)
+        if record.exit is not None:
+            self._write_log(record, f"{record.exit.message}\n".encode(errors="replace"), "stderr", record.exit.time)
+            outcome = unsimulated.FAILURE
+        else:
+            duration = unsimulated.get_assumed_duration(pod, spec, kind)
+            is_awaited = duration < inf or (unsimulated.is_task(pod, spec, kind) and not self._node.on_board)
+            is_news = record.given_up_at is not None or (is_awaited and not record.lacks_history)
+            if not is_news or sources.is_end_described(pod, kind, self._get_run(record)):
+                return
+            outcome = unsimulated.describe_assumed_duration(duration)
+        self._add_notice(spec["name"], unsimulated.COMMAND, unsimulated.format_command_notice(spec, record, outcome))
+
+    def report_assumed_success(self, name: str, subject: str, command: Sequence[str], obstacle: str) -> None:
+        self._add_notice(name, subject, unsimulated.format_exec_notice(subject, command, obstacle))
+
+    def _add_notice(self, name: str, subject: str, notice: str) -> None:
+        is_new = (name, subject) not in self.record.notices
+        self.record.notices[name, subject] = notice
+        if is_new:
+            message = unsimulated.format_message(name, notice)
+            self.warn(message)
+            if not self._node.on_board:  # kube32 has no such Event.
+                self._new_notices += (message,)
+
+    def _set_unknown_writer(self, record: AttemptRecord, *, is_running: bool) -> None:
+        record.forget_files()
+        for location in self.list_written_volumes(record.attempt.name):
+            location.volume.set_unknown_writer(record.attempt.container_id, is_running=is_running)
+
+    # What the attempts need.
+
+    def get_script_runner(self) -> ScriptRunner:
+        return self._node.runtime.get_script_runner()
+
+    def find_shell_obstacle(self, name: str) -> str:
+        return sources.find_shell_obstacle(self.pod, self.get_container_spec(name), strict=self._node.runtime.strict)
+
+    def find_exec_exit_code(self, name: str, command: Sequence[str]) -> int | None:
+        behavior = self._find_behavior(name)
+        answer = None if behavior is None else behavior.find_exec_answer(command)
+        return None if answer is None else answer.exit_code
+
+    def find_writable_volume(self, name: str) -> VolumeLocation | None:
+        spec = self.pod["spec"]
+        # A board runs only the first container, but a script may count on what the others would write.
+        has_skipped_containers = self._node.on_board and (len(spec["containers"]) > 1 or "initContainers" in spec)
+        return locate_volume(
+            self.pod, name, self.record.volumes, self._node.runtime.volumes, starts_empty=not has_skipped_containers
+        )
+
+    def list_written_volumes(self, container: str) -> list[VolumeLocation]:
+        mounts = self.get_container_spec(container).get("volumeMounts") or ()
+        locations = (self.find_writable_volume(mount["name"]) for mount in mounts if not mount.get("readOnly"))
+        return [location for location in locations if location is not None]
+
+    def write_program_output(self, record: AttemptRecord, data: bytes, stream: Stream, time: float) -> None:
+        if self._get_run(record).log is None:
+            self._write_log(record, data, stream, time)
+
+    def _write_log(self, record: AttemptRecord, data: bytes, stream: Stream, time: float) -> None:
+        if self._identity is None:  # Decoding the pod for every line would be slow.
             metadata = {"namespace": self.key[0], "name": self.key[1], "uid": self.uid}
-            self._identity = {"metadata": metadata, "spec": {"nodeName": self.pod["spec"].get("nodeName", "")}}
-        return self._identity
+            self._identity = {"metadata": metadata, "spec": {"nodeName": self._node_name}}
+        attempt = record.attempt
+        self._node.runtime.logs.write(self._identity, attempt.name, attempt.restart_count, data, time, stream)
 
     def wake(self) -> None:
         self._node.wake(self)
 
     def notify_files_changed(self) -> None:
-        if _limits_disk_usage(self.pod):
+        if self._limits_disk_usage is None:
+            self._limits_disk_usage = _limits_disk_usage(self.pod)
+        outdated = [attempt.outdate_probes() for attempt in self.running.values()]
+        if self._limits_disk_usage or any(outdated):
             self.wake()
-        for probe in self._exec_probes.values():
-            if not probe.outdated:
-                probe.outdated = True
-                self.wake()
 
 
 def _limits_disk_usage(pod: JsonObject) -> bool:
@@ -479,13 +506,3 @@ def _check_probe_port(spec: JsonObject, probe: JsonObject) -> ProbeResult:
     if not isinstance(port, str) or any(declared.get("name") == port for declared in spec.get("ports") or ()):
         return _SUCCESS
     return ProbeResult(success=False, output=f'strconv.Atoi: parsing "{port}": invalid syntax', errored=True)
-
-
-def _get_script_outcome(container: Container) -> sources.ScriptOutcome:
-    if (ended := container.script_exit) is not None:
-        return sources.ScriptOutcome(ended.time - container.started_at, ended.code, ended.reason)
-    if container.runs_script or container.fallback_reason in ("", IMPORTED_REASON):
-        return sources.UNTIL_STOPPED
-    if container.fell_back_at is None:
-        return sources.NOT_RUN
-    return sources.ScriptOutcome(ran_for=container.fell_back_at - container.started_at)

@@ -6,7 +6,6 @@ docs/reference/containers.md).
 
 from __future__ import annotations
 
-import re
 from math import inf
 from typing import NamedTuple, TypeVar
 
@@ -18,23 +17,21 @@ from kube32_sim.apis.sim.annotations import (
     LOG,
     READY_AFTER_SECONDS,
     RUN_SECONDS,
-    is_job_or_hook_pod,
     parse_exit_code,
     parse_seconds,
 )
-from kube32_sim.apis.sim.container_behaviors import ContainerBehavior, Run
+from kube32_sim.apis.sim.container_behaviors import AttemptBehavior, ContainerBehavior
 from kube32_sim.kubelet.admission import is_wasm_container
-from kube32_sim.kubelet.runtime.interface import ContainerKind, RunPlan
+from kube32_sim.kubelet.runtime import commands, unsimulated
+from kube32_sim.kubelet.runtime.interface import AttemptPlan, ContainerKind
+from kube32_sim.kubelet.runtime.records import AttemptRecord
 
 T = TypeVar("T")
 
-TASK_SECONDS = 1.0  # default lifetime of the containers of Job and Helm hook pods
-STDIN_ONCE_SECONDS = 2.0  # default lifetime of a stdinOnce container; long enough for a client to attach
-
-_PAUSE_IMAGE = re.compile(r"(?:.*/)?(?:mirrored-)?pause(?:-amd64|-arm64)?(?:[:@][^/]*)?")
+IMPORTED = "it was already running when it was imported"
 
 
-class AnnotatedRun(NamedTuple):
+class AnnotatedBehavior(NamedTuple):
     """What a pod's annotations set for its regular containers. None is an absent or invalid annotation."""
 
     duration: float | None = None
@@ -42,32 +39,15 @@ class AnnotatedRun(NamedTuple):
     ready_after: float | None = None
 
 
-class ScriptOutcome(NamedTuple):
-    """What a container's own command sets. `duration` is infinity while the script runs.
-
-    Attributes:
-        ran_for: The seconds for which the script ran before it fell back to the defaults.
-        stop_after: Infinity if the script traps SIGTERM, so that the signal itself does not end the container.
-    """
-
-    duration: float | None = None
-    exit_code: int | None = None
-    reason: str = ""
-    ran_for: float = 0.0
-    stop_after: float = 0.0
+NOT_ANNOTATED = AnnotatedBehavior()
 
 
-NOT_ANNOTATED = AnnotatedRun()
-NOT_RUN = ScriptOutcome()
-UNTIL_STOPPED = ScriptOutcome(duration=inf)
-
-
-def parse_annotations(pod: JsonObject) -> AnnotatedRun:
+def parse_annotations(pod: JsonObject) -> AnnotatedBehavior:
     values = pod["metadata"].get("annotations")
     if not values:
         return NOT_ANNOTATED
     run_seconds = values.get(RUN_SECONDS, "")
-    return AnnotatedRun(
+    return AnnotatedBehavior(
         duration=inf if run_seconds == FOREVER else parse_seconds(run_seconds),
         exit_code=parse_exit_code(values.get(EXIT_CODE, "")),
         ready_after=parse_seconds(values.get(READY_AFTER_SECONDS, "")),
@@ -75,79 +55,104 @@ def parse_annotations(pod: JsonObject) -> AnnotatedRun:
 
 
 def resolve_plan(
-    pod: JsonObject,
-    spec: JsonObject,
-    kind: ContainerKind,
-    behavior: ContainerBehavior | None,
-    run: Run,
-    script: ScriptOutcome,
-) -> RunPlan:
-    """Combine the sources of an attempt. `run` is the entry of `behavior` that applies to it."""
+    pod: JsonObject, spec: JsonObject, kind: ContainerKind, record: AttemptRecord, run: AttemptBehavior
+) -> AttemptPlan:
+    """Combine the sources of an attempt. `run` is the entry of its behavior that applies to it."""
     annotated = parse_annotations(pod) if kind == "container" else NOT_ANNOTATED
-    duration = _first(annotated.duration, run.duration, script.duration)
-    if duration is None:
-        duration = max(get_default_duration(pod, spec, kind), script.ran_for)
+    behavior = record.behavior
+    own = _get_own_plan(pod, spec, kind, record)
+    if record.exit is not None and is_end_described(pod, kind, run):  # The container outlives its program.
+        own = own._replace(stop_after=_get_time_since_sigterm(record, record.exit.time))
     # A reason such as OOMKilled belongs to the exit code of its source.
     overrides_exit_code = annotated.exit_code not in (None, run.exit_code)
-    reason = run.reason or (script.reason if run.exit_code is None else "")
-    return RunPlan(
-        duration=duration,
-        exit_code=_first(annotated.exit_code, run.exit_code, script.exit_code) or 0,
+    reason = run.reason or (own.reason if run.exit_code is None else "")
+    return AttemptPlan(
+        duration=_first(annotated.duration, run.duration, default=own.duration),
+        exit_code=_first(annotated.exit_code, run.exit_code, default=own.exit_code),
         reason="" if overrides_exit_code else reason,
-        ready_after=_first(annotated.ready_after, behavior.ready_after if behavior else None) or 0.0,
-        stop_after=_first(behavior.stop_after if behavior else None, script.stop_after) or 0.0,
+        ready_after=_first(annotated.ready_after, behavior.ready_after if behavior else None, default=0.0),
+        stop_after=_first(behavior.stop_after if behavior else None, default=own.stop_after),
     )
 
 
-def get_default_duration(pod: JsonObject, spec: JsonObject, kind: ContainerKind) -> float:
-    """Return the seconds after which a container exits if no other source decides, or infinity.
+def _get_own_plan(pod: JsonObject, spec: JsonObject, kind: ContainerKind, record: AttemptRecord) -> AttemptPlan:
+    """Return what an attempt's program does, or is assumed to do."""
+    started_at = record.attempt.started_at
+    if record.exit is not None:
+        return AttemptPlan(record.exit.time - started_at, record.exit.code, record.exit.reason, stop_after=inf)
+    if runs_program(spec, record):
+        return AttemptPlan(stop_after=inf)  # The program reports its exit, whether or not SIGTERM causes it.
+    if record.obstacle in ("", IMPORTED):
+        return AttemptPlan()
+    duration = unsimulated.get_assumed_duration(pod, spec, kind)
+    if record.given_up_at is None:
+        return AttemptPlan(duration)
+    # Nothing can have happened before the script was given up.
+    stop_after = _get_time_since_sigterm(record, record.given_up_at)
+    return AttemptPlan(max(duration, record.given_up_at - started_at), stop_after=stop_after)
 
-    A `stdinOnce` container exits by itself unless the restart policy is Always, because `kubectl run -i` waits for it.
-    """
-    if kind != "container":
-        return 0.0 if kind == "init" else inf
-    if is_job_or_hook_pod(pod["metadata"]):
-        return TASK_SECONDS
-    if spec.get("stdinOnce") and pod["spec"].get("restartPolicy", "Always") != "Always":
-        return STDIN_ONCE_SECONDS
-    return inf
+
+def _get_time_since_sigterm(record: AttemptRecord, time: float) -> float:
+    return 0.0 if record.sigterm_at is None else max(0.0, time - record.sigterm_at)
 
 
-def find_command_obstacle(pod: JsonObject, spec: JsonObject, kind: ContainerKind, *, strict: bool) -> str:
-    """Return why a container's command is not given to the shell, or "" if it is."""
-    annotated = parse_annotations(pod)
-    if kind != "ephemeral" and (annotated.duration is not None or annotated.exit_code is not None):
-        return "the pod has a run-seconds or exit-code annotation"
+def runs_program(spec: JsonObject, record: AttemptRecord) -> bool:
+    """Return whether an attempt needs a `Program`. A pause container is simulated without one."""
+    return not record.obstacle and (_has_script(record.behavior) or not commands.is_pause_container(spec))
+
+
+def is_end_described(pod: JsonObject, kind: ContainerKind, run: AttemptBehavior) -> bool:
+    """Return whether an annotation or a behavior decides how a container ends."""
+    return run.duration is not None or (kind == "container" and _is_end_annotated(pod))
+
+
+def find_shell_obstacle(pod: JsonObject, spec: JsonObject, *, strict: bool) -> str:
+    """Return why no command at all can run in a container, or ""."""
     if is_wasm_container(pod, spec):
-        return "WebAssembly images have no shell"
-    if strict:
-        return "--strict runs no shell"
-    if is_pause_container(spec):
+        return "a WebAssembly image has no shell"
+    return "--strict runs no shell" if strict else ""
+
+
+def find_command_obstacle(
+    pod: JsonObject, spec: JsonObject, kind: ContainerKind, behavior: ContainerBehavior | None, *, strict: bool
+) -> str:
+    """Return why a container's command is not run, or "" if it is simulated as far as the manifest shows."""
+    if kind != "ephemeral" and _is_end_annotated(pod):
+        return "the pod has a run-seconds or exit-code annotation"
+    if _has_script(behavior) and not strict:
         return ""
-    if not spec.get("command") and not spec.get("args"):
-        return "the image's entrypoint is unknown"
-    from kube32_sim.kubelet.runtime.shell.commands import get_command  # Importing the shell takes several milliseconds.
-
-    command = get_command(spec)
-    return command if isinstance(command, str) else ""
-
-
-def may_run_script(pod: JsonObject, spec: JsonObject, *, strict: bool) -> bool:
-    """Return whether the shell will try to run the command of a pod's regular container."""
-    return not is_pause_container(spec) and not find_command_obstacle(pod, spec, "container", strict=strict)
+    if obstacle := find_shell_obstacle(pod, spec, strict=strict):
+        return obstacle
+    if commands.is_pause_container(spec):
+        return ""
+    command = commands.find_command(spec)
+    return "the image's entrypoint is unknown" if command is None else commands.find_program_obstacle(spec, command[0])
 
 
-def is_pause_container(spec: JsonObject) -> bool:
-    """Return whether a container runs the program of a `pause` image, which waits until it is stopped."""
-    return (spec.get("command") or ["/pause"]) == ["/pause"] and bool(_PAUSE_IMAGE.fullmatch(spec.get("image", "")))
+def may_exit_by_itself(
+    pod: JsonObject, spec: JsonObject, behavior: ContainerBehavior | None, *, strict: bool, fails_unsimulated: bool
+) -> bool:
+    """Return whether a regular container of a pod without an owner may exit because of its command."""
+    if not find_command_obstacle(pod, spec, "container", behavior, strict=strict):
+        return _has_script(behavior) or not commands.is_pause_container(spec)
+    return fails_unsimulated and not is_wasm_container(pod, spec) and unsimulated.is_task(pod, spec, "container")
+
+
+def _has_script(behavior: ContainerBehavior | None) -> bool:
+    return behavior is not None and behavior.script is not None
+
+
+def _is_end_annotated(pod: JsonObject) -> bool:
+    annotated = parse_annotations(pod)
+    return annotated.duration is not None or annotated.exit_code is not None
 
 
 def get_annotated_log(pod: JsonObject) -> str | None:
     return get_annotations(pod).get(LOG)
 
 
-def _first(*values: T | None) -> T | None:
+def _first(*values: T | None, default: T) -> T:
     for value in values:
         if value is not None:
             return value
-    return None
+    return default

@@ -1,4 +1,4 @@
-"""What is known about the official busybox, alpine, bash, debian and ubuntu images. It holds for all of their tags."""
+"""What is known about the official busybox, alpine, bash, debian and ubuntu images. It holds for their current tags."""
 
 from __future__ import annotations
 
@@ -20,7 +20,14 @@ REPOSITORY_PREFIXES = (
     "public.ecr.aws/docker/library/",
 )
 
-Dialect = Literal["ash", "dash", "bash"]
+SHELL_NAMES = ("sh", "ash", "dash", "bash")
+
+# Alpine links these applets of BusyBox in /bin, and the others in /usr/bin.
+_ALPINE_BIN = frozenset({
+    "base64", "cat", "chgrp", "chmod", "chown", "cp", "date", "dd", "echo", "egrep", "false", "fgrep", "grep",
+    "hostname", "kill", "ln", "ls", "mkdir", "mktemp", "mv", "nice", "printenv", "pwd", "rm", "rmdir", "sed", "sleep",
+    "stat", "sync", "tar", "touch", "true", "uname",
+})  # fmt: skip
 
 
 class StockImage(NamedTuple):
@@ -32,38 +39,61 @@ class StockImage(NamedTuple):
         directories: Directories that exist, other than those in `empty_directories`.
         empty_directories: Directories that exist and are empty.
         optional_entries: The entries of `/` that only some tags have. It has no others than those and the directories.
+        links: Symbolic links to directories.
         unknown_variables: Variables whose values depend on the tag.
     """
 
     name: str
-    shells: Mapping[str, Dialect]
+    shells: Mapping[str, Literal["ash", "dash", "bash"]]
+    toolset: Literal["busybox", "gnu"]
     command: tuple[str, ...]
     directories: tuple[str, ...]
     empty_directories: tuple[str, ...]
     optional_entries: tuple[str, ...]
+    links: Mapping[str, str]
     unknown_variables: tuple[str, ...] = ()
     user: int = 0
+
+    def list_utility_paths(self, name: str) -> tuple[str, ...]:
+        """Return the paths at which the image has a standard utility."""
+        if self.name == "busybox":
+            return (f"/bin/{name}", "/usr/bin/env") if name == "env" else (f"/bin/{name}",)
+        if self.toolset == "busybox":
+            return (f"/bin/{name}",) if name in _ALPINE_BIN else (f"/usr/bin/{name}",)
+        # In Debian, `kill` belongs to a package that the image lacks.
+        return () if (self.name, name) == ("debian", "kill") else (f"/bin/{name}", f"/usr/bin/{name}")
+
+    def lacks_shell(self, program: str) -> bool:
+        """Return whether a name or a path in a standard directory is that of a shell which the image does not have."""
+        directory, _, name = program.rpartition("/")
+        if name not in SHELL_NAMES or (directory and directory not in DEFAULT_PATH.split(":")):
+            return False
+        return not any(path == program if directory else path.endswith(f"/{name}") for path in self.shells)
 
 
 _BUSYBOX = StockImage(
     name="busybox",
     shells={"/bin/sh": "ash", "/bin/ash": "ash"},
+    toolset="busybox",
     command=("sh",),
     directories=("/bin", "/dev", "/etc", "/proc", "/sys", "/usr/bin", "/usr/sbin", "/var/spool"),
     empty_directories=("/home", "/root", "/tmp", "/var/www"),
     optional_entries=("lib", "lib64", "run"),
+    links={},
 )
 _LINUX_DIRECTORIES = (
     *("/bin", "/dev", "/etc", "/lib", "/media", "/proc", "/run", "/sbin", "/sys"),
-    *("/usr/bin", "/usr/local/bin", "/usr/sbin", "/var/lib", "/var/log", "/var/run"),
+    *("/usr/bin", "/usr/local/bin", "/usr/sbin", "/var/lib", "/var/log"),
 )
 _ALPINE = StockImage(
     name="alpine",
     shells=_BUSYBOX.shells,
+    toolset="busybox",
     command=("/bin/sh",),
     directories=_LINUX_DIRECTORIES,
     empty_directories=("/home", "/mnt", "/opt", "/root", "/srv", "/tmp", "/var/tmp"),
     optional_entries=(),
+    links={"/var/run": "../run"},
 )
 _BASH = _ALPINE._replace(
     name="bash",
@@ -81,10 +111,12 @@ _DEBIAN = StockImage(
         "/usr/bin/dash": "dash",
         "/usr/bin/bash": "bash",
     },
+    toolset="gnu",
     command=("bash",),
     directories=(*_LINUX_DIRECTORIES, "/home", "/root"),
     empty_directories=("/boot", "/mnt", "/opt", "/srv", "/tmp", "/var/tmp"),
     optional_entries=("lib32", "lib64", "libx32", "bin.usr-is-merged", "lib.usr-is-merged", "sbin.usr-is-merged"),
+    links={"/var/run": "/run"},
 )
 _UBUNTU = _DEBIAN._replace(name="ubuntu", command=("/bin/bash",))
 

@@ -143,6 +143,10 @@ class Files(NamedTuple):
         return tuple(sorted({*names, *self.access.mounts.list_mount_points(location.names)}))
 
     @_system_call
+    def is_made_by_script(self, path: str) -> bool:
+        return bool(self._find_existing(path)[1].charged)
+
+    @_system_call
     def read_link(self, path: str) -> str:
         location, node = self._find_existing(path, follow=False)
         if node.kind != "symlink":

@@ -42,7 +42,7 @@ async def find_executable(process: Process, name: str, search_path: str | None) 
         return await _check_path(process, name)
     image = process.kernel.container.image
     is_simulated = name in process.kernel.programs and name not in image.absent_programs
-    is_absent = name in image.absent_programs or _is_never_a_program(name)
+    is_absent = name in image.absent_programs or is_never_a_program(name)
     error = create_error(errno.ENOENT)
     directories = (DEFAULT_PATH if search_path is None else search_path).split(":")
     # An empty entry may be what is left of an unknown `$PATH`.
@@ -100,7 +100,7 @@ def is_shell_word(name: str) -> bool:
     return name in _SHELL_WORDS
 
 
-def _is_never_a_program(name: str) -> bool:
+def is_never_a_program(name: str) -> bool:
     """Return whether a name is a usual mistake, such as a whole command line in one word."""
     return not name or name.startswith("-") or " " in name or "\n" in name or name in _SHELL_WORDS
 

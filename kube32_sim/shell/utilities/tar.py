@@ -7,7 +7,7 @@ import tarfile
 import zlib
 from contextlib import ExitStack
 
-from kube32_sim.shell.errors import quote, unsupported
+from kube32_sim.shell.errors import NotSimulated, quote, unsupported
 from kube32_sim.shell.system.limits import BUFFER_BYTES, BYTES_PER_STEP
 from kube32_sim.shell.system.processes import Process
 from kube32_sim.shell.system.streams import FileStream, Stream
@@ -126,7 +126,7 @@ async def _add_member(writer: _ArchiveWriter, options: Options, path: str) -> li
     if found.kind not in _TYPES or (isinstance(writer.stream, FileStream) and writer.stream.path == found.path):
         raise unsupported(f"archiving {quote(path)}")
     is_directory = found.kind == "directory"
-    names = await process.files.list_directory(path) if is_directory else ()
+    names = await _list_directory(process, path) if is_directory else ()
     member = tarfile.TarInfo((path.strip("/") or ".") + "/" * is_directory)
     member.type = _TYPES[found.kind]
     member.mode = 0o755 if found.mode is None else found.mode
@@ -153,6 +153,17 @@ async def _add_member(writer: _ArchiveWriter, options: Options, path: str) -> li
             path + "/" * (is_directory and path[-1] != "/") + "\n", 2 if options.get("f", "-") == "-" else 1
         )
     return [posixpath.join(path, name) for name in names]
+
+
+async def _list_directory(process: Process, path: str) -> tuple[str, ...]:
+    try:
+        return await process.files.list_directory(path)
+    except NotSimulated:
+        # `kubectl cp` must be able to fetch a directory that it has copied into an unknown image.
+        if process.files.access.is_main or not await process.files.is_made_by_script(path):
+            raise
+    await process.report(f"{path}: archiving only the files that simulated commands wrote")
+    return await process.files.list_directory(path, skip_unknown=True)
 
 
 class _ArchiveReader:

@@ -22,6 +22,7 @@ from tests.support.waiting import WAIT_TIMEOUT, until
 
 pytestmark = pytest.mark.filterwarnings("ignore:Kubernetes version .* is not supported. Supported versions for kr8s")
 FAILING = ["sh", "-c", "echo $MODE; echo oops >&2; exit 3"]
+PROMPTS = {"exec": "$ ", "debug": "# "}  # Only a stock image is known to run as root.
 BINARY = bytes(range(256)) * 1200
 
 
@@ -55,6 +56,22 @@ def test_kubectl_exec_returns_output_and_exit_code(kubectl, server_pod):
 def test_kubectl_exec_passes_stdin(kubectl, server_pod):
     assert kubectl("exec", "-i", "p", "--", "tr", "a-z", "A-Z", stdin="hello\n") == "HELLO\n"
     assert kubectl("exec", "-i", "p", "--", "sh", stdin="a=1\nif true; then\necho $a\nfi\n") == "1\n"
+
+
+@pytest.mark.parametrize(
+    "command", [["exec", "p", "--", "sh"], ["debug", "p", "--image=busybox:1.36"]], ids=["exec", "debug"]
+)
+def test_kubectl_gives_a_usable_terminal(kubectl, server_pod, command):
+    with kubectl.in_terminal(command[0], "-it", *command[1:]) as terminal:
+        terminal.read_until(PROMPTS[command[0]])
+        terminal.type("echo helloo\x7f; sleep 100\r")
+        terminal.read_until("\nhello\r\n")
+        terminal.type("\x03")
+        terminal.read_until(PROMPTS[command[0]])
+        terminal.type("true\r")
+        terminal.read_until(PROMPTS[command[0]])
+        terminal.type("\x04")
+        assert terminal.process.wait(WAIT_TIMEOUT) == 0
 
 
 def test_kubectl_exec_of_unknown_program_names_the_remedy(kubectl, server_pod):

@@ -120,3 +120,41 @@ def test_fault_rule_that_injected_nothing_is_reported(suite: Suite) -> None:
             "*ApiWarning: fault rule fault-1 (500 for create podz) injected nothing*",
         ]
     )
+
+
+NOT_SIMULATED = """
+import pytest
+
+pytestmark = pytest.mark.kube32(profile="kubernetes")
+
+def create_job(kube32, program):
+    spec = {"restartPolicy": "Never", "containers": [{"name": "main", "image": "app:1", "command": [program]}]}
+    job = {"backoffLimit": 1, "template": {"spec": spec}}
+    kube32.create({"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "j"}, "spec": job})
+
+def test_wait_fails(kube32):
+    create_job(kube32, "first")
+    kube32.wait_for("job/j", "condition=Complete", timeout="1h")
+
+def test_assertion_fails(kube32):
+    create_job(kube32, "second")
+    kube32.advance("1m")
+    assert False
+
+def test_passes(kube32):
+    create_job(kube32, "third")
+    kube32.wait_for("job/j", "condition=Failed")
+
+@pytest.mark.kube32(on_unsimulated="assume")
+def test_assumes(kube32):
+    create_job(kube32, "fourth")
+    kube32.wait_for("job/j", "condition=Complete")
+"""
+
+
+def test_command_that_is_not_simulated_fails_its_job_and_is_reported_once(suite: Suite) -> None:
+    suite.write(test_app=NOT_SIMULATED)
+    result = suite.run("--tb=short", "-rN")
+    result.assert_outcomes(failed=2, passed=2)
+    for program in ("first", "second", "third", "fourth"):
+        assert result.stdout.str().count(f'is not run: the program "{program}"') == 1, program

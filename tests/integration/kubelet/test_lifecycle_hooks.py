@@ -71,8 +71,8 @@ async def test_hook_that_depends_on_the_image_succeeds_at_once(pods: PodCluster,
     ],
 )
 async def test_pre_stop_hook_delays_the_signal(pods: PodCluster, script: str, seconds: int, state: str) -> None:
-    command = ["sh", "-c", "until [ -f /tmp/stop ]; do sleep 2; done"]
-    await pods.create(container(command=command, lifecycle={"preStop": shell(script)}), metadata=KEEP)
+    command = ["sh", "-c", "trap 'exit 143' TERM; until [ -f /tmp/stop ]; do sleep 2 & wait; done"]
+    await pods.create(container(image="busybox", command=command, lifecycle={"preStop": shell(script)}), metadata=KEEP)
     await pods.delete()
     await pods.advance(seconds - 1)
     assert await pods.get_state() == "Running"
@@ -86,5 +86,5 @@ async def test_trap_runs_after_the_pre_stop_hook(pods: PodCluster) -> None:
     lifecycle = {"preStop": shell("sleep 3; echo 7 > /tmp/code")}
     await pods.create(container(command=command, lifecycle=lifecycle), metadata=KEEP)
     await pods.delete()
-    await pods.advance(3)
+    await pods.advance(4)  # The trap waits for `sleep 1`.
     assert await pods.get_state() == "Error:7"

@@ -225,7 +225,7 @@ async def test_startup_probe_holds_back_the_liveness_probe(pods: PodCluster) -> 
 
 
 async def test_exec_probe_is_run_again_after_the_files_change(pods: PodCluster) -> None:
-    command = ["sh", "-c", "touch /tmp/healthy; sleep 32; rm /tmp/healthy; sleep 600"]
+    command = ["sh", "-c", "trap exit TERM; touch /tmp/healthy; sleep 32; rm /tmp/healthy; sleep 600 & wait"]
     probe = {"exec": {"command": ["cat", "/tmp/healthy"]}, "initialDelaySeconds": 5, "periodSeconds": 5}
     await pods.create(container(command=command, livenessProbe=probe))
     await pods.advance(44)

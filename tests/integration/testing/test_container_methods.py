@@ -104,7 +104,7 @@ def test_report_names_a_behavior_that_matches_no_container(cluster: Kube32) -> N
     cluster.apply(JOB)
     cluster.wait_for("job/etl", "condition=Complete")
     report = cluster.run(describe_cluster(cluster.cluster, 0))
-    assert report == ["  ContainerBehaviors that match no existing container:", "    behavior-999999: image='etl'"]
+    assert report[-2:] == ["  ContainerBehaviors that match no existing container:", "    behavior-999999: image='etl'"]
 
 
 def test_report_omits_a_behavior_that_matches(cluster: Kube32) -> None:

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.sim.container_behaviors import ContainerBehavior
 from kube32_sim.options import DEFAULT_LIMITS
 from kube32_sim.options.admission import DEFAULT_PLUGINS
 
@@ -26,7 +27,7 @@ class AdmissionConfig:
         controllers: Names of the running controllers, whose kinds need no such warning.
         storage_provisioners: The further provisioners that are simulated, whose claims need no warning.
         annotation_warnings: Warn about invalid simulator annotations, and about pods that never exit without one.
-        may_run_script: Tells whether the command of a pod's container will be run, so that it may exit.
+        may_exit_by_itself: Tells whether a pod's container, given its behavior, may exit because of its command.
         quota_by_status: Read limits and usage from each quota's status instead of counting objects.
         quota_recount: Count objects even with `quota_by_status`, because the status can lag other replicas' writes.
         max_object_bytes: Maximum size of a stored object.
@@ -43,8 +44,8 @@ class AdmissionConfig:
     controllers: frozenset[str] = frozenset()
     storage_provisioners: frozenset[str] = frozenset()
     annotation_warnings: bool = False
-    may_run_script: Callable[[JsonObject, JsonObject], bool] = field(
-        default=lambda pod, container: False, compare=False
+    may_exit_by_itself: Callable[[JsonObject, JsonObject, ContainerBehavior | None], bool] = field(
+        default=lambda pod, container, behavior: False, compare=False
     )
     quota_by_status: bool = False
     quota_recount: bool = False

@@ -61,7 +61,7 @@ def collect_completion_warnings(pod: JsonObject, context: WriteContext, config: 
     for container in spec.get("containers") or ():
         behavior = next((behavior for behavior in behaviors if behavior.matches(pod, container)), None)
         has_duration = behavior is not None and behavior.get_run(0).duration is not None
-        if not (has_duration or container.get("stdinOnce") or config.may_run_script(pod, container)):
+        if not (has_duration or container.get("stdinOnce") or config.may_exit_by_itself(pod, container, behavior)):
             return [
                 f"the containers run until the pod is deleted; to end them, use a ContainerBehavior or {RUN_SECONDS}"
             ]

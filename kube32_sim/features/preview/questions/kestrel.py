@@ -32,6 +32,7 @@ from kube32_sim.features.preview.source.references import iter_references
 from kube32_sim.features.preview.source.server_options import INHERITED_OPTIONS
 from kube32_sim.features.preview.source.state import ClusterState, get_object_key
 from kube32_sim.kubelet.images import check_image_name
+from kube32_sim.kubelet.runtime import commands
 from kube32_sim.scheduler.cache import needs_scheduling
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 
@@ -161,12 +162,9 @@ def may_fail_at_runtime(pod: JsonObject) -> bool:
     for container in (*(spec.get("initContainers") or ()), *spec["containers"]):
         if any(get_nested(container, f"{handler}.exec") for handler in _SCRIPT_HANDLERS):
             return True
-        if container.get("command") or container.get("args"):
-            from kube32_sim.kubelet.runtime.shell.commands import get_command, get_idle_seconds  # slow to import
-
-            command = get_command(container)
-            if not isinstance(command, str) and get_idle_seconds(command) is None:
-                return True
+        command = commands.find_command(container)
+        if command is not None and not commands.find_program_obstacle(container, command[0]):
+            return True
     return False
 
 

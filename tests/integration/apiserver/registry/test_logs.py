@@ -150,7 +150,7 @@ async def test_only_running_container_log_can_be_followed(cluster: Cluster) -> N
     await create_pod(cluster, RUNNING, TERMINATED)
     log = read_log(cluster)
     assert log is not None
-    assert log.run == logs.get_current_run(await cluster.client.get(PODS, "default", "p"), "c")
+    assert log.run == logs.get_current_attempt(await cluster.client.get(PODS, "default", "p"), "c")
     previous = read_log(cluster, previous=True)
     assert previous is not None
     assert previous.run is None

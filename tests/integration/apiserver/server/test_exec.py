@@ -17,13 +17,15 @@ import aiohttp
 import pytest
 import pytest_asyncio
 
+from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.apiserver.endpoints import channels
+from kube32_sim.apiserver.endpoints.watch import SLOW_READER_BYTES
 from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync.operations import ClusterOperations
 from kube32_sim.testing import ExecResult
 from tests.support.objects import container, node, pod
-from tests.support.waiting import eventually
+from tests.support.waiting import WAIT_TIMEOUT, eventually
 from tests.support.wire import connected
 
 V4 = "v4.channel.k8s.io"
@@ -149,18 +151,85 @@ async def test_terminal_echoes_input_and_ignores_resizing(cluster, http) -> None
         assert await read_output(socket) == Output(b"hi\r\nHI\r\n", b"", SUCCESS)
 
 
-async def test_client_that_does_not_read_is_disconnected(cluster, http, monkeypatch) -> None:
-    monkeypatch.setattr(channels, "MAX_OUTPUT_BACKLOG_BYTES", 1 << 20)
-    cluster.executor.functions.append(lambda request: bytes(32 << 20))
-    async with http.ws_connect(build_path("a"), protocols=[V4]):
+@pytest.mark.parametrize("command", [["function"], ["head", "-c", str(32 << 20), "/dev/zero"]])
+async def test_command_waits_for_a_client_that_does_not_read(cluster, http, monkeypatch, command) -> None:
+    backlogs = [0]
+    write = channels.ChannelConnection.write_stdout
+
+    def write_and_measure(connection: channels.ChannelConnection, data: bytes) -> None:
+        write(connection, data)
+        backlogs.append(connection.get_backlog_bytes())
+
+    monkeypatch.setattr(channels.ChannelConnection, "write_stdout", write_and_measure)
+    cluster.executor.functions.append(lambda request: bytes(32 << 20) if request.command == ["function"] else None)
+    async with http.ws_connect(build_path(*command), protocols=[V4]) as socket:
+        await eventually(lambda: max(backlogs) > SLOW_READER_BYTES, "the output backs up")
+        await cluster.advance("1m")
+        assert sum([len(message.data) - 1 async for message in socket if message.data[0] == 1]) == 32 << 20
+    assert max(backlogs) < 1 << 20
+
+
+async def test_attached_client_that_does_not_read_is_disconnected(cluster, http) -> None:
+    await start_pod(cluster, "q", command=["sh", "-c", "while sleep 1; do head -c 2000000 /dev/zero; done"])
+    async with http.ws_connect(build_path(name="q"), protocols=[V4]):
+        await cluster.advance("20s")
         await eventually(lambda: cluster.watchers() == 0, "the client is disconnected")
+
+
+async def test_attached_client_waits_for_a_command_that_does_not_read(cluster, http) -> None:
+    await start_pod(cluster, "q", command=["sh", "-c", "sleep 5; wc -c"], stdin=True, stdinOnce=True)
+    async with http.ws_connect(build_path(name="q", stdin=True), protocols=[V5]) as socket:
+
+        async def send() -> None:
+            for _ in range(128):
+                await socket.send_bytes(bytes(1 + (256 << 10)))
+            await socket.send_bytes(b"\xff\x00")
+
+        sender = asyncio.create_task(send())
+        for _ in range(1000):
+            await yield_to_loop()
+        assert not sender.done()
+        await cluster.advance("5s")
+        assert (await read_output(socket)).stdout.strip() == b"%d" % (32 << 20)
+        await sender
 
 
 async def test_unknown_program_fails_and_names_the_remedy(http) -> None:
     output = await run(http, "psql", "-c", "select 1")
     assert output.exit_code == 127
-    assert b'"psql": executable file not found in $PATH' in output.stderr
+    assert b'the program "psql" is not simulated' in output.stderr
     assert b"ContainerBehavior" in output.stderr
+
+
+async def test_program_that_the_image_lacks_fails_to_start(cluster, http) -> None:
+    await start_pod(cluster, "q", image="alpine", command=["sleep", "infinity"])
+    output = await run(http, "bash", name="q")
+    assert output.exit_code == 126
+    assert b'exec: "bash": executable file not found in $PATH' in output.stderr
+
+
+async def receive_until(socket: aiohttp.ClientWebSocketResponse, end: bytes) -> bytes:
+    text = b""
+    while not text.endswith(end):
+        text += (await socket.receive_bytes(timeout=WAIT_TIMEOUT))[1:]
+    return text
+
+
+@pytest.mark.parametrize("command", [["sh"], []], ids=["exec", "attach"])
+async def test_terminal_has_a_prompt_and_handles_its_keys(cluster, http, command) -> None:
+    await start_pod(cluster, "q", image="busybox", stdin=True, tty=True)
+    async with http.ws_connect(build_path(*command, name="q", stdin=True, tty=True), protocols=[V5]) as socket:
+        await receive_until(socket, b"# ")
+        await socket.send_bytes(b"\x00echo ab\x7fc\r")
+        assert b"\r\nac\r\n" in await receive_until(socket, b"# ")
+        await socket.send_bytes(b"\x00echo started; sleep 100\r")
+        await receive_until(socket, b"\nstarted\r\n")
+        await socket.send_bytes(b"\x00\x03")
+        await receive_until(socket, b"# ")
+        await socket.send_bytes(b"\x00curl\r")
+        assert b"not simulated" in await receive_until(socket, b"# ")
+        await socket.send_bytes(b"\x00true\r\x04")
+        assert (await read_output(socket)).exit_code == 0
 
 
 async def test_later_function_is_asked_first_and_can_decline(cluster, http) -> None:
@@ -425,23 +494,14 @@ async def test_tar_stops_at_the_end_of_the_archive(http, options, mode) -> None:
         assert archive.extractfile("a/b").read() == data
 
 
-async def test_exec_reports_that_it_lacks_the_image(cluster, http, caplog) -> None:
-    failed = await run(http, "cat", "/etc/os-release")
-    assert failed.exit_code == 1
-    assert b"does not know the contents of /etc/os-release" in failed.stderr
+async def test_exec_reports_that_it_lacks_the_image(http, caplog) -> None:
+    failed = await run(http, "sh", "-c", "test -f /app/x || echo no")
+    assert (failed.stdout, failed.exit_code) == (b"", 127)
+    assert b"/app/x" in failed.stderr
     assert "ContainerBehavior" in failed.status["message"]
-
-    assert await run(http, "sh", "-c", "test -f /app/x || echo no") == Output(b"no\n", b"", SUCCESS)
-    assert "in pod default/p: kube32-sim: the sandbox does not know the contents of /app/x" in caplog.text
 
     await run(http, "psql", stderr=False)
     assert "`psql` in pod default/p" in caplog.text
-
-    caplog.clear()
-    await start_pod(cluster, "q", command=["sleep", "infinity"])
-    assert (await run(http, "cat", "/tmp/x", name="q")).stderr == b"cat: /tmp/x: No such file or directory\n"
-    await run(http, "sh", "-c", "mkdir -p /a/b; echo a > /c/d; cp /c/d /a/e; mv /a/e /a/f; rm /a/f", name="q")
-    assert "sandbox" not in caplog.text
 
 
 async def test_rejected_port_forward_is_logged_once(cluster, caplog) -> None:
@@ -451,14 +511,32 @@ async def test_rejected_port_forward_is_logged_once(cluster, caplog) -> None:
     assert caplog.text.count(message) == 1
 
 
-async def test_tar_reports_errors(cluster, http) -> None:
-    await start_pod(cluster, "q", command=["sleep", "infinity"])
-    assert b"invalid archive" in (await extract(http, b"x" * 512, "xf", "-")).stderr
-    missing_directory = await extract(http, build_archive("a", b""), "xf", "-", "-C", "/tmp/none", name="q")
-    assert missing_directory.stderr == b"tar: /tmp/none: No such file or directory\n"
-    image_file = await run(http, "tar", "cf", "-", "/app/data")
-    assert image_file.exit_code == 2
-    assert b"does not have its image's files" in image_file.stderr
+async def test_bad_archive_fails_only_its_own_command(cluster, http) -> None:
+    await start_pod(cluster, "q", image="busybox", command=["sleep", "infinity"])
+    for archive, directory in (
+        (b"x" * 512, "/tmp"),
+        (build_archive("a", b""), "/none"),
+        (build_archive("a/" * 2000 + "b", b""), "/tmp"),
+    ):
+        assert (await extract(http, archive, "xf", "-", "-C", directory, name="q")).exit_code != 0
+    assert b"/app" in (await run(http, "tar", "cf", "-", "/app/data")).stderr
+    await cluster.client.delete(PODS, "default", "q")
+    await cluster.advance("1m")
+    async with http.get("/readyz") as response:
+        assert response.status == 200
+
+
+async def test_input_is_not_lost_if_the_client_disconnects_after_sending_it(cluster, http) -> None:
+    data = bytes(range(256)) * 1024
+    path = build_path("sh", "-c", "wc -c > /tmp/size", stdin=True)
+    socket = await http.ws_connect(path, protocols=[V4])
+    await socket.receive()
+    for _ in range(32):
+        await socket.send_bytes(b"\x00" + data)
+    socket._response.close()  # without the closing handshake
+    await eventually(lambda: cluster.watchers() == 0, "the session ends")
+    await cluster.settle()
+    assert (await run(http, "cat", "/tmp/size")).stdout.strip() == b"%d" % (32 * len(data))
 
 
 async def test_fork_inherits_logs_and_answers_exec(cluster) -> None:

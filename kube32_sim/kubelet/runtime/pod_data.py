@@ -1,21 +1,22 @@
-"""Build a container's environment variables, and expand `$(VAR)` references."""
+"""Read what a pod's variables and volumes refer to, and expand `$(VAR)` references."""
 
 from __future__ import annotations
 
 import base64
 import json
 import re
-from collections.abc import Mapping
-from typing import Literal
+from collections.abc import Iterable, Mapping
+from typing import Literal, NamedTuple
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import SERVICE_ACCOUNTS, SERVICES, Client, Resource
+from kube32_sim.apimachinery.util.clock import format_rfc3339
+from kube32_sim.client import SERVICE_ACCOUNTS, SERVICES, Resource
 from kube32_sim.kubelet.resize import build_allocated_pod, is_resize_pending
-from kube32_sim.kubelet.runtime.container import EnvironmentSources, PodHandle
-from kube32_sim.kubelet.runtime.shell.commands import PROGRAM_DIRECTORIES
+from kube32_sim.kubelet.runtime.pod_handle import PodHandle
+from kube32_sim.kubelet.runtime.records import AttemptRecord
 
 _REFERENCE = re.compile(r"\$\$|\$\(([^)]*)\)")
 _SUBSCRIPT = re.compile(r"metadata\.(labels|annotations)\['(.*)'\]")
@@ -23,77 +24,41 @@ _TOKEN_RENEWAL_FRACTION = 0.8  # of a token's lifetime, as in the upstream kubel
 
 DataResource = Literal["configmaps", "secrets"]
 
-CLUSTER_DNS = "10.96.0.10"  # as in kubeadm and kind
-MAX_NAMESERVERS = 3
+
+class Environment(NamedTuple):
+    """The variables that a container's manifest gives it.
+
+    Attributes:
+        variables: None is a value that is unknown, such as one in a Secret that is only assumed to exist.
+        is_complete: The manifest sets no other variables. It may if `envFrom` names such a Secret.
+    """
+
+    variables: dict[str, str | None]
+    is_complete: bool
 
 
-def expand_references(text: str, variables: Mapping[str, str]) -> str:
-    """Replace `$(NAME)` with the variable's value and `$$` with `$`. Keep references to undefined variables."""
-    return _REFERENCE.sub(lambda match: "$" if match[1] is None else variables.get(match[1], match[0]), text)
+def expand_references(text: str, variables: Mapping[str, str | None]) -> str:
+    """Replace `$(NAME)` with the variable's value and `$$` with `$`. Keep references to other variables."""
+
+    def expand(match: re.Match[str]) -> str:
+        value = "$" if match[1] is None else variables.get(match[1])
+        return match[0] if value is None else value
+
+    return _REFERENCE.sub(expand, text)
 
 
-def list_hostnames(pod: JsonObject) -> list[str]:
-    """Return a pod's fully qualified name, if it has one, and then its own name."""
-    spec = pod["spec"]
-    if spec.get("hostNetwork") or spec.get("hostnameOverride"):
-        return [spec.get("hostnameOverride") or spec.get("nodeName", "")]
-    name = (spec.get("hostname") or get_name(pod))[:63].rstrip("-.")
-    if not spec.get("subdomain"):
-        return [name]
-    return [f"{name}.{spec['subdomain']}.{pod['metadata']['namespace']}.svc.cluster.local", name]
-
-
-def get_hostname(pod: JsonObject) -> str:
-    return list_hostnames(pod)[0 if pod["spec"].get("setHostnameAsFQDN") else -1]
-
-
-def format_hosts_file(pod: JsonObject, pod_ip: str) -> str:
-    """Return the `/etc/hosts` that a kubelet writes for a pod."""
-    spec = pod["spec"]
-    lines = [
-        "# Kubernetes-managed hosts file.",
-        "127.0.0.1\tlocalhost",
-        "::1\tlocalhost ip6-localhost ip6-loopback",
-        "fe00::0\tip6-localnet",
-        "fe00::0\tip6-mcastprefix",
-        "fe00::1\tip6-allnodes",
-        "fe00::2\tip6-allrouters",
-        "\t".join([pod_ip, *list_hostnames(pod)]),
-    ]
-    if aliases := spec.get("hostAliases"):
-        lines += ["", "# Entries added by HostAliases."]
-        lines += ["\t".join([alias["ip"], *(alias.get("hostnames") or ())]) for alias in aliases]
-    return "\n".join(lines) + "\n"
-
-
-def format_resolver_file(pod: JsonObject) -> str | None:
-    """Return the `/etc/resolv.conf` that a kubelet writes for a pod, or None if it copies the node's file."""
-    spec = pod["spec"]
-    policy = spec.get("dnsPolicy") or "ClusterFirst"
-    if policy == "Default" or (policy == "ClusterFirst" and spec.get("hostNetwork")):
-        return None
-    config = spec.get("dnsConfig") or {}
-    searches = config.get("searches") or []
-    servers = config.get("nameservers") or []
-    options = {option["name"]: option.get("value") for option in config.get("options") or ()}
-    if policy != "None":
-        namespace = pod["metadata"]["namespace"]
-        searches = [f"{namespace}.svc.cluster.local", "svc.cluster.local", "cluster.local", *searches]
-        servers = [CLUSTER_DNS, *servers]
-        options = {"ndots": "5", **options}
-    lines = [f"search {' '.join(dict.fromkeys(searches))}"] if searches else []
-    lines += [f"nameserver {server}" for server in dict.fromkeys(servers)][:MAX_NAMESERVERS]
-    if options:
-        lines.append("options " + " ".join(f"{name}:{value}" if value else name for name, value in options.items()))
-    return "\n".join(lines) + "\n"
+def find_unknown_reference(words: Iterable[str], variables: Mapping[str, str | None]) -> str:
+    """Return why `expand_references` cannot expand some words, as a clause that can follow "because", or ""."""
+    names = (name for word in words for name in _REFERENCE.findall(word))
+    return next((f"the value of $({name}) is unknown" for name in names if variables.get(name, "") is None), "")
 
 
 class PodData:
     """Reads the values that a pod's environment variables and volumes refer to."""
 
-    def __init__(self, owner: PodHandle, client: Client) -> None:
+    def __init__(self, owner: PodHandle) -> None:
         self._owner = owner
-        self._client = client
+        self._client = owner.client
         self._tokens: dict[tuple[str, int], tuple[str, float]] = {}  # each with the time of its renewal
 
     async def read_token(self, source: JsonObject) -> str | None:
@@ -127,12 +92,17 @@ class PodData:
 
     async def read_keys(self, resource: DataResource, name: str) -> dict[str, bytes] | None:
         """Return the decoded entries of a ConfigMap or Secret, or None if it cannot be read."""
-        try:
-            obj = await self._client.get(Resource("", "v1", resource), self._owner.pod["metadata"]["namespace"], name)
-        except ApiError:
+        obj = await self._read_object(resource, name)
+        if obj is None:
             return None
         binary = {key: base64.b64decode(value or "") for key, value in (obj.get("binaryData") or {}).items()}
         return _decode_data(resource, obj.get("data") or {}) | binary
+
+    async def _read_object(self, resource: DataResource, name: str) -> JsonObject | None:
+        try:
+            return await self._client.get(Resource("", "v1", resource), self._owner.pod["metadata"]["namespace"], name)
+        except ApiError:
+            return None
 
     async def read_downward_value(self, source: JsonObject, container_name: str = "") -> str:
         """Return the value of the `fieldRef` or `resourceFieldRef` in `source`."""
@@ -179,9 +149,11 @@ class PodData:
 
     async def check_sub_paths(self, container: JsonObject) -> str:
         """Return why a `subPathExpr` of a container does not expand to a path inside its volume, or ""."""
-        variables, unknown_source = await self.read_environment(container)
-        for mount in () if unknown_source else container["volumeMounts"]:
+        variables, is_complete = await self.read_environment(container)
+        for mount in container["volumeMounts"] if is_complete else ():
             expression = mount.get("subPathExpr") or ""
+            if find_unknown_reference([expression], variables):
+                continue
             if missing := {name for name in _REFERENCE.findall(expression) if name and not variables.get(name)}:
                 return f"missing value for {', '.join(sorted(missing))}"
             path = expand_references(expression, variables)
@@ -191,47 +163,53 @@ class PodData:
                 return f"unable to provision SubPath `{path}`: must not contain '..'"
         return ""
 
-    async def read_environment(
-        self, container: JsonObject, sources: EnvironmentSources | None = None
-    ) -> tuple[dict[str, str], str]:
-        """Return a container's variables, and the name of a Secret, ConfigMap or file whose values are unknown, or "".
-
-        A pod can start without a Secret that the simulator assumes to exist. `sources` overrides the current objects.
-        """
-
-        async def read_keys(resource: DataResource, name: str) -> dict[str, bytes] | None:
-            if sources is not None and (resource, name) in sources:
-                return _decode_data(resource, sources[resource, name])
-            return await self.read_keys(resource, name)
-
-        variables = await self._read_service_variables()
-        missing = ""
+    async def read_environment(self, container: JsonObject, started: AttemptRecord | None = None) -> Environment:
+        """Return the variables of a container that starts now, or those with which the attempt `started` began."""
+        variables: dict[str, str | None] = {**await self._read_service_variables(started)}
+        is_complete = True
         for source in container.get("envFrom") or ():
-            reference = source.get("configMapRef") or source.get("secretRef") or {}
             resource: DataResource = "configmaps" if source.get("configMapRef") else "secrets"
-            keys = await read_keys(resource, reference.get("name", ""))
-            if keys is None and not reference.get("optional"):
-                missing = reference.get("name", "")
-            for key, data in (keys or {}).items():
-                variables[source.get("prefix", "") + key] = data.decode(errors="replace")
+            reference = source.get("configMapRef") or source.get("secretRef") or {}
+            values = await self._read_values(resource, reference, started)
+            is_complete &= values is not None and None not in values.values()
+            variables |= {source.get("prefix", "") + key: value for key, value in (values or {}).items()}
         for variable in container.get("env") or ():
+            name = variable["name"]
             source = variable.get("valueFrom")
             if not source:
-                variables[variable["name"]] = expand_references(variable.get("value") or "", variables)
+                text = variable.get("value") or ""
+                is_unknown = find_unknown_reference([text], variables)
+                variables[name] = None if is_unknown else expand_references(text, variables)
             elif reference := source.get("configMapKeyRef") or source.get("secretKeyRef"):
                 resource = "configmaps" if source.get("configMapKeyRef") else "secrets"
-                keys = await read_keys(resource, reference.get("name", "")) or {}
-                if reference["key"] in keys:
-                    variables[variable["name"]] = keys[reference["key"]].decode(errors="replace")
-                elif not reference.get("optional"):
-                    missing = reference.get("name", "")
-            elif reference := source.get("fileKeyRef"):
-                missing = reference["path"]
+                values = await self._read_values(resource, reference, started) or {}
+                if reference["key"] in values or not reference.get("optional"):
+                    variables[name] = values.get(reference["key"])
+            elif source.get("fileKeyRef"):
+                variables[name] = None
             else:
-                variables[variable["name"]] = await self.read_downward_value(source, container["name"])
-        return variables, missing
+                variables[name] = await self.read_downward_value(source, container["name"])
+        return Environment(variables, is_complete)
 
-    async def _read_service_variables(self) -> dict[str, str]:
+    async def _read_values(
+        self, resource: DataResource, reference: JsonObject, started: AttemptRecord | None
+    ) -> Mapping[str, str | None] | None:
+        """Return the values in a ConfigMap or Secret, or None if a required one does not exist.
+
+        Variables do not follow updates, however late they are first needed. Values that may have changed are None.
+        """
+        name = reference.get("name", "")
+        data = (started.environment_sources or {}).get((resource, name)) if started else None
+        if data is None:
+            obj = await self._read_object(resource, name)
+            if obj is None:
+                return {} if reference.get("optional") else None
+            data = obj.get("data") or {}
+            if started is not None and _may_have_changed(obj, started.attempt.started_at):
+                return dict.fromkeys(data)
+        return {key: value.decode(errors="replace") for key, value in _decode_data(resource, data).items()}
+
+    async def _read_service_variables(self, started: AttemptRecord | None) -> dict[str, str]:
         """Return the variables that give the addresses of the API server and of the Services in the pod's namespace."""
         pod = self._owner.pod
         services: list[JsonObject] = []
@@ -242,9 +220,16 @@ class PodData:
         except ApiError:
             pass  # A node's credentials may not allow this, and few scripts read these variables.
         variables: dict[str, str] = {}
+        start = format_rfc3339(started.attempt.started_at if started else self._owner.clock.now())
         for service in services:
-            variables |= _format_service_variables(service)
+            if service["metadata"]["creationTimestamp"] <= start or get_name(service) == "kubernetes":
+                variables |= _format_service_variables(service)
         return variables
+
+
+def _may_have_changed(obj: JsonObject, since: float) -> bool:
+    times = [entry.get("time") or "" for entry in obj["metadata"].get("managedFields") or ()]
+    return not times or max(times) > format_rfc3339(since)
 
 
 def _decode_data(resource: DataResource, data: JsonObject) -> dict[str, bytes]:
@@ -272,8 +257,3 @@ def _format_service_variables(service: JsonObject) -> dict[str, str]:
         variables[f"{link}_PORT"] = str(port["port"])
         variables[f"{link}_ADDR"] = address
     return variables
-
-
-def get_runtime_variables(hostname: str, user: int | None) -> dict[str, str]:
-    """Return the variables that a container runtime sets unless the container does."""
-    return {"PATH": ":".join(PROGRAM_DIRECTORIES), "HOSTNAME": hostname, "HOME": "/root" if user == 0 else "/"}

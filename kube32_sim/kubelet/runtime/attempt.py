@@ -1,0 +1,213 @@
+"""Run one attempt of a container: its program, its exec probes and its lifecycle hooks."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Protocol
+
+from kube32_sim.apimachinery.remote_command import ProcessStreams
+from kube32_sim.apimachinery.util.timers import Callback, do_nothing
+from kube32_sim.kubelet.runtime import commands, sources
+from kube32_sim.kubelet.runtime.interface import HookKind, HookResult, ProbeKind, ProbeResult, get_hook
+from kube32_sim.kubelet.runtime.pod_handle import PodHandle
+from kube32_sim.kubelet.runtime.program import SIGTERM, Program, ProgramExit
+from kube32_sim.kubelet.runtime.records import AttemptRecord
+from kube32_sim.storage.logs import Stream
+
+if TYPE_CHECKING:
+    from kube32_sim.kubelet.runtime.scripts.container_shell import ContainerShell
+    from kube32_sim.kubelet.runtime.scripts.runner import ScriptRunner
+
+_SUCCESS = ProbeResult(success=True)
+
+
+class AttemptOwner(PodHandle, Protocol):
+    """The pod of an attempt. `pod_runtime.PodRuntime` implements this."""
+
+    def get_script_runner(self) -> ScriptRunner: ...
+
+    def find_shell_obstacle(self, name: str) -> str: ...
+
+    def find_exec_exit_code(self, name: str, command: Sequence[str]) -> int | None: ...
+
+    def write_program_output(self, record: AttemptRecord, data: bytes, stream: Stream, time: float) -> None: ...
+
+    def handle_given_up(self, record: AttemptRecord) -> None: ...
+
+    def report_assumed_success(self, name: str, subject: str, command: Sequence[str], obstacle: str) -> None: ...
+
+    def wake(self) -> None: ...
+
+
+@dataclass(slots=True)
+class _ExecProbe:
+    """The latest run of an exec probe. `result` is None until it has finished."""
+
+    due: float
+    result: ProbeResult | None = None
+    is_outdated: bool = False
+
+
+class AttemptRuntime:
+    """A running attempt. It is the `ProgramListener` of its program, and keeps what it learns in `record`."""
+
+    __slots__ = ("_cancel_sigterm", "_owner", "_probes", "_program", "_shell", "_tasks", "record")
+
+    def __init__(self, owner: AttemptOwner, record: AttemptRecord) -> None:
+        self.record = record
+        self._owner = owner
+        self._program: Program | None = None
+        self._shell: ContainerShell | None = None
+        self._probes: dict[ProbeKind, _ExecProbe] = {}
+        self._tasks: dict[ProbeKind | HookKind, asyncio.Task[None]] = {}
+        self._cancel_sigterm: Callback = do_nothing
+
+    @property
+    def name(self) -> str:
+        return self.record.attempt.name
+
+    def get_shell(self) -> ContainerShell:
+        """Return the container's shell, which is created on first use."""
+        if self._shell is None:
+            # Importing the shell takes several milliseconds, and many clusters never run a command.
+            from kube32_sim.kubelet.runtime.scripts.container_shell import ContainerShell
+
+            self._shell = ContainerShell(self._owner, self.record, self._owner.get_script_runner(), self)
+        return self._shell
+
+    def start(self) -> None:
+        """Start or continue the container's program, if it has one that is simulated and has not exited."""
+        record = self.record
+        if record.shell is not None:
+            self.get_shell()  # A fork continues the background processes of earlier commands.
+        spec = self._owner.get_container_spec(self.name)
+        if record.exit is None and sources.runs_program(spec, record):
+            self._program = self._create_program()
+            self._program.start()
+
+    def _create_program(self) -> Program:
+        from kube32_sim.kubelet.runtime.scripts.program import ShellProgram  # See `get_shell`.
+
+        return ShellProgram(self._owner, self.record, self.get_shell(), self)
+
+    def send_sigterm(self, time: float) -> None:
+        """Signal the program at a Unix time. A later call replaces the time, and never repeats the signal."""
+        if self._program is None or self.record.sigterm_at is not None:
+            return
+        self._cancel_sigterm()
+        clock = self._owner.clock
+        if time > clock.now():
+            self._cancel_sigterm = clock.call_at(time, self._send_sigterm_now)
+        else:
+            self._send_sigterm_now()
+
+    def _send_sigterm_now(self) -> None:
+        self.record.sigterm_at = self._owner.clock.now()
+        if self._program is not None:
+            self._program.signal(SIGTERM)
+
+    async def forward_input(self, streams: ProcessStreams, *, close: bool) -> None:
+        """Pass an attached client's input to the program. With `close`, close the program's input afterwards."""
+        if self._program is not None:
+            await self._program.forward_input(streams, close=close)
+        while await streams.read_stdin():
+            pass
+
+    def stop(self) -> None:
+        """End all processes and free the container's own files."""
+        self.record.is_running = False
+        self._cancel_sigterm()
+        for task in self._tasks.values():
+            task.cancel()
+        if self._program is not None:
+            self._program.kill()
+        if self._shell is not None or self.record.shell is not None:
+            self.get_shell().close()
+
+    # The program's reports.
+
+    def write_log(self, data: bytes, stream: Stream, time: float) -> None:
+        if self.record.is_running:
+            self._owner.write_program_output(self.record, data, stream, time)
+
+    def report_exit(self, ended: ProgramExit) -> None:
+        if self.record.is_running and self.record.exit is None:
+            self.record.exit = ended
+            self._owner.wake()
+
+    def give_up(self, reason: str) -> None:
+        record = self.record
+        if record.is_running and record.exit is None and not record.obstacle:
+            record.obstacle = reason
+            record.given_up_at = self._owner.clock.now()
+            self._owner.handle_given_up(record)
+            self._owner.wake()
+
+    # Exec probes and hooks.
+
+    def get_probe_result(self, kind: ProbeKind, due: float | None) -> ProbeResult | None:
+        """Return the result of the probe that was due at `due`, or an earlier one that still holds, or None."""
+        probe = self._probes.get(kind)
+        if probe is None or probe.result is None:
+            return None
+        return probe.result if probe.due == due or (probe.result.stable and not probe.is_outdated) else None
+
+    def outdate_probes(self) -> bool:
+        """Record that files have changed, and return whether that outdates the result of a probe."""
+        current = [probe for probe in self._probes.values() if not probe.is_outdated]
+        for probe in current:
+            probe.is_outdated = True
+        return bool(current)
+
+    def start_probe(self, kind: ProbeKind, due: float) -> None:
+        """Start an exec probe. The kubelet is woken when it has finished."""
+        probe = self._probes[kind] = _ExecProbe(due)
+        self._tasks[kind] = self._owner.clock.spawn(self._run_probe(kind, probe), f"{kind} probe")
+
+    async def _run_probe(self, kind: ProbeKind, probe: _ExecProbe) -> None:
+        settings = self._owner.get_container_spec(self.name)[f"{kind}Probe"]
+        command = settings["exec"]["command"]
+        result: ProbeResult | str = self._find_obstacle(command)
+        if not result:
+            result = await self.get_shell().run_probe(command, settings.get("timeoutSeconds") or 1)
+        if isinstance(result, str):
+            self._owner.report_assumed_success(self.name, f"{kind} probe", command, result)
+        probe.result = _SUCCESS if isinstance(result, str) else result
+        self._tasks.pop(kind, None)
+        self._owner.wake()
+
+    def start_hook(self, kind: HookKind) -> None:
+        """Start an exec or sleep hook, at most once. The kubelet is woken when it has ended."""
+        if kind not in self._tasks and kind not in self.record.hooks:
+            self._tasks[kind] = self._owner.clock.spawn(self._run_hook(kind), f"{kind} hook")
+
+    async def _run_hook(self, kind: HookKind) -> None:
+        hook = get_hook(self._owner.get_container_spec(self.name), kind)
+        success = True
+        if "sleep" in hook:
+            await self._owner.clock.sleep(hook["sleep"].get("seconds") or 0)
+        elif command := hook["exec"].get("command"):
+            success = await self._run_hook_command(kind, command)
+        self.record.hooks = {**self.record.hooks, kind: HookResult(success, self._owner.clock.now())}
+        self._owner.wake()
+
+    async def _run_hook_command(self, kind: HookKind, command: Sequence[str]) -> bool:
+        if (code := self._owner.find_exec_exit_code(self.name, command)) is not None:
+            return code == 0
+        result = self._find_obstacle(command) or await self.get_shell().run_hook(kind, command)
+        if isinstance(result, bool):
+            return result
+        self._owner.report_assumed_success(self.name, f"{kind} hook", command, result)
+        # The hook is assumed to have done its work, which may have been to write files.
+        for location in self._owner.list_written_volumes(self.name):
+            location.volume.forget()
+        self.record.forget_files()
+        return True
+
+    def _find_obstacle(self, command: Sequence[str]) -> str:
+        obstacle = self._owner.find_shell_obstacle(self.name)
+        if obstacle or self.record.shell is not None:  # An earlier command may have written the program.
+            return obstacle
+        return commands.find_program_obstacle(self._owner.get_container_spec(self.name), command[0])

@@ -1,0 +1,43 @@
+"""The view of a pod that its containers' programs need."""
+
+from __future__ import annotations
+
+from typing import Protocol
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.client import Client
+from kube32_sim.kubelet.runtime.records import PodRecord
+from kube32_sim.kubelet.runtime.volumes import VolumeLocation
+
+
+class PodHandle(Protocol):
+    """A pod on a local node. `pod_runtime.PodRuntime` implements this."""
+
+    pod_ip: str
+    record: PodRecord
+
+    @property
+    def host_ip(self) -> str: ...
+
+    @property
+    def clock(self) -> Clock: ...
+
+    @property
+    def client(self) -> Client:
+        """The kubelet's client."""
+
+    @property
+    def pod(self) -> JsonObject:
+        """The latest revision of the pod. Do not modify it, and do not keep it: decoded pods are large."""
+
+    def get_container_spec(self, name: str) -> JsonObject: ...
+
+    def find_writable_volume(self, name: str) -> VolumeLocation | None:
+        """Return where the files of one of the pod's volumes are, or None if they come from API objects."""
+
+    def list_written_volumes(self, container: str) -> list[VolumeLocation]:
+        """Return the volumes that a container mounts for writing."""
+
+    def notify_files_changed(self) -> None:
+        """Report that files have changed, so that exec probes and the disk usage may have changed too."""

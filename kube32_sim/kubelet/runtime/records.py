@@ -1,0 +1,88 @@
+"""What the runtime knows about a pod beyond its status. A fork inherits a copy, and a restart loses it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.sim.container_behaviors import ContainerBehavior
+from kube32_sim.kubelet.runtime.interface import Attempt, HookKind, HookResult
+from kube32_sim.kubelet.runtime.program import ProgramExit
+from kube32_sim.kubelet.runtime.volumes import WritableVolume
+
+if TYPE_CHECKING:
+    from kube32_sim.kubelet.runtime.scripts.state import ShellState
+    from kube32_sim.shell import Fork
+
+EnvironmentSources = Mapping[tuple[str, str], JsonObject]  # the `data` of ConfigMaps and Secrets, by resource and name
+
+_NO_HOOKS: Mapping[HookKind, HookResult] = {}  # shared, because most containers have none
+
+
+@dataclass(slots=True)
+class AttemptRecord:
+    """One attempt of a container.
+
+    Attributes:
+        behavior: The ContainerBehavior that matched when the attempt started, as it was then.
+        obstacle: Why the command is not run, as a clause that can follow "because", or "" if it is simulated.
+        given_up_at: The Unix time at which the obstacle arose, if the program had started.
+        lacks_history: The attempt started before a restart or a snapshot load, so what it did until then is unknown.
+        is_inherited: This is a fork's copy, which its kubelet has not resumed yet.
+        has_unknown_files: Something that is not simulated may have written to the container's own files.
+        exit: Set once the program has exited. A ContainerBehavior can keep the container running after that.
+        sigterm_at: The Unix time at which the program got SIGTERM.
+        hooks: The results of the lifecycle hooks that have ended.
+        environment_sources: The data that the variables refer to, as it was before the attempt started, if known.
+        shell: The files and processes, from the first command that the shell runs until the attempt ends.
+    """
+
+    attempt: Attempt
+    behavior: ContainerBehavior | None
+    obstacle: str = ""
+    given_up_at: float | None = None
+    lacks_history: bool = False
+    is_inherited: bool = False
+    has_unknown_files: bool = False
+    is_running: bool = True
+    exit: ProgramExit | None = None
+    sigterm_at: float | None = None
+    hooks: Mapping[HookKind, HookResult] = field(default_factory=lambda: _NO_HOOKS)
+    environment_sources: EnvironmentSources | None = None
+    shell: ShellState | None = None
+
+    def forget_files(self) -> None:
+        self.has_unknown_files = True
+        if self.shell is not None:
+            self.shell.add_unknown_writer()
+
+    def copy(self, fork: Fork | None) -> AttemptRecord:
+        return replace(self, is_inherited=True, shell=self.shell.copy(fork) if self.shell and fork else None)
+
+
+@dataclass(slots=True)
+class PodRecord:
+    """One pod on one node.
+
+    Attributes:
+        attempts: The latest attempt of each container that has started, by name.
+        volumes: The writable volumes that belong to the pod and have been used, by name.
+        notices: What the user has been told is not run, by container name and by what it is, such as "command".
+        has_lost_state: A restart, a snapshot load or a fork has lost files or scripts. That must not fail the pod.
+    """
+
+    attempts: dict[str, AttemptRecord] = field(default_factory=dict)
+    volumes: dict[str, WritableVolume] = field(default_factory=dict)
+    notices: dict[tuple[str, str], str] = field(default_factory=dict)
+    has_lost_state: bool = False
+
+    def copy(self, fork: Fork | None) -> PodRecord:
+        """Return an independent copy. `fork` is None only if the cluster has never used the shell."""
+        return PodRecord(
+            {name: attempt.copy(fork) for name, attempt in self.attempts.items()},
+            {name: volume.copy(fork) for name, volume in self.volumes.items()},
+            self.notices.copy(),
+            self.has_lost_state,
+        )

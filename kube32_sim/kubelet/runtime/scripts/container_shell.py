@@ -1,0 +1,210 @@
+"""Run commands among the files of one attempt: exec probes, lifecycle hooks and `exec` requests."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from math import inf
+
+from kube32_sim.apimachinery.remote_command import KILLED_EXIT_CODE, ProcessStreams, RemoteCommandError
+from kube32_sim.kubelet.runtime.interface import HookKind, ProbeResult, find_volume
+from kube32_sim.kubelet.runtime.pod_data import PodData, expand_references, find_unknown_reference
+from kube32_sim.kubelet.runtime.pod_handle import PodHandle
+from kube32_sim.kubelet.runtime.program import ProgramListener
+from kube32_sim.kubelet.runtime.records import AttemptRecord
+from kube32_sim.kubelet.runtime.scripts.files import create_shell_state
+from kube32_sim.kubelet.runtime.scripts.projections import read_projection
+from kube32_sim.kubelet.runtime.scripts.runner import ScheduledSession, ScriptRunner
+from kube32_sim.kubelet.runtime.scripts.state import ShellState
+from kube32_sim.shell import NotSimulated, Output, Session, StartError, Volume
+
+MAX_PROBE_OUTPUT_BYTES = 10 << 10  # as upstream
+MAX_EXEC_OUTPUT_BYTES = 256 << 20  # between two waits; `kubectl cp` reads whole volumes
+EXEC_START_ERROR_EXIT_CODE = 126
+EXEC_START_ERROR_PREFIX = "OCI runtime exec failed: exec failed: unable to start container process: "
+
+
+class ContainerShell:
+    """The shell of one attempt. Its files are created when the first command needs them."""
+
+    def __init__(self, owner: PodHandle, record: AttemptRecord, runner: ScriptRunner, log: ProgramListener) -> None:
+        self._owner = owner
+        self._record = record
+        self._runner = runner
+        self._log = log
+        self._data = PodData(owner)
+        self._scheduled: dict[Session, ScheduledSession] = {}
+        self._filled: list[Volume] = []
+        if record.shell is not None:
+            self._continue_in_fork(record.shell)
+
+    def _continue_in_fork(self, state: ShellState) -> None:
+        state.container.watch(self._on_file_change)
+        for volume in state.lazy_volumes:
+            volume.is_stale = True
+        for session in tuple(state.sessions):
+            self.schedule(session)
+            if not session.is_main:
+                session.close_input()  # Its client is connected to the parent.
+
+    async def open(self, *, is_starting: bool = False) -> ShellState:
+        """Return the container's files and processes. Raise RemoteCommandError if the attempt has ended.
+
+        `is_starting` says that the attempt has only just started, so its variables have their current values.
+        """
+        record = self._record
+        if record.shell is None:
+            spec = self._owner.get_container_spec(record.attempt.name)
+            environment = await self._data.read_environment(spec, None if is_starting else record)
+            projections = {}
+            for mount in spec.get("volumeMounts") or ():
+                name = mount["name"]
+                if (mount.get("subPath") or mount.get("subPathExpr")) and not self._owner.find_writable_volume(name):
+                    pod = self._owner.pod
+                    projections[name] = await read_projection(self._data, pod, find_volume(pod, name))
+            if record.shell is None and record.is_running:  # Either may have changed in the meantime.
+                state = create_shell_state(self._owner, record, self._runner.budget, environment, projections)
+                if record.has_unknown_files:
+                    state.add_unknown_writer()
+                state.container.watch(self._on_file_change)
+                record.shell = state
+        if record.shell is None:
+            raise RemoteCommandError(f'container "{record.attempt.name}" is not running', KILLED_EXIT_CODE)
+        return record.shell
+
+    def schedule(self, session: Session) -> ScheduledSession:
+        """Return the handle of a session, which gets turns from the first call until its processes have ended."""
+        if session not in self._scheduled:
+            assert self._record.shell is not None
+            self._record.shell.sessions[session] = None
+            scheduled = self._scheduled[session] = ScheduledSession(self._runner, session, self)
+            if session.is_main:
+                scheduled.write = self._write_log
+        return self._scheduled[session]
+
+    def close(self) -> None:
+        """End all commands and free the container's own files, because the attempt has ended."""
+        for scheduled in tuple(self._scheduled.values()):
+            scheduled.close()
+        if (state := self._record.shell) is not None:
+            self._record.shell = None
+            state.container.unwatch(self._on_file_change)
+            state.release()
+
+    async def run_probe(self, command: Sequence[str], timeout: float) -> ProbeResult | str:
+        """Run an exec probe for at most `timeout` seconds. Return its result, or why it is not simulated."""
+        state = await self.open()
+        if obstacle := find_unknown_reference(command, state.variables):
+            return obstacle
+        now = self._owner.clock.now()
+        session = Session(state.container, [expand_references(word, state.variables) for word in command], now)
+        output = bytearray()
+        scheduled = self.schedule(session)
+        scheduled.write = lambda piece: output.extend(piece.data[: MAX_PROBE_OUTPUT_BYTES - len(output)])
+        deadline = now + timeout
+        while session.result is None:
+            # The time that a probe waits for its turn does not count.
+            is_late = scheduled.is_waiting and session.wake_time >= deadline
+            if is_late and self._owner.clock.now() >= deadline - 1e-6:
+                session.kill()
+                message = f'command timed out: "{" ".join(command)}" timed out after {timeout:g}s'
+                return ProbeResult(success=False, output=message, stable=False)
+            await scheduled.wait_for_turn_end(deadline if is_late else inf)
+        if isinstance(session.result, NotSimulated):
+            return str(session.result)
+        is_stable = session.is_repeatable and not scheduled.has_read_api_objects
+        if isinstance(session.result, StartError):
+            return ProbeResult(success=False, output=f"{EXEC_START_ERROR_PREFIX}{session.result}", stable=is_stable)
+        return ProbeResult(success=session.result == 0, output=output.decode(errors="replace"), stable=is_stable)
+
+    async def run_hook(self, kind: HookKind, command: Sequence[str]) -> bool | str:
+        """Run a lifecycle hook, or continue it in a fork. Return whether it succeeded, or why it is not simulated."""
+        state = await self.open()
+        if kind not in state.hooks:
+            state.hooks[kind] = Session(state.container, command, self._owner.clock.now())
+        session = state.hooks[kind]
+        while session.result is None:
+            await self.schedule(session).wait_for_turn_end()
+        return str(session.result) if isinstance(session.result, NotSimulated) else session.result == 0
+
+    async def exec(self, command: Sequence[str], streams: ProcessStreams) -> int | str:
+        """Run a client's command. Return its exit code, or why it is not simulated.
+
+        Raises:
+            RemoteCommandError: The command cannot be started.
+        """
+        state = await self.open()
+        session = Session(
+            state.container,
+            command,
+            self._owner.clock.now(),
+            has_input=streams.has_stdin,
+            has_terminal=streams.tty,
+            max_burst_output=MAX_EXEC_OUTPUT_BYTES,
+        )
+        scheduled = self.schedule(session)
+        scheduled.has_client = True
+        scheduled.write = partial(_write_to_client, streams)
+        scheduled.is_congested = lambda: streams.is_congested
+        forwarder = self._owner.clock.spawn(forward_input(streams, scheduled, close=True), "exec input")
+        try:
+            while session.result is None or streams.is_congested or not scheduled.is_waiting:
+                await (streams.drain() if streams.is_congested else scheduled.wait_for_turn_end())
+                scheduled.flush()
+        finally:
+            forwarder.cancel()
+            # Background processes outlive the command, but not its streams.
+            scheduled.write = lambda output: None
+            scheduled.is_congested = lambda: False
+        if isinstance(session.result, StartError):
+            raise RemoteCommandError(f"{EXEC_START_ERROR_PREFIX}{session.result}", EXEC_START_ERROR_EXIT_CODE)
+        return str(session.result) if isinstance(session.result, NotSimulated) else session.result
+
+    # What the runner needs.
+
+    async def fill_volume(self, session: Session, volume: Volume) -> None:
+        state = self._record.shell
+        assert state is not None
+        lazy = state.lazy_volumes[volume]
+        if self._owner.find_writable_volume(lazy.name) is not None:
+            session.give_up(NotSimulated(f'it needs the host path of the volume "{lazy.name}", which is unknown'))
+            return
+        pod = self._owner.pod
+        projection = await read_projection(self._data, pod, find_volume(pod, lazy.name))
+        if hash(projection) != lazy.digest:
+            state.lazy_volumes[volume] = lazy._replace(digest=hash(projection))
+            volume.created = self._owner.clock.now()
+            projection.write_to(volume, with_links=True)
+        volume.is_stale = False
+        self._filled.append(volume)
+
+    def end_turn(self, session: Session) -> None:
+        for volume in self._filled:  # The next turn sees the API objects as they are then.
+            volume.is_stale = True
+        self._filled.clear()
+        if session.is_finished and self._record.shell is not None:
+            self._record.shell.sessions.pop(session, None)
+            self._scheduled.pop(session, None)
+
+    def _on_file_change(self) -> None:
+        self._runner.call_after_turn(self._owner.notify_files_changed)
+
+    def _write_log(self, output: Output) -> None:
+        self._log.write_log(output.data, "stdout" if output.descriptor == 1 else "stderr", output.time)
+
+
+async def forward_input(streams: ProcessStreams, scheduled: ScheduledSession, *, close: bool) -> None:
+    """Pass a client's input to a session as fast as it reads. With `close`, close its input afterwards."""
+    session = scheduled.session
+    try:
+        while data := await streams.read_stdin():
+            pending = memoryview(data)
+            while pending := pending[session.write_input(bytes(pending[: session.input_space + 1])) :]:
+                await scheduled.wait_for_turn_end()
+    finally:
+        if close:
+            session.close_input()
+
+
+def _write_to_client(streams: ProcessStreams, output: Output) -> None:
+    (streams.write_stdout if output.descriptor == 1 else streams.write_stderr)(output.data)

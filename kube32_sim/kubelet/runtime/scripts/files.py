@@ -1,0 +1,209 @@
+"""Create the files, the user and the environment of a container from its manifest and the table of stock images."""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Mapping
+from functools import cache
+from itertools import chain
+
+from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.quantity import parse_value
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.kubelet.runtime import network_files
+from kube32_sim.kubelet.runtime.interface import find_volume, get_security_setting
+from kube32_sim.kubelet.runtime.pod_data import Environment, expand_references
+from kube32_sim.kubelet.runtime.pod_handle import PodHandle
+from kube32_sim.kubelet.runtime.records import AttemptRecord
+from kube32_sim.kubelet.runtime.scripts.projections import Projection
+from kube32_sim.kubelet.runtime.scripts.state import TERMINATION_LOG, LazyVolume, ShellState
+from kube32_sim.kubelet.runtime.stock_images import (
+    DEFAULT_PATH,
+    SHELL_NAMES,
+    STOCK_IMAGES,
+    StockImage,
+    find_stock_image,
+)
+from kube32_sim.kubelet.runtime.volumes import VolumeLocation
+from kube32_sim.shell import Budget, Container, Image, Mount, User, Volume, list_simulated_programs
+
+_STAND_IN_IMAGE = Image(shell="bash", toolset="gnu")  # for the `script` of a ContainerBehavior
+_ROOT_CAPABILITIES = User().capabilities
+_HOST_FILE = "file"  # the name of a host path's file in its volume
+_FIRST_UNNAMED_UID = 1001  # No stock image has an entry in /etc/passwd from here up to `nobody`.
+_NOBODY = 65534
+
+
+def create_shell_state(
+    owner: PodHandle,
+    record: AttemptRecord,
+    budget: Budget,
+    environment: Environment,
+    projections: Mapping[str, Projection],
+) -> ShellState:
+    """Create an attempt's container. `projections` has the files of the projected volumes that have a `subPath`."""
+    pod = owner.pod
+    spec = owner.get_container_spec(record.attempt.name)
+    stock = find_stock_image(spec.get("image", ""))
+    root = _create_root(budget, stock)
+    _add_network_files(root, pod, owner.pod_ip)
+    shared_memory = Volume(budget, mode=0o1777, created=record.attempt.started_at)
+    kubelet_files = Volume(budget, created=record.attempt.started_at)
+    kubelet_files.add_file(TERMINATION_LOG, b"", mode=0o666)
+    mounts = [
+        Mount("/", root, is_read_only=bool(get_nested(spec, "securityContext.readOnlyRootFilesystem"))),
+        Mount("/dev/shm", shared_memory),
+        Mount(spec.get("terminationMessagePath") or "/dev/termination-log", kubelet_files, TERMINATION_LOG),
+    ]
+    lazy_volumes: dict[Volume, LazyVolume] = {}
+    for entry in spec.get("volumeMounts") or ():
+        sub_path = entry.get("subPath") or expand_references(entry.get("subPathExpr") or "", environment.variables)
+        mount = _create_mount(owner, budget, entry, sub_path, projections)
+        if mount.volume.is_stale:
+            lazy_volumes[mount.volume] = LazyVolume(entry["name"])
+        mounts.append(mount)
+    user = _find_user(pod, spec, record, stock)
+    variables = _list_runtime_variables(pod, spec, stock, user) | environment.variables
+    has_stand_in = record.behavior is not None and record.behavior.script is not None
+    container = Container(
+        budget,
+        image=_STAND_IN_IMAGE if has_stand_in else _describe_image(stock.name if stock else ""),
+        user=user,
+        mounts=mounts,
+        environment={name: value for name, value in variables.items() if value is not None},
+        is_environment_complete=stock is not None and environment.is_complete,
+        unknown_variables=[name for name, value in variables.items() if value is None],
+        working_directory=spec.get("workingDir") or ("/" if stock else None),
+        hostname=network_files.get_hostname(pod),
+        seed=record.attempt.container_id,
+    )
+    return ShellState(container, environment.variables, root, shared_memory, kubelet_files, lazy_volumes)
+
+
+@cache
+def _describe_image(name: str) -> Image:
+    stock = next((image for image in STOCK_IMAGES if image.name == name), None)
+    if stock is None:
+        return Image()
+    shells = {posixpath.basename(path) for path in stock.shells}
+    utilities = (name for name in list_simulated_programs() if name not in SHELL_NAMES)
+    return Image(
+        shell=stock.shells["/bin/sh"],
+        toolset=stock.toolset,
+        programs=frozenset((*stock.shells, *chain.from_iterable(map(stock.list_utility_paths, utilities)))),
+        absent_programs=frozenset(SHELL_NAMES) - shells,
+    )
+
+
+def _create_root(budget: Budget, stock: StockImage | None) -> Volume:
+    if stock is None:
+        root = Volume(budget, is_known=False, mode=None)
+        root.add_directory("/tmp", is_known=False, mode=None)  # `kubectl cp` asks whether its target is a directory.
+        return root
+    root = Volume(budget, mode=0o755)
+    for path in ("/usr", "/var"):
+        root.add_directory(path, is_known=False)
+    for path in stock.directories:
+        root.add_directory(path, is_known=False, mode=0o700 if path == "/root" else 0o755)
+    for path in stock.empty_directories:
+        root.add_directory(path, mode=0o1777 if path.endswith("/tmp") else 0o700 if path == "/root" else 0o755)
+    for path, target in stock.links.items():
+        root.add_symlink(path, target)
+    for path in stock.optional_entries:
+        root.add_unknown(path)
+    root.add_file("/etc/passwd", None)
+    root.add_file("/etc/group", None)
+    return root
+
+
+def _add_network_files(root: Volume, pod: JsonObject, pod_ip: str) -> None:
+    contents = {
+        "/etc/hostname": f"{network_files.get_hostname(pod)}\n",
+        "/etc/hosts": network_files.format_hosts_file(pod, pod_ip),
+        "/etc/resolv.conf": network_files.format_resolver_file(pod),
+    }
+    for path, text in contents.items():
+        root.add_file(path, None if text is None else text.encode(errors="replace"))
+
+
+def _create_mount(
+    owner: PodHandle, budget: Budget, entry: JsonObject, sub_path: str, projections: Mapping[str, Projection]
+) -> Mount:
+    name = entry["name"]
+    location = owner.find_writable_volume(name)
+    if location is None:
+        volume = Volume(budget, created=owner.clock.now())
+        if sub_path:  # Such a mount does not follow updates.
+            projections[name].write_to(volume, with_links=False)
+        volume.is_stale = not sub_path
+        return Mount(entry["mountPath"], volume, sub_path, is_read_only=True)
+    source = find_volume(owner.pod, name)
+    volume = _open_volume(owner, location, budget, source)
+    inner_path = _HOST_FILE if location.volume.kind == "file" else posixpath.join(location.sub_path, sub_path)
+    is_read_only = entry.get("readOnly") or get_nested(source, "persistentVolumeClaim.readOnly")
+    return Mount(entry["mountPath"], volume, inner_path, bool(is_read_only))
+
+
+def _open_volume(owner: PodHandle, location: VolumeLocation, budget: Budget, source: JsonObject) -> Volume:
+    group = get_nested(owner.pod, "spec.securityContext.fsGroup")
+    writable = location.volume
+    is_new = writable.files is None
+    if writable.files is None:
+        created = owner.clock.now() if writable.is_known else None
+        writable.files = Volume(budget, is_known=writable.is_known, mode=location.mode, created=created)
+        writable.files.has_unknown_writer = bool(writable.unknown_writers)
+        writable.files.is_stale = writable.kind is None  # It can never be filled, so nothing can use it.
+        if writable.kind == "file":
+            writable.files.add_file(_HOST_FILE, None, mode=None)
+        if get_nested(source, "emptyDir.medium") == "Memory" and get_nested(source, "emptyDir.sizeLimit"):
+            writable.files.capacity = parse_value(source["emptyDir"]["sizeLimit"]) or None
+    # A kubelet changes the owners once for each pod, and a claim's root shows whether it has.
+    if group is not None and location.follows_fs_group and (is_new or writable.files.root.gid != group):
+        writable.files.apply_group(group)
+    return writable.files
+
+
+def _find_user(pod: JsonObject, spec: JsonObject, record: AttemptRecord, stock: StockImage | None) -> User:
+    """Return the user of a container's processes. The shell takes a string for an ID that only the image knows."""
+    image = spec.get("image", "")
+    uid: int | str | None = get_security_setting(pod, spec, "runAsUser")
+    if uid is None and record.behavior is not None:
+        uid = 0 if record.behavior.user == "root" else record.behavior.user
+    if uid is None:
+        uid = stock.user if stock else f"the user of {image}"
+    gid: int | str | None = get_security_setting(pod, spec, "runAsGroup")
+    if gid is None:  # A container runtime looks it up in /etc/passwd, and otherwise uses 0.
+        is_unnamed = stock is not None and isinstance(uid, int) and _is_unnamed_user(stock, uid)
+        gid = 0 if uid == 0 or is_unnamed else f"the group of {uid} in {image}"
+    context = pod["spec"].get("securityContext") or {}
+    groups = {*(context.get("supplementalGroups") or ()), context.get("fsGroup")} - {None}
+    return User(uid, gid, tuple(sorted(groups)), _list_capabilities(spec))
+
+
+def _is_unnamed_user(stock: StockImage, uid: int) -> bool:
+    return uid != _NOBODY and (uid >= _FIRST_UNNAMED_UID or (uid == 1000 and stock.name != "ubuntu"))
+
+
+def _list_capabilities(spec: JsonObject) -> frozenset[str]:
+    if get_nested(spec, "securityContext.privileged"):
+        return _ROOT_CAPABILITIES
+    settings = get_nested(spec, "securityContext.capabilities") or {}
+    added = {name.upper().removeprefix("CAP_") for name in settings.get("add") or ()}
+    dropped = {name.upper().removeprefix("CAP_") for name in settings.get("drop") or ()}
+    base = frozenset() if "ALL" in dropped else _ROOT_CAPABILITIES
+    return (base | added) - dropped
+
+
+def _list_runtime_variables(
+    pod: JsonObject, spec: JsonObject, stock: StockImage | None, user: User
+) -> dict[str, str | None]:
+    """Return the variables that the image and the container runtime set, unless the manifest does."""
+    variables: dict[str, str | None] = {"HOSTNAME": network_files.get_hostname(pod)}
+    if spec.get("tty"):
+        variables["TERM"] = "xterm"
+    if stock is not None:
+        variables |= dict.fromkeys(stock.unknown_variables)
+        variables["PATH"] = DEFAULT_PATH
+        is_unnamed = isinstance(user.uid, int) and _is_unnamed_user(stock, user.uid)
+        variables["HOME"] = "/root" if user.uid == 0 else "/" if is_unnamed else None
+    return variables

@@ -1,0 +1,140 @@
+"""Run a container's own command, or the script that stands in for it, in the simulated shell."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+
+from kube32_sim.apimachinery.remote_command import ProcessStreams
+from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.kubelet.runtime import commands
+from kube32_sim.kubelet.runtime.interface import START_ERROR
+from kube32_sim.kubelet.runtime.pod_data import expand_references, find_unknown_reference
+from kube32_sim.kubelet.runtime.pod_handle import PodHandle
+from kube32_sim.kubelet.runtime.program import ProgramExit, ProgramListener
+from kube32_sim.kubelet.runtime.records import AttemptRecord
+from kube32_sim.kubelet.runtime.scripts.container_shell import ContainerShell, forward_input
+from kube32_sim.kubelet.runtime.scripts.runner import ScheduledSession
+from kube32_sim.kubelet.runtime.scripts.state import ShellState
+from kube32_sim.shell import HistoryLost, NotSimulated, Session, StartError
+
+MAX_CATCH_UP_STEPS = 5000  # to repeat a script's past after a restart
+LOST_HISTORY = "what it did before the server restarted or the snapshot was taken is unknown"
+START_ERROR_EXIT_CODE = 128
+_START_ERROR_PREFIX = (
+    "failed to create containerd task: failed to create shim task: OCI runtime create failed: runc create failed: "
+    "unable to start container process: "
+)
+
+
+class ShellProgram:
+    """Implements `Program`."""
+
+    def __init__(
+        self, owner: PodHandle, record: AttemptRecord, shell: ContainerShell, listener: ProgramListener
+    ) -> None:
+        self._owner = owner
+        self._record = record
+        self._shell = shell
+        self._listener = listener
+        self._starting: asyncio.Task[None] | None = None
+        self._scheduled: ScheduledSession | None = None
+        self._early_signals: tuple[int, ...] = ()
+
+    @property
+    def _stand_in(self) -> str | None:
+        return None if self._record.behavior is None else self._record.behavior.script
+
+    def start(self) -> None:
+        record = self._record
+        if record.shell is not None and record.shell.main is not None:
+            self._follow(record.shell.main)
+            return
+        spec = self._owner.get_container_spec(record.attempt.name)
+        if self._stand_in is not None:
+            words = [*(spec.get("command") or ["sh"]), *(spec.get("args") or ())]
+        else:
+            words = commands.find_command(spec) or []
+        if self._stand_in is None and not record.lacks_history and (error := commands.find_start_error(spec, words[0])):
+            self._fail_to_start(error)
+        else:
+            self._starting = self._owner.clock.spawn(self._start(words), f"script of {record.attempt.name}")
+
+    def signal(self, number: int) -> None:
+        if self._scheduled is None:
+            self._early_signals += (number,)
+        else:
+            self._scheduled.session.send_signal(number)
+
+    def kill(self) -> None:
+        if self._starting is not None:
+            self._starting.cancel()
+        if self._scheduled is not None:
+            self._scheduled.close()
+
+    async def forward_input(self, streams: ProcessStreams, *, close: bool) -> None:
+        if self._starting is not None:
+            await asyncio.wait([self._starting])
+        if self._scheduled is not None:
+            await forward_input(streams, self._scheduled, close=close)
+
+    async def _start(self, words: Sequence[str]) -> None:
+        state = await self._shell.open(is_starting=not self._record.lacks_history)
+        self._starting = None
+        if obstacle := find_unknown_reference(words, state.variables):
+            self._listener.give_up(obstacle)
+            return
+        command = [expand_references(word, state.variables) for word in words]
+        spec = self._owner.get_container_spec(self._record.attempt.name)
+        session = Session(
+            state.container,
+            command if self._stand_in is None else ["sh", "-c", self._stand_in, *command],
+            self._record.attempt.started_at,
+            is_main=True,
+            has_input=bool(spec.get("stdin")),
+            has_terminal=bool(spec.get("tty")),
+        )
+        if self._record.lacks_history and not self._catch_up(session, state):
+            session.give_up(HistoryLost(LOST_HISTORY))
+            self._listener.give_up(LOST_HISTORY)
+            return
+        state.main = session
+        self._follow(session)
+        for number in self._early_signals:
+            session.send_signal(number)
+
+    def _catch_up(self, session: Session, state: ShellState) -> bool:
+        """Repeat a script's past after a restart. Return False unless that depended on nothing but time.
+
+        Its files and mutable variables are unknown by now, so the shell itself stops a script that reads them.
+        """
+        # A behavior may have changed, input may have arrived, and SIGTERM has arrived at an unknown time.
+        if self._stand_in is not None or session.has_input or is_terminating(self._owner.pod):
+            return False
+        version = state.container.version
+        has_more = session.run(self._owner.clock.now(), MAX_CATCH_UP_STEPS)
+        has_failed = isinstance(session.result, NotSimulated | StartError)
+        # `exec` may have sent a signal to a script that has a trap.
+        return not (has_more or has_failed or session.handles_signals or state.container.version != version)
+
+    def _follow(self, session: Session) -> None:
+        self._scheduled = self._shell.schedule(session)
+        self._scheduled.on_turn_end = self._report_result
+
+    def _report_result(self) -> None:
+        assert self._scheduled is not None
+        session = self._scheduled.session
+        result = session.result
+        if isinstance(result, StartError):
+            self._fail_to_start(str(result))
+        elif isinstance(result, NotSimulated):
+            self._owner.record.has_lost_state |= isinstance(result, HistoryLost)
+            self._listener.give_up(str(result))
+        elif result is not None:
+            self._listener.report_exit(ProgramExit(result, session.time))
+
+    def _fail_to_start(self, error: str) -> None:
+        started_at = self._record.attempt.started_at
+        self._listener.report_exit(
+            ProgramExit(START_ERROR_EXIT_CODE, started_at, START_ERROR, _START_ERROR_PREFIX + error)
+        )

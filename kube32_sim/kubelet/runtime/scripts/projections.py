@@ -1,0 +1,93 @@
+"""Fill ConfigMap, Secret, downward API and projected volumes as a kubelet does."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.kubelet.runtime.interface import PROJECTED_VOLUME_TYPES, get_security_setting, iter_containers
+from kube32_sim.kubelet.runtime.pod_data import DataResource, PodData
+from kube32_sim.shell import Volume
+
+# A kubelet names this directory after the time of the update. Scripts reach it through the link `..data`.
+_DATA_DIRECTORY = "..2026_01_01_00_00_00.000000000"
+
+
+class ProjectedFile(NamedTuple):
+    """A file in a projected volume. `data` is None if it is unknown."""
+
+    path: str
+    data: bytes | None
+    mode: int
+    uid: int = 0
+
+
+class Projection(NamedTuple):
+    """The files of a projected volume.
+
+    Attributes:
+        is_complete: The volume has no other files. It may if a Secret is only assumed to exist.
+        group: The pod's `fsGroup`.
+    """
+
+    files: tuple[ProjectedFile, ...]
+    is_complete: bool
+    group: int | None
+
+    def write_to(self, volume: Volume, *, with_links: bool) -> None:
+        """Replace the files of a volume. A mount with `subPath` sees them without the kubelet's symbolic links."""
+        volume.clear(is_known=self.is_complete)
+        prefix = f"{_DATA_DIRECTORY}/" if with_links else ""
+        if with_links:
+            volume.add_directory(_DATA_DIRECTORY, is_known=self.is_complete)
+            volume.add_symlink("..data", _DATA_DIRECTORY)
+        for file in self.files:
+            volume.add_file(prefix + file.path, file.data, mode=file.mode, uid=file.uid)
+            if with_links:
+                name = next(name for name in file.path.split("/") if name not in ("", "."))
+                volume.add_symlink(name, f"..data/{name}")
+        if self.group is not None:
+            volume.apply_group(self.group, is_read_only=True)
+
+
+async def read_projection(data: PodData, pod: JsonObject, spec: JsonObject) -> Projection:
+    """Return the current files of the pod's volume `spec`."""
+    settings = next(spec[kind] for kind in PROJECTED_VOLUME_TYPES if spec.get(kind) is not None)
+    mode = settings.get("defaultMode", 0o644)
+    files: list[ProjectedFile] = []
+    is_complete = True
+    for source in settings.get("sources") or () if spec.get("projected") else (spec,):
+        if source.get("downwardAPI") is not None:
+            for item in source["downwardAPI"].get("items") or ():
+                value = await data.read_downward_value(item)
+                files.append(ProjectedFile(item["path"], value.encode(errors="replace"), item.get("mode", mode)))
+        elif source.get("serviceAccountToken"):
+            files.append(await _read_token(data, pod, source["serviceAccountToken"], mode))
+        elif source.get("configMap") or source.get("secret"):
+            is_complete &= await _read_keys(data, source, mode, files)
+        else:  # a trust bundle or a certificate
+            is_complete = False
+    return Projection(tuple(files), is_complete, get_nested(pod, "spec.securityContext.fsGroup"))
+
+
+async def _read_token(data: PodData, pod: JsonObject, source: JsonObject, mode: int) -> ProjectedFile:
+    token = await data.read_token(source)
+    users = {get_security_setting(pod, spec, "runAsUser") for spec, kind in iter_containers(pod) if kind != "ephemeral"}
+    owner = users.pop() if len(users) == 1 else None
+    # The kubelet makes the token private if it knows who will read it.
+    is_private = owner is not None or get_nested(pod, "spec.securityContext.fsGroup") is not None
+    return ProjectedFile(source["path"], token.encode() if token else None, 0o600 if is_private else mode, owner or 0)
+
+
+async def _read_keys(data: PodData, source: JsonObject, mode: int, files: list[ProjectedFile]) -> bool:
+    """Add the files of a ConfigMap or Secret to `files`, and return whether it has all that the pod requires."""
+    resource: DataResource = "configmaps" if source.get("configMap") else "secrets"
+    reference = source.get("configMap") or source["secret"]
+    keys = await data.read_keys(resource, reference.get("secretName") or reference.get("name", ""))
+    if keys is None:
+        return bool(reference.get("optional"))
+    items = reference.get("items") or [{"key": key, "path": key} for key in keys]
+    available = [item for item in items if item["key"] in keys]
+    files += (ProjectedFile(item["path"], keys[item["key"]], item.get("mode", mode)) for item in available)
+    return len(available) == len(items) or bool(reference.get("optional"))

@@ -1,0 +1,216 @@
+"""Run the sessions of a cluster on its clock, one at a time and in a fixed order."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+from math import inf
+from typing import Protocol
+
+from kube32_sim.apimachinery.util.clock import Clock, Signal, yield_to_loop
+from kube32_sim.apimachinery.util.timers import Callback, do_nothing
+from kube32_sim.shell import Budget, NotSimulated, Output, Session, Volume
+
+log = logging.getLogger(__name__)
+
+SLICE_STEPS = 300  # between two turns of the event loop, which is a few milliseconds
+LONG_TURN_STEPS = 3000  # after which requests no longer wait for a session
+_MIN_STEPS = 10  # what a call of `Session.run` counts toward a slice
+
+
+class SessionOwner(Protocol):
+    """The container of a session."""
+
+    async def fill_volume(self, session: Session, volume: Volume) -> None:
+        """Fill a volume that a session waits for and clear its `is_stale`, or give the session up."""
+
+    def end_turn(self, session: Session) -> None: ...
+
+
+class ScheduledSession:
+    """A session that the runner resumes whenever it has work.
+
+    Attributes:
+        write: Receives the output. By default, it is discarded.
+        is_congested: Returns True while `write` should not be called. The session then blocks, until `flush` is called.
+        on_turn_end: Called whenever the session has run until it blocks or ends.
+        has_client: A client waits for the command, concurrently with whatever else it does.
+        has_read_api_objects: The session has needed a ConfigMap, a Secret or a token.
+    """
+
+    def __init__(self, runner: ScriptRunner, session: Session, owner: SessionOwner) -> None:
+        self.session = session
+        self.owner = owner
+        self.write: Callable[[Output], None] = lambda output: None
+        self.is_congested: Callable[[], bool] = lambda: False
+        self.on_turn_end: Callback = do_nothing
+        self.has_client = False
+        self.has_read_api_objects = False
+        self._is_due = False
+        self._runner = runner
+        self._cancel_timer: Callback = do_nothing
+        self._waiters: list[Signal] = []
+        session.on_wake = self.wake
+        self.wake()
+
+    @property
+    def is_waiting(self) -> bool:
+        """Whether the session has blocked or ended, rather than having work to do."""
+        return not self._runner.has_work_for(self)
+
+    def wake(self) -> None:
+        self._runner.enqueue(self)
+
+    def flush(self) -> None:
+        """Pass on the output so far, unless its reader is congested."""
+        if not self.is_congested():
+            for output in self.session.read_output():
+                self.write(output)
+
+    async def wait_for_turn_end(self, until: float = inf) -> None:
+        """Wait until the session has had another turn, or until a Unix time."""
+        signal = self._runner.clock.new_signal()
+        self._waiters.append(signal)
+        cancel = do_nothing if until == inf else self._runner.clock.call_at(until, signal.set)
+        try:
+            await signal.wait()
+        finally:
+            cancel()
+            self._waiters.remove(signal)
+
+    def begin_turn(self) -> float:
+        """Return the Unix time up to which the session may run.
+
+        On a clock that moves by itself, a late turn must not let a script overtake others that were due earlier.
+        """
+        self._cancel_timer()
+        wake_time = self.session.wake_time
+        # Timers are rounded, so one can fire just before `wake_time`.
+        now = wake_time if self._is_due else min(self._runner.clock.now(), wake_time)
+        self._is_due = False
+        return now
+
+    def end_turn(self) -> None:
+        self.owner.end_turn(self.session)
+        if self.session.wake_time < inf:
+            self._cancel_timer = self._runner.clock.call_at(self.session.wake_time, self._on_timer)
+        self.on_turn_end()
+        for signal in self._waiters:
+            signal.set()
+
+    def close(self) -> None:
+        """Kill the session's processes, and give it no more turns."""
+        self.session.on_wake = do_nothing
+        self.session.kill()
+        self._runner.dequeue(self)
+        self._cancel_timer()
+        self.end_turn()
+
+    def _on_timer(self) -> None:
+        self._is_due = True
+        self.wake()
+
+
+class ScriptRunner:
+    """Gives turns to sessions in the order in which they got work. In a turn, a session runs until it blocks.
+
+    A turn is cut into slices so that the event loop can serve requests. On a virtual clock, it begins only when all
+    other work is done, and wakes nothing before it ends, so a run's history does not depend on those slices.
+    """
+
+    def __init__(self, clock: Clock, budget: Budget) -> None:
+        self.clock = clock
+        self.budget = budget
+        self._ready: dict[ScheduledSession, None] = {}
+        self._current: ScheduledSession | None = None
+        self._deferred: dict[Callback, None] = {}
+        self._task: asyncio.Task[None] | None = None
+        self._steps_since_yield = 0
+
+    def enqueue(self, scheduled: ScheduledSession) -> None:
+        self._ready[scheduled] = None
+        if self._task is None:
+            self._task = self.clock.spawn(self._run(), "scripts")
+
+    def dequeue(self, scheduled: ScheduledSession) -> None:
+        self._ready.pop(scheduled, None)
+
+    def has_work_for(self, scheduled: ScheduledSession) -> bool:
+        return scheduled is self._current or scheduled in self._ready
+
+    def call_after_turn(self, callback: Callback) -> None:
+        """Call `callback` once when the current turn has ended, or at once if no session is running."""
+        if self._current is None:
+            callback()
+        else:
+            self._deferred[callback] = None
+
+    async def stop(self) -> None:
+        if self._task is not None:
+            self._task.cancel()
+            await asyncio.wait([self._task])
+
+    async def _run(self) -> None:
+        try:
+            while self._ready:
+                if self.clock.speed == 0:
+                    await self.clock.task_counter.wait_for_others()
+                if scheduled := next(iter(self._ready), None):
+                    await self._give_turn(scheduled)
+                if self._ready and self._steps_since_yield >= SLICE_STEPS:
+                    await self._yield(serves_requests=False)
+        finally:
+            self._task = None
+
+    async def _give_turn(self, scheduled: ScheduledSession) -> None:
+        del self._ready[scheduled]
+        self._current = scheduled
+        try:
+            await self._run_until_blocked(scheduled)
+        finally:
+            self._current = None
+        deferred = self._deferred
+        self._deferred = {}
+        for callback in deferred:
+            callback()
+        scheduled.end_turn()
+
+    async def _run_until_blocked(self, scheduled: ScheduledSession) -> None:
+        session = scheduled.session
+        now = scheduled.begin_turn()
+        turn_steps = 0
+        while True:
+            before = session.steps
+            has_more = _run_slice(session, now)
+            steps = max(session.steps - before, _MIN_STEPS)
+            turn_steps += steps
+            self._steps_since_yield += steps
+            scheduled.flush()
+            if not has_more:
+                return
+            if session.stale_volume is not None:
+                scheduled.has_read_api_objects = True
+                await scheduled.owner.fill_volume(session, session.stale_volume)
+            if self._steps_since_yield >= SLICE_STEPS:
+                # Unless time is passing, the next request may come from the client that caused this work.
+                is_concurrent = scheduled.has_client or self.clock.is_moving
+                await self._yield(serves_requests=is_concurrent and turn_steps >= LONG_TURN_STEPS)
+
+    async def _yield(self, *, serves_requests: bool) -> None:
+        """Let the event loop run. Requests on a virtual clock wait for busy tasks, unless `serves_requests` is set."""
+        self._steps_since_yield = 0
+        if serves_requests:
+            with self.clock.track_external_wait():
+                await yield_to_loop()
+        else:
+            await yield_to_loop()
+
+
+def _run_slice(session: Session, now: float) -> bool:
+    try:
+        return session.run(now, SLICE_STEPS)
+    except Exception as error:  # Users write the scripts, so a bug in the shell must not stop the cluster.
+        log.exception("the simulated shell failed to run %.200r; please report this", session.command)
+        session.give_up(NotSimulated(f"the simulated shell raised {type(error).__name__}"))
+        return False

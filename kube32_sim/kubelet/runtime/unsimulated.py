@@ -1,0 +1,96 @@
+"""Decide what a container does if its command is not simulated, and put that into words. All functions are pure.
+
+docs/reference/containers.md has the same rules as a table.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from math import inf
+
+from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.durations import format_duration
+from kube32_sim.apis.sim.annotations import is_job_or_hook_pod
+from kube32_sim.apis.sim.container_behaviors import ContainerBehavior
+from kube32_sim.kubelet.runtime.interface import ContainerKind
+from kube32_sim.kubelet.runtime.records import AttemptRecord
+
+REASON = "NotSimulated"  # of the Event, and of a container that fails
+EXIT_CODE = 127
+COMMAND = "command"  # the subject of a notice about a container's own command
+TASK_SECONDS = 1.0  # assumed lifetime of the containers of Job and Helm hook pods
+STDIN_ONCE_SECONDS = 2.0  # assumed lifetime of a stdinOnce container; long enough for a client to attach
+FAILURE = "the container fails, because --on-unsimulated is fail"
+
+_MAX_COMMAND_LENGTH = 80
+
+
+def get_assumed_duration(pod: JsonObject, spec: JsonObject, kind: ContainerKind) -> float:
+    """Return the seconds after which a container is assumed to exit with 0, or infinity.
+
+    A `stdinOnce` container exits by itself unless the restart policy is Always, because `kubectl run -i` waits for it.
+    """
+    if kind != "container":
+        return 0.0 if kind == "init" else inf
+    if is_job_or_hook_pod(pod["metadata"]):
+        return TASK_SECONDS
+    if spec.get("stdinOnce") and pod["spec"].get("restartPolicy", "Always") != "Always":
+        return STDIN_ONCE_SECONDS
+    return inf
+
+
+def is_task(pod: JsonObject, spec: JsonObject, kind: ContainerKind) -> bool:
+    """Return whether a regular container is meant to finish, so that someone waits for its exit code."""
+    policy = spec.get("restartPolicy") or pod["spec"].get("restartPolicy")
+    return kind == "container" and (policy == "Never" or is_job_or_hook_pod(pod["metadata"]))
+
+
+def is_release_hook(obj: JsonObject) -> bool:
+    """Return whether a Pod or Job is a Helm hook other than a test. If one failed, its chart could not be installed."""
+    events = get_annotations(obj).get("helm.sh/hook")
+    return events is not None and not all(event.strip().startswith("test") for event in events.split(","))
+
+
+def describe_assumed_duration(seconds: float) -> str:
+    if seconds == inf:
+        return "by default it runs until it is stopped"
+    return "by default it exits with 0 " + (f"after {format_duration(seconds)}" if seconds else "at once")
+
+
+def describe_skipped_command(behavior: ContainerBehavior | None, obstacle: str) -> str:
+    if behavior is not None and behavior.script is not None:
+        return f"its script from ContainerBehavior {behavior.name} is not run: {obstacle}"
+    return f"its command is not run: {obstacle}"
+
+
+def format_command_notice(spec: JsonObject, record: AttemptRecord, outcome: str) -> str:
+    """Say why a container's own command is not run, what happens instead, and how to change that."""
+    command = [*(spec.get("command") or ()), *(spec.get("args") or ())]
+    # Equal warnings are shown once, so the text must tell commands apart.
+    selector = f'image "{spec.get("image", "")}"' + (f" or the command {_quote(command)}" if command else "")
+    skipped = describe_skipped_command(record.behavior, record.obstacle)
+    return f"{skipped}; {outcome}; to describe it, use a ContainerBehavior that matches the {selector}"
+
+
+def format_exec_notice(subject: str, command: Sequence[str], obstacle: str) -> str:
+    """Like `format_command_notice`, for a `subject` such as "readiness probe" or "preStop hook"."""
+    return (
+        f"its {subject} {_quote(command)} is not run: {obstacle}; by default it succeeds; "
+        "to describe it, add an exec entry to a ContainerBehavior"
+    )
+
+
+def format_message(container: str, notice: str) -> str:
+    """Return the text that the Event, the status, the log, `why` and pytest all show."""
+    return f"Container {container}: {notice}"
+
+
+def is_notice(event: JsonObject) -> bool:
+    """Return whether an Event says that a container's command, probe or hook is not run."""
+    return event.get("reason") == REASON and event.get("message", "").startswith("Container ")
+
+
+def _quote(command: Sequence[str]) -> str:
+    text = " ".join(" ".join(command).split())
+    return f"`{text}`" if len(text) <= _MAX_COMMAND_LENGTH else f"`{text[:_MAX_COMMAND_LENGTH]}...`"

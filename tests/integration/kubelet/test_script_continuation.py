@@ -1,0 +1,166 @@
+"""Scripts in forks and after restarts: they continue exactly, or are visibly not simulated."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.client import CONFIG_MAPS, PODS, Resource
+from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
+from tests.support.scripts import EMPTY_DIR, KEEP, SHARED, Execution, execute, list_notices, script
+
+CLAIMS = Resource("", "v1", "persistentvolumeclaims")
+HEALTHY = {"exec": {"command": ["cat", "/tmp/healthy"]}, "periodSeconds": 5, "initialDelaySeconds": 5}
+MODE = [{"name": "MODE", "valueFrom": {"configMapKeyRef": {"name": "app", "key": "mode"}}}]
+
+# Each pod has state that its status does not show. `prepare` changes the ConfigMap and uses `exec` after they start.
+PODS_WITH_STATE: dict[str, JsonObject] = {
+    "counter": {"containers": [script("i=0; while [ $i -lt 50 ]; do i=$((i + 1)); echo $i $RANDOM; sleep 1; done")]},
+    "probe": {"containers": [script("touch /tmp/healthy; sleep 60", livenessProbe=HEALTHY)]},
+    "exec": {"containers": [script("sleep 60", livenessProbe=HEALTHY)]},
+    "signal": {"containers": [script("trap 'seen=1' USR1; sleep 1; sleep 60; test -n \"$seen\"")]},
+    "variable": {"containers": [script("sleep 60; test $MODE = old", env=MODE)]},
+    "config": {
+        "containers": [script("test $(cat /shared/mode) = old || exit 1; sleep 60", **SHARED)],
+        "volumes": [{"name": "shared", "configMap": {"name": "app"}}],
+    },
+    "init": {
+        "initContainers": [script("echo 0 > /shared/code", "a", **SHARED), script("sleep 40", "b")],
+        "containers": [script("exit $(cat /shared/code)", **SHARED)],
+        "volumes": EMPTY_DIR,
+    },
+    "lock": {
+        "containers": [
+            script("mkdir /shared/lock || exit 1; echo work >> /shared/log; sleep 60; cat /shared/log", **SHARED)
+        ],
+        "volumes": [{"name": "shared", "persistentVolumeClaim": {"claimName": "data"}}],
+    },
+    "pair": {
+        "containers": [
+            script("for i in 1 2 3 4 5; do echo $i >> /shared/queue; sleep 10; done", "producer", **SHARED),
+            script(
+                "sleep 1; exec 3< /shared/queue; for i in 1 2 3 4 5; do read a <&3; echo $a; sleep 10; done", **SHARED
+            ),
+        ],
+        "volumes": EMPTY_DIR,
+    },
+}
+
+
+@pytest.fixture
+async def pods() -> AsyncIterator[PodCluster]:
+    async with running_pod_cluster(on_unsimulated="fail") as cluster:
+        yield cluster
+
+
+async def prepare(pods: PodCluster) -> None:
+    await pods.client.create(CONFIG_MAPS, "default", {"metadata": {"name": "app"}, "data": {"mode": "old"}})
+    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    await pods.client.create(CLAIMS, "default", {"metadata": {"name": "data"}, "spec": claim})
+    for name, spec in PODS_WITH_STATE.items():
+        fields: dict[str, Any] = {key: value for key, value in spec.items() if key != "containers"}
+        await pods.create(*spec["containers"], name=name, restartPolicy="Never", **fields)
+    await pods.advance(2)
+    await pods.client.patch(CONFIG_MAPS, "default", "app", {"data": {"mode": "new"}})
+    await execute(pods, "touch /tmp/healthy", name="exec")
+    await execute(pods, "kill -USR1 1", name="signal")
+    await pods.advance(23)
+
+
+async def describe(pods: PodCluster) -> dict[str, tuple[JsonObject, str]]:
+    return {
+        name: ((await pods.get_container(name=name))["state"], await pods.read_log(name=name))
+        for name in PODS_WITH_STATE
+    }
+
+
+async def test_fork_and_its_own_fork_continue_like_their_parent(pods: PodCluster) -> None:
+    await prepare(pods)
+    async with pods.cluster.fork() as child, child.fork() as grandchild:
+        results = []
+        for side in (PodCluster(child), pods, PodCluster(grandchild)):
+            await side.advance(100)
+            results.append(await describe(side))
+            assert not await list_notices(side)
+    assert results[0] == results[1] == results[2]
+    assert {state["terminated"]["exitCode"] for state, _ in results[0].values()} == {0}
+    assert (results[0]["lock"][1], results[0]["pair"][1]) == ("work\n", "1\n2\n3\n4\n5\n")
+
+
+async def test_fork_has_its_own_files(pods: PodCluster) -> None:
+    await pods.create(script("echo a > /shared/a; sleep infinity", **SHARED), volumes=EMPTY_DIR)
+    async with pods.cluster.fork() as cluster:
+        assert await execute(PodCluster(cluster), "echo b >> /shared/a; cat /shared/a") == Execution("a\nb\n", 0)
+    assert await execute(pods, "cat /shared/a") == Execution("a\n", 0)
+
+
+async def test_fork_repeats_neither_a_pre_stop_hook_nor_sigterm(pods: PodCluster) -> None:
+    hook = {"preStop": {"exec": {"command": ["sh", "-c", "echo hook > /proc/1/fd/1; sleep 5"]}}}
+    main = script("trap 'echo term; sleep 5; exit 0' TERM; sleep 600 & wait", lifecycle=hook)
+    await pods.create(main, metadata=KEEP)
+    await pods.delete()
+    for elapsed in (3, 6):
+        await pods.advance(3)
+        async with pods.cluster.fork() as cluster:
+            fork = PodCluster(cluster)
+            await fork.advance(9 - elapsed)
+            assert await fork.get_state() == "Running"
+            await fork.advance(1)
+            assert (await fork.get_state(), await fork.read_log()) == ("Completed:0", "hook\nterm\n")
+
+
+async def test_fork_gives_up_a_script_with_a_long_history_without_failing_it(pods: PodCluster) -> None:
+    text = "head -c 3000000 /dev/zero | tr '\\0' a > /tmp/a; md5sum /tmp/a; sleep 60; exit 1"
+    await pods.create(script(text), restartPolicy="Never")
+    async with pods.cluster.fork() as cluster:
+        fork = PodCluster(cluster)
+        await fork.advance(100)
+        assert await fork.get_state() == "Running"
+        (notice,) = await list_notices(fork)
+        assert "is not run: its history is too long" in notice
+    await pods.advance(60)
+    assert (await pods.get_state(), await list_notices(pods)) == ("Error:1", [])
+
+
+async def test_fork_does_not_repeat_an_event(pods: PodCluster) -> None:
+    await pods.create(container(livenessProbe={"exec": {"command": ["pg_isready"]}}))
+    async with pods.cluster.fork() as cluster:
+        await cluster.advance(60)
+        assert len(await list_notices(PodCluster(cluster))) == 1
+
+
+async def test_restart_fails_no_pod_and_announces_what_it_gives_up(tmp_path: Path) -> None:
+    options = {"store": f"sqlite:{tmp_path / 'cluster.db'}", "on_unsimulated": "fail"}
+    async with running_pod_cluster(**options) as pods:
+        await prepare(pods)
+    async with running_pod_cluster(**options) as pods:
+        await pods.advance(100)
+        for pod in (await pods.client.list(PODS, "default")).items:
+            name = pod["metadata"]["name"]
+            has_event = any(event.startswith("NotSimulated") for event in await pods.count_events(name))
+            assert has_event == (name != "counter"), name
+            assert await pods.get_state(name=name) == ("Completed:0" if name in ("counter", "exec") else "Running"), (
+                name
+            )
+        assert [line.split()[0] for line in (await pods.read_log(name="counter")).splitlines()] == [
+            str(number) for number in range(1, 51)
+        ]
+
+
+@pytest.mark.parametrize("command", [["sleep", "60"], ["sh", "-c", "sleep 30; sleep 30; true"]])
+async def test_script_that_depends_only_on_time_ends_on_time_after_a_restart(
+    tmp_path: Path, command: list[str]
+) -> None:
+    store = f"sqlite:{tmp_path / 'cluster.db'}"
+    async with running_pod_cluster(store=store) as pods:
+        await pods.create(container(command=command), restartPolicy="Never")
+        await pods.advance(40)
+    async with running_pod_cluster(store=store) as pods:
+        await pods.advance(19)
+        assert await pods.get_state() == "Running"
+        await pods.advance(1)
+        assert (await pods.get_state(), await list_notices(pods)) == ("Completed:0", [])
