@@ -29,7 +29,6 @@ FUNCTIONS = (
 METHODS = ("call_later", "time")  # event loop methods
 
 ALLOWED = {
-    "kube32_sim/cli/commands/record.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/apimachinery/util/metrics.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/apiserver/metrics/collector.py": {"kube32_sim.apimachinery.util.clock.RealClock", "os.times"},
     "kube32_sim/apimachinery/util/clock.py": {"time.time", "time.monotonic", "asyncio.sleep", "call_later"},
