@@ -18,7 +18,7 @@ from kube32_sim.apiserver.endpoints.watch import StreamTracker
 from kube32_sim.apiserver.registry import logs
 from kube32_sim.apiserver.registry.logs import AttemptIdentity, LogContents, LogFormatter
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.storage.logs import LogChunk, LogStore
+from kube32_sim.storage.logs import LogChunk
 from kube32_sim.storage.objects import StoredObject
 from kube32_sim.storage.watch import PassthroughEncoder, Selection, WatchBroadcaster, Watcher
 
@@ -54,16 +54,23 @@ async def serve_log(
         else:
             if context.on_follow is not None:
                 context.on_follow(stream)
-            await stream.follow(run, broadcaster, registry.logs)
+            await stream.follow(run, broadcaster, registry)
     finally:
         streams.discard(stream)
     return response
 
 
 def watch_attempt(
-    broadcaster: WatchBroadcaster, context: RequestContext, run: AttemptIdentity, on_end: Callable[[], None]
+    registry: Registry,
+    broadcaster: WatchBroadcaster,
+    context: RequestContext,
+    run: AttemptIdentity,
+    on_end: Callable[[], None],
 ) -> Watcher:
     """Call `on_end`, possibly more than once, when the requested pod is deleted or its status no longer shows `run`.
+
+    It is also called when the pod of an unreachable node is marked as not ready, which is about when a real API server
+    gives up on its connection to the kubelet.
 
     The caller must not yield to the event loop between reading the pod and this call, or the end could be missed.
     """
@@ -74,7 +81,8 @@ def watch_attempt(
             # With a durable store, events can be older than the pod that the caller has read.
             if stored.revision <= read_at:
                 continue
-            if kind == "DELETED" or logs.has_run_ended(stored.get_object(), run):
+            pod = stored.get_object()
+            if kind == "DELETED" or logs.has_run_ended(pod, run) or logs.is_kubelet_unreachable(registry, pod):
                 on_end()
 
     selection = Selection(namespace=context.info.namespace, name=context.info.name)
@@ -144,7 +152,7 @@ class LogStream:
         self.end()
         await self._send_until_done()
 
-    async def follow(self, run: AttemptIdentity, broadcaster: WatchBroadcaster, store: LogStore) -> None:
+    async def follow(self, run: AttemptIdentity, broadcaster: WatchBroadcaster, registry: Registry) -> None:
         def on_output(attempt: int, chunk: LogChunk) -> None:
             if chunk.stamp:  # Only uploads have their own stamp. A board numbers its attempts differently.
                 self._uploaded = True
@@ -152,8 +160,8 @@ class LogStream:
                 return
             self._append(chunk)
 
-        watcher = watch_attempt(broadcaster, self._context, run, self._on_exit)
-        unfollow = store.follow(run.uid, run.container, on_output)
+        watcher = watch_attempt(registry, broadcaster, self._context, run, self._on_exit)
+        unfollow = registry.logs.follow(run.uid, run.container, on_output)
         try:
             await self._send_until_done()
         finally:

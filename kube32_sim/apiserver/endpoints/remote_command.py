@@ -51,7 +51,7 @@ class RemoteCommandHandler:
         connection = ChannelConnection(context, options, self._registry.clock, self._streams)
         session = _Session(self._registry, self._commands, connection, pod, run)
         # Nothing is awaited between reading the pod and watching it, or the container's exit could be missed.
-        watcher = watch_attempt(self._broadcaster, context, run, session.on_container_exit)
+        watcher = watch_attempt(self._registry, self._broadcaster, context, run, session.on_container_exit)
         self._streams.add(connection)
         command: asyncio.Task[None] | None = None
         try:

@@ -139,12 +139,16 @@ def check_node_exists(registry: Registry, pod: JsonObject) -> None:
         raise errors.not_found("", "nodes" if lenient else "pods", node)  # Upstream names the requested resource.
 
 
-def _check_kubelet_answers(registry: Registry, pod: JsonObject, container: str) -> None:
-    """Raise a 500 if an injected fault has cut off a pod's Linux node. A board's logs are stored in the API server."""
+def is_kubelet_unreachable(registry: Registry, pod: JsonObject) -> bool:
+    """Return whether an injected fault has cut off a pod's Linux node. A board's logs are stored in the API server."""
     stored = registry.store.get(NODES, pod["spec"]["nodeName"])
     node = stored.get_object() if stored is not None else {"metadata": {}}
-    if get_node_fault(node).silences_node and not reports_free_resources(node):
-        address = f"{(pod.get('status') or {}).get('hostIP') or get_name(node)}:10250"
+    return get_node_fault(node).silences_node and not reports_free_resources(node)
+
+
+def _check_kubelet_answers(registry: Registry, pod: JsonObject, container: str) -> None:
+    if is_kubelet_unreachable(registry, pod):
+        address = f"{(pod.get('status') or {}).get('hostIP') or pod['spec']['nodeName']}:10250"
         url = f"https://{address}/containerLogs/{pod['metadata']['namespace']}/{get_name(pod)}/{container}"
         raise errors.ApiError(500, "", f'Get "{url}": dial tcp {address}: i/o timeout')
 

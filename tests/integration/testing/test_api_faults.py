@@ -93,3 +93,11 @@ def test_watch_fault_for_all_resources_spares_logs(kube32: Kube32, http: httpx.C
     with http.stream("GET", "/pods/long/log?follow=true") as response:
         next(response.iter_lines())
     assert kube32.get("faultscenario/cluster")["status"]["rules"][0]["matched"] == 0
+
+
+@pytest.mark.usefixtures("running_pod")
+def test_followed_log_ends_when_its_node_is_lost(kube32: Kube32, http: httpx.Client) -> None:
+    with http.stream("GET", "/pods/long/log?follow=true") as response:
+        kube32.fault(kube32.get("pod/long")["spec"]["nodeName"], "stopped")
+        kube32.wait_for("pod/long", "condition=Ready=False")
+        assert response.read()
