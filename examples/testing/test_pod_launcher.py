@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
+from uuid import uuid4
 
 import pytest
 from kubernetes import client, config, stream, watch
+from urllib3.exceptions import HTTPError
 
 from kube32_sim.testing import ExecRequest, ExecResult, Kube32
 
@@ -19,12 +22,24 @@ class TaskError(Exception):
 def run_task(api: client.CoreV1Api, image: str, command: list[str] | None = None, attempts: int = 3) -> str:
     """The code under test: run a pod until it succeeds and return its log. It knows nothing about the simulator."""
     spec = {"restartPolicy": "OnFailure", "containers": [{"name": "task", "image": image, "command": command}]}
-    name = api.create_namespaced_pod("default", {"metadata": {"generateName": "task-"}, "spec": spec}).metadata.name
+    name = f"task-{uuid4().hex[:8]}"
+    try:
+        api.create_namespaced_pod("default", {"metadata": {"name": name}, "spec": spec})
+        return wait_for_output(api, name, image, attempts)
+    except (client.ApiException, HTTPError):
+        with suppress(client.ApiException):  # The pod may exist even if creating it seemed to fail.
+            api.delete_namespaced_pod(name, "default")
+        raise
+
+
+def wait_for_output(api: client.CoreV1Api, name: str, image: str, attempts: int) -> str:
     events = watch.Watch().stream(api.list_namespaced_pod, "default", field_selector=f"metadata.name={name}")
     for event in events:
         pod = event["object"]
         if pod.status.phase == "Succeeded":
             return str(api.read_namespaced_pod_log(name, "default"))
+        if pod.status.phase == "Failed" or pod.metadata.deletion_timestamp:
+            raise TaskError("the pod was evicted or deleted")
         for status in pod.status.container_statuses or ():
             if status.state.waiting and status.state.waiting.reason in ("ErrImagePull", "ImagePullBackOff"):
                 raise TaskError(f"cannot pull {image}")
