@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from collections import deque
 from collections.abc import Awaitable, Callable
+from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass, field
 from math import inf
 from typing import Any
@@ -80,6 +81,7 @@ class RequestLog:
         activity_count: Increases whenever `latest_activity` is set.
         in_progress: The number of such requests that have not been answered yet.
         last_heartbeat: When an external kubelet last wrote its Lease, on the monotonic real clock.
+        interceptor: Returns a context in which a request is served. Its response is sent after that context exits.
     """
 
     def __init__(self, table: ResourceTable, clock: Clock) -> None:
@@ -89,6 +91,7 @@ class RequestLog:
         self.activity_count = 0
         self.in_progress = 0
         self.last_heartbeat = -inf
+        self.interceptor: Callable[[ClientRequest], AbstractAsyncContextManager[None]] | None = None
         self._real_clock = RealClock()
         self._table = table
         self._clock = clock
@@ -137,14 +140,15 @@ class RequestLog:
         if is_activity:
             self._note_activity(entry.request)
         self.in_progress += is_awaited
-        try:
-            response = await handler(request)
-        finally:
-            self.in_progress -= is_awaited
-            if is_awaited:
-                self._note_activity(entry.request)
-        await self._record_body(entry, request, info)
-        self._record_response(entry.request, response)
+        async with nullcontext() if self.interceptor is None else self.interceptor(entry.request):
+            try:
+                response = await handler(request)
+            finally:
+                self.in_progress -= is_awaited
+                if is_awaited:
+                    self._note_activity(entry.request)
+            await self._record_body(entry, request, info)
+            self._record_response(entry.request, response)
         return response
 
     def _note_activity(self, request: ClientRequest) -> None:

@@ -1,15 +1,22 @@
-"""Build a test cluster's `ServeOptions` from pytest settings and markers."""
+"""Declare the plugin's options, and build a test cluster's `ServeOptions` from pytest settings and markers."""
 
 from __future__ import annotations
 
+import argparse
 from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
+import pytest
+
+from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.options import SERVE_OPTIONS, OptionError, ServeOptions, format_invalid_value
 from kube32_sim.options.declaration import check_option_names
 from kube32_sim.options.values import Group
 
+FIXTURE = "kube32"
+ACCEPT_MARKER = "kube32_accept"
+RUN_PLUGIN = "kube32-run"  # registered only in the process of an exploration's run
 RESERVED_OPTIONS = {
     "kubeconfig": "the fixture writes its own file; read the path from its kubeconfig attribute",
     "host": "the fixture listens on 127.0.0.1",
@@ -54,3 +61,46 @@ def _parse_setting(name: str, text: str) -> Any:
         return SETTINGS[name].type.parse(text)
     except ValueError as error:
         raise OptionError(format_invalid_value(f"kube32_{name}", text, str(error))) from None
+
+
+def add_exploration_options(parser: pytest.Parser) -> None:
+    group = parser.getgroup("kube32-sim", "fault exploration (kube32-sim)")
+    group.addoption(
+        "--kube32-explore",
+        action="store_true",
+        help="Rerun each test that uses the kube32 fixture once for each fault, and report hangs, abandoned work, "
+        "leaks, duplicates and wrong results. With -v, list the verdict of each fault.",
+    )
+    group.addoption("--kube32-fault", metavar="ID", help="Repeat the run with one fault. Works with -s and --pdb.")
+    group.addoption(
+        "--kube32-explore-jobs",
+        type=_parse_count,
+        metavar="N",
+        help="Number of runs at a time. Use 1 if the tests share a database or port. Default: 8 for each CPU.",
+    )
+    group.addoption(
+        "--kube32-explore-max-runs",
+        type=_parse_count,
+        metavar="N",
+        help="Try only the N most promising faults of each test. Default: all.",
+    )
+    group.addoption(
+        "--kube32-explore-timeout",
+        type=_parse_timeout,
+        metavar="DURATION",
+        help="Time after which a run counts as hung, such as 90s, or 0 for no limit. "
+        "Default: 15s more than twice the time without faults.",
+    )
+
+
+def _parse_count(text: str) -> int:
+    if not text.isdecimal() or int(text) < 1:
+        raise argparse.ArgumentTypeError(f"must be a positive integer, not {text!r}")
+    return int(text)
+
+
+def _parse_timeout(text: str) -> float:
+    try:
+        return parse_duration(text)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(str(error)) from None

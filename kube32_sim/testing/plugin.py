@@ -24,12 +24,19 @@ import pytest
 from kube32_sim.options import OptionError
 from kube32_sim.testing import ApiWarning
 from kube32_sim.testing.clients import use_kubeconfig
-from kube32_sim.testing.options import SETTINGS, build_options
+from kube32_sim.testing.options import (
+    ACCEPT_MARKER,
+    FIXTURE,
+    RUN_PLUGIN,
+    SETTINGS,
+    add_exploration_options,
+    build_options,
+)
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.sync import BlockingCluster
 
-NAME = "kube32"
+NAME = FIXTURE
 
 
 @dataclass(slots=True)
@@ -68,12 +75,19 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
 def pytest_addoption(parser: pytest.Parser) -> None:
     for name, option in SETTINGS.items():
         parser.addini(f"{NAME}_{name}", f"kube32-sim: {option.help}", default="")
+    add_exploration_options(parser)
 
 
 def pytest_configure(config: pytest.Config) -> None:
     text = "kube32(**options): configure the kube32 fixture's cluster with fields of kube32_sim.ServeOptions"
     config.addinivalue_line("markers", text)
+    text = f"{ACCEPT_MARKER}(*patterns, reason=''): accept the findings of --kube32-explore whose fault IDs match"
+    config.addinivalue_line("markers", text)
     config.stash[_CLUSTERS] = []
+    if config.option.kube32_explore or config.option.kube32_fault is not None:
+        from kube32_sim.testing.exploration.explorer import Explorer  # This imports the simulator.
+
+        config.pluginmanager.register(Explorer(config), "kube32-explorer")
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
@@ -150,8 +164,10 @@ def _start_cluster(
     from kube32_sim.cluster.cluster import Cluster
 
     settings = {name: str(request.config.getini(f"{NAME}_{name}")) for name in SETTINGS}
+    run = request.config.pluginmanager.get_plugin(RUN_PLUGIN) if request.fixturename == NAME else None
     try:
-        cluster = Cluster(build_options(settings, markers, kubeconfig)).__enter__()
+        options = build_options(settings, markers, kubeconfig)
+        cluster: BlockingCluster = Cluster(options).__enter__() if run is None else run.start_cluster(options)
     except OptionError as error:
         reason = str(error)
     else:

@@ -33,7 +33,8 @@ def _build_blocking_method(
     def method(self: BlockingCluster, *args: P.args, **kwargs: P.kwargs) -> T:
         __tracebackhide__ = True
         try:
-            return self.run(operation(self.operations, *args, **kwargs))
+            bound: Callable[P, Coroutine[Any, Any, T]] = getattr(self.operations, operation.__name__)
+            return self.run(bound(*args, **kwargs))
         except EXPECTED_ERRORS as error:
             raise error.with_traceback(None) from None
 
@@ -47,7 +48,8 @@ def _build_async_method(
     async def method(self: AsyncCluster, *args: P.args, **kwargs: P.kwargs) -> T:
         __tracebackhide__ = True
         try:
-            return await self.run(operation(self.operations, *args, **kwargs))
+            bound: Callable[P, Coroutine[Any, Any, T]] = getattr(self.operations, operation.__name__)
+            return await self.run(bound(*args, **kwargs))
         except EXPECTED_ERRORS as error:
             raise error.with_traceback(None) from None
 
@@ -134,10 +136,12 @@ class BlockingCluster:
         cluster: The underlying `Cluster`. Pass its coroutines to `run`.
     """
 
+    _operations_class = ClusterOperations
+
     def __init__(self, cluster: RunningCluster) -> None:
         """Start the cluster. Errors from `Cluster.start` propagate and leave nothing running."""
         self.cluster = cluster
-        self.operations = ClusterOperations(cluster)
+        self.operations = self._operations_class(cluster)
         self._temp_dir: str | None = None
         self._closed = False
         self._loop = acquire_loop()

@@ -1,0 +1,109 @@
+"""Decide when to inject a run's fault. The faults themselves are those that any test can use."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery import group_resources
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.client import PODS
+from kube32_sim.cluster.sync import ClientRequest
+from kube32_sim.features.faults.inject import FaultError, inject_node_fault, inject_pod_fault
+from kube32_sim.features.faults.named import build_rule
+from kube32_sim.storage.objects import StoredObject
+from kube32_sim.testing.exploration.faults import DESCRIPTIONS
+from kube32_sim.testing.exploration.outcome import ACTIVE, Fault, ObjectRecord
+from kube32_sim.testing.exploration.recorder import Recorder
+
+
+class Injector:
+    """Injects one fault when its target appears."""
+
+    def __init__(self, fault: Fault, recorder: Recorder) -> None:
+        self._fault = fault
+        self._recorder = recorder
+        self._cluster = recorder.cluster
+        self._pod_uid = ""  # of the target, once it is in the fault's phase
+        self._is_due = False
+        self._lost_node = ""
+        self._may_return_node = False
+
+    @property
+    def awaits_eviction(self) -> bool:
+        """Whether the pod's node is lost, and the pod has not been evicted from it yet."""
+        return bool(self._lost_node) and self._recorder.records[self._pod_uid].state in ACTIVE
+
+    def _record_injection(self) -> None:
+        self._recorder.outcome.fault_step = self._recorder.add_to_timeline(f"FAULT: {DESCRIPTIONS[self._fault.name]}")
+
+    def on_request(self, target: str, request: ClientRequest) -> None:
+        if request.verb in ("delete", "deletecollection") and self._lost_node:
+            self._may_return_node = True
+        if target != self._fault.target or self._fault.name == "killed":
+            return
+        # The request reaches the rule before any other can, so the rule needs no further conditions.
+        resource = "/".join(filter(None, (request.resource, request.subresource)))
+        rule = build_rule(request.verb, resource, self._fault.name)
+        rule["match"]["groups"] = [request.group]
+        try:
+            self._cluster.faults.add_rule(rule)
+        except ApiError:  # The API does not serve this request.
+            return
+        self._record_injection()
+
+    async def on_response(self, target: str, request: ClientRequest) -> None:
+        pass
+
+    def on_pod(self, record: ObjectRecord, stored: StoredObject) -> None:
+        if self._lost_node and not self.awaits_eviction and len(record.history) == 1:
+            self._may_return_node = True
+        if f"{record.target}-{record.state.lower()}" == self._fault.target and not self._pod_uid:
+            self._pod_uid = stored.uid
+            clock = self._cluster.clock
+            clock.call_at(clock.now() + self._fault.delay, self._start_pod_fault)
+
+    async def on_tick(self, is_client_waiting: bool) -> None:
+        """Inject a pod fault once the client has dealt with the pod's phase, or bring a lost node back."""
+        if self._pod_uid and is_client_waiting and self._recorder.has_read_latest_state:
+            self._start_pod_fault()
+        # Pods on a lost node never finish terminating, and the cluster may have no other node. Neither is the fault of
+        # a client that has dealt with the loss, by deleting something or by getting the pod replaced.
+        if self._lost_node and self._may_return_node and not self.awaits_eviction:
+            node = self._lost_node
+            self._lost_node = ""
+            self._recorder.add_to_timeline(f"  node {node} returns")
+            await inject_node_fault(self._cluster.client, [node], None)
+
+    def _start_pod_fault(self) -> None:
+        if not self._is_due:
+            self._is_due = True
+            self._cluster.clock.spawn(self._inject_pod_fault(), "exploration fault")
+
+    async def _inject_pod_fault(self) -> None:
+        record = self._recorder.records[self._pod_uid]
+        pod = self._cluster.store.get_by_uid(self._pod_uid)
+        if pod is None or not self._fault.target.endswith(record.state.lower()):
+            return
+        node = get_nested(pod.get_object(), "spec.nodeName")
+        if self._fault.name == "node-lost" and not node:
+            return
+        victims = self._list_pods_on(node) if self._fault.name == "node-lost" else [record]
+        client = self._cluster.client
+        self._record_injection()
+        try:
+            if self._fault.name == "deleted":
+                await client.delete(PODS, pod.namespace, pod.name)
+            elif self._fault.name == "evicted":
+                await inject_pod_fault(client, pod.namespace, pod.name, "evict")
+            else:
+                await inject_node_fault(client, [node], "stopped")
+                self._lost_node = node
+        except (ApiError, FaultError):  # The fault does not apply to the pod as it is now.
+            self._recorder.outcome.fault_step = None
+            return
+        for victim in victims:
+            victim.is_victim = True
+
+    def _list_pods_on(self, node: str) -> list[ObjectRecord]:
+        pods = self._cluster.store.list_by_field(group_resources.PODS, "spec.nodeName", node)
+        records = (self._recorder.records.get(pod.uid) for pod in pods)
+        return [record for record in records if record is not None and record.state in ACTIVE]

@@ -1,0 +1,92 @@
+"""Move the cluster's clock during a run, so that neither the machine's load nor long waits affect it."""
+
+from __future__ import annotations
+
+import os
+import threading
+from collections.abc import Callable
+from contextlib import suppress
+
+from kube32_sim.apimachinery.util.clock import RealClock, VirtualClock
+from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
+from kube32_sim.testing.exploration.injector import Injector
+from kube32_sim.testing.exploration.processes import ProcessTree, Stopwatch
+from kube32_sim.testing.exploration.recorder import Recorder
+
+TICK = 0.025  # real seconds
+SLOW_TICK = 0.1  # once nothing has happened for a second
+MAX_SPEEDUP = 100.0  # A client that waits for its own timer must not find that hours have passed.
+MAX_EVICTION_DELAY = 600.0  # seconds from the loss of a node until its pods are evicted
+
+
+async def pause(seconds: float = TICK) -> None:
+    """Wait in real time. Unlike `RealClock.step`, wait for as long as requested."""
+    await RealClock().sleep(seconds)
+
+
+class Pacer:
+    """Replaces the ticking of a clock. Time stands still while clients wait for a CPU, and is skipped while they idle.
+
+    Each skip ends at the next change of an object, so that clients get to see every state.
+
+    Attributes:
+        holds: While this is positive, no time is skipped.
+    """
+
+    def __init__(self, recorder: Recorder, injector: Injector | None, skip_after: float) -> None:
+        """Create a pacer, in the cluster's thread, that skips no time in the first `skip_after` seconds."""
+        self.holds = 0
+        self._recorder = recorder
+        self._injector = injector
+        self._skip_after = skip_after
+        self._clock = recorder.cluster.clock
+        self._tree = ProcessTree(os.getpid())
+        self._stopwatch = Stopwatch(self._tree, ignored_threads=frozenset([threading.get_native_id()]))
+        self._quiet_since = 0.0
+
+    @property
+    def elapsed(self) -> float:
+        """The seconds since the cluster started, without the time that clients spent waiting for a CPU."""
+        return self._stopwatch.elapsed
+
+    def has_child_process(self) -> bool:
+        return len(self._tree.list_members()) > 1
+
+    async def wait_until(self, condition: Callable[[], bool], seconds: float) -> None:
+        """Wait until a condition holds, or `elapsed` has grown by `seconds`."""
+        until = self.elapsed + seconds
+        while self.elapsed < until and not condition():
+            await pause()
+
+    async def run(self) -> None:
+        await self._clock.stop()
+        recorder = self._recorder
+        was_computing = True
+        while True:
+            activity = recorder.activity
+            await pause(SLOW_TICK if self.elapsed - self._quiet_since > 1 else TICK)
+            seconds = self._stopwatch.sample()
+            is_idle = not (was_computing or self._stopwatch.is_computing or recorder.open_requests)
+            was_computing = self._stopwatch.is_computing
+            is_quiet = recorder.activity == activity
+            if not is_quiet:
+                self._quiet_since = self.elapsed
+            if self._injector is not None:
+                await self._injector.on_tick(is_quiet and (is_idle or recorder.is_polling))
+            is_waiting = recorder.is_polling or (is_idle and recorder.open_streams > 0)
+            if isinstance(self._clock, VirtualClock):
+                with suppress(BackgroundTaskError):  # The fixture reports it.
+                    await self._move_clock(seconds, is_waiting and recorder.activity == activity)
+
+    async def _move_clock(self, seconds: float, is_client_waiting: bool) -> None:
+        if not is_client_waiting or self.holds or self.elapsed < self._skip_after:
+            if self._clock.speed:
+                await self._clock.advance(seconds * self._clock.speed)
+            return
+        if self._injector is not None and self._injector.awaits_eviction:
+            until = self._clock.now() + MAX_EVICTION_DELAY
+        else:
+            until = self._clock.now() + seconds * max(MAX_SPEEDUP, self._clock.speed)
+        activity = self._recorder.activity
+        while self._recorder.activity == activity and await self._clock.step(until, skip_idle=True):
+            pass

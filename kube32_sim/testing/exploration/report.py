@@ -1,0 +1,78 @@
+"""Format findings and summaries."""
+
+from __future__ import annotations
+
+import shlex
+import textwrap
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from itertools import groupby
+
+from kube32_sim.apimachinery.util.terminal import pluralize
+from kube32_sim.testing.exploration.faults import DESCRIPTIONS
+from kube32_sim.testing.exploration.outcome import Outcome, TimelineEntry
+from kube32_sim.testing.exploration.verdicts import Judgment, Verdict
+
+LINES_BEFORE_FAULT = 4
+LINES_AFTER_FAULT = 10
+WIDTH = 116
+
+
+def format_heading(finding: Judgment) -> str:
+    return f"{finding.verdict}: {finding.fault.id} ({DESCRIPTIONS[finding.fault.name]})"
+
+
+def format_finding(group: Sequence[Judgment], test: str, limit: float) -> str:
+    """Describe the first finding of a group, and name the others. `test` is the argument that selects the test."""
+    finding = group[0]
+    lines = [format_heading(finding)]
+    lines += _indent(finding.evidence.splitlines())
+    lines += _indent(format_ending(finding.outcome, limit).splitlines())
+    lines += _indent(["timeline:", *_indent(format_timeline(finding.outcome))])
+    lines += _indent([f"repeat: pytest {shlex.quote(test)} --kube32-fault {finding.fault.id}"])
+    for verdict, others in groupby(group[1:], key=lambda other: other.verdict):
+        text = f"same cause ({verdict}): {', '.join(other.fault.id for other in others)}"
+        lines += _indent(textwrap.wrap(text, WIDTH, subsequent_indent="  ", break_on_hyphens=False))
+    return "\n".join(lines)
+
+
+def format_ending(outcome: Outcome, limit: float) -> str:
+    failure = outcome.failure
+    if failure is None:
+        return "the test passed"
+    where = f" at {failure.where}" if failure.where else ""
+    if failure.kind == "hang":
+        return f"the test was still running{where} after {limit:.0f}s (--kube32-explore-timeout)"
+    return f"the test failed{where}: {failure.text}"
+
+
+def format_timeline(outcome: Outcome) -> list[str]:
+    """Return the entries around the fault, with repeated ones merged."""
+    step = outcome.fault_step or 0
+    before = _merge_repeats(outcome.timeline[:step])
+    after = _merge_repeats(outcome.timeline[step:])
+    omitted = len(after) - LINES_AFTER_FAULT
+    if omitted > 1:
+        half = LINES_AFTER_FAULT // 2
+        after[half:-half] = [f"{'':>8}  ({omitted} more)"]
+    return before[-LINES_BEFORE_FAULT:] + after
+
+
+def _merge_repeats(entries: Sequence[TimelineEntry]) -> list[str]:
+    lines = []
+    for text, group in groupby(entries, key=lambda entry: entry.text):
+        first, *repeats = group
+        lines.append(f"{first.time:7.1f}s  {text}" + (f" (x{len(repeats) + 1})" if repeats else ""))
+    return lines
+
+
+def _indent(lines: Iterable[str]) -> list[str]:
+    return [f"  {line}" for line in lines]
+
+
+def format_counts(labels: Iterable[str]) -> str:
+    """Format the verdicts of runs, as in `12 faults: 9 survived, 3 gave up`."""
+    counts = Counter(labels)
+    order = [verdict.lower() for verdict in Verdict]
+    ranked = sorted(counts, key=lambda label: order.index(label) if label in order else len(order))
+    return f"{pluralize(counts.total(), 'fault')}: " + ", ".join(f"{counts[label]} {label}" for label in ranked)

@@ -1,0 +1,309 @@
+"""Test how `--kube32-explore` and `--kube32-fault` run tests, end them, and report to pytest."""
+
+from __future__ import annotations
+
+import signal
+import subprocess
+import sys
+import textwrap
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+
+from tests.support.plugin import DISABLED_PLUGINS, Suite
+from tests.support.waiting import until
+
+pytest_plugins = ["pytester"]
+
+PRELUDE = """
+import asyncio, http.client, os, pathlib, re, signal, socket, subprocess, threading, time
+import pytest
+
+def send(kube32, method="GET", path="", body=None):
+    connection = http.client.HTTPConnection("127.0.0.1", kube32.port)
+    connection.request(method, "/api/v1/namespaces/default/secrets" + path, body, {"Content-Type": "application/json"})
+    return connection.getresponse().status
+"""
+IGNORES_ERRORS = """
+def test_ignores_errors(kube32):
+    is_fine = send(kube32) == 200
+    assert is_fine
+"""
+FIRST_FAULT = ("--kube32-explore", "--kube32-explore-max-runs=1")
+
+
+def write_tests(suite: Suite, *sources: str) -> None:
+    suite.write(test_it=PRELUDE + "".join(map(textwrap.dedent, sources)))
+
+
+def is_running(pid: str) -> bool:
+    state = subprocess.run(["ps", "-o", "stat=", "-p", pid], capture_output=True, text=True, check=False).stdout
+    return bool(state.strip()) and not state.strip().startswith("Z")
+
+
+def test_findings_are_grouped_into_an_ordinary_failure(suite: Suite) -> None:
+    write_tests(suite, IGNORES_ERRORS, "def test_plain(): ...")
+    result = suite.run("--kube32-explore", "--junitxml=report.xml")
+
+    result.assert_outcomes(failed=1, passed=1)
+    result.stdout.fnmatch_lines(
+        [
+            "Wrong result: list-secrets-1:500 (the request gets a 500)",
+            "* FAULT: the request gets a 500",
+            "* list secrets in default: 500",
+            "  repeat: pytest test_it.py::test_ignores_errors --kube32-fault list-secrets-1:500",
+            "  same cause (Wrong result): list-secrets-1:429",
+            "test_it.py::test_ignores_errors: 3 faults: 2 wrong result, 1 gave up",
+        ]
+    )
+    (failure,) = ElementTree.parse(suite.home / "report.xml").iter("failure")
+    assert "--kube32-fault list-secrets-1:500" in str(failure.text)
+
+
+@pytest.mark.slow
+def test_xdist_workers_report_findings_and_summaries(suite: Suite) -> None:
+    write_tests(suite, IGNORES_ERRORS)
+    result = suite.run(*FIRST_FAULT, "-n", "1")
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(
+        [
+            "Wrong result: list-secrets-1:500 *",
+            "*::test_ignores_errors: 1 fault: 1 wrong result",
+            "  2 faults left out by --kube32-explore-max-runs: list-secrets-1:reset, list-secrets-1:429",
+        ]
+    )
+
+
+@pytest.mark.slow
+def test_tests_that_cannot_be_explored_are_reported_as_such(suite: Suite) -> None:
+    write_tests(
+        suite,
+        """
+        def test_fails(kube32):
+            assert send(kube32) == 123
+
+        def test_varies(kube32):
+            send(kube32)
+            pathlib.Path("ran").touch(exist_ok=False)
+
+        def test_sends_nothing(kube32): ...
+
+        def test_skips(kube32):
+            pytest.skip()
+        """,
+    )
+    result = suite.run("--kube32-explore")
+    result.assert_outcomes(failed=1, passed=2, skipped=1)
+    result.stdout.fnmatch_lines(
+        [
+            "E * assert 200 == 123",
+            "*test_fails: not explored: it does not pass without faults",
+            "*test_varies: not explored: it varies without faults: another run failed with FileExistsError*",
+            "*test_sends_nothing: no faults apply*",
+        ]
+    )
+
+
+@pytest.mark.slow
+def test_failures_that_are_due_to_the_test_are_not_findings(suite: Suite) -> None:
+    write_tests(
+        suite,
+        """
+        def send_patiently(kube32, *request):
+            while True:
+                try:
+                    if send(kube32, *request) < 429:
+                        return
+                except OSError:
+                    pass
+                time.sleep(0.5)
+
+        CREATE = ("POST", "", '{"metadata": {"name": "a"}}')
+
+        def create_or_raise(kube32):
+            if send(kube32, *CREATE) != 201:
+                raise RuntimeError
+
+        def test_counts_requests(kube32):
+            send_patiently(kube32)
+            assert len(kube32.requests()) == 1
+
+        def test_cleans_up_by_itself(kube32):
+            create_or_raise(kube32)
+            kube32.delete("secret/a")
+
+        def test_timeout_is_too_short_for_a_retry(kube32):
+            threading.Thread(target=send_patiently, args=(kube32, *CREATE)).start()
+            while not kube32.requests():
+                time.sleep(0.01)
+            kube32.wait_for("secret/a", "create", timeout="100ms")
+
+        @pytest.mark.kube32_accept("list-*", reason="known")
+        """,
+        IGNORES_ERRORS.lstrip(),
+    )
+    result = suite.run("--kube32-explore", "--kube32-explore-max-runs=2", "-v")
+    result.assert_outcomes(passed=4)
+    result.stdout.fnmatch_lines(
+        [
+            "*test_counts_requests: 2 faults: 2 gave up",
+            "*test_cleans_up_by_itself: 2 faults: 2 gave up",
+            "*too_short_for_a_retry: 2 faults: 2 survived",
+            "  list-secrets-1:500 accepted (wrong result)",
+        ]
+    )
+
+
+@pytest.mark.slow
+def test_test_that_relies_on_real_time_is_still_explored(suite: Suite) -> None:
+    write_tests(
+        suite,
+        """
+        def test_clock_keeps_pace(kube32):
+            start = kube32.now
+            for _ in range(2):
+                send(kube32)
+            time.sleep(0.5)
+            assert (kube32.now - start).total_seconds() < 15
+        """,
+    )
+    result = suite.run(*FIRST_FAULT)
+    result.assert_outcomes(passed=1)
+    result.stdout.fnmatch_lines(["*: 1 fault: 1 survived"])
+
+
+@pytest.mark.slow
+def test_runs_can_take_turns_with_a_shared_port(suite: Suite) -> None:
+    write_tests(
+        suite,
+        """
+        @pytest.fixture(scope="session")
+        def database():
+            with socket.socket(socket.AF_UNIX) as server:
+                server.bind("database")
+                yield
+            os.remove("database")
+
+        def test_before(database): ...
+
+        def test_explored(database, kube32):
+            send(kube32)
+
+        def test_after(database): ...
+        """,
+    )
+    result = suite.run("--kube32-explore", "--kube32-explore-jobs=1")
+    result.assert_outcomes(passed=3)
+    result.stdout.fnmatch_lines(["*test_explored: 3 faults: 2 survived, 1 gave up"])
+
+
+HANGS = """
+def start_daemon():
+    script = "sleep 600 >/dev/null 2>&1 & echo $! $PPID >> pids"
+    subprocess.run(["sh", "-c", script], start_new_session=True, check=True)
+
+def test_blocks_signals(kube32):
+    if send(kube32) != 200:
+        start_daemon()
+        signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+        threading.Event().wait()
+"""
+
+
+@pytest.mark.slow
+def test_hung_runs_end_and_leave_no_process(suite: Suite) -> None:
+    write_tests(
+        suite,
+        HANGS,
+        """
+        async def ignore_cancellation():
+            while True:
+                try:
+                    await asyncio.Event().wait()
+                except BaseException:
+                    pass
+
+        @pytest.mark.asyncio
+        async def test_async(kube32):
+            if send(kube32) != 200:
+                await asyncio.create_task(ignore_cancellation())
+
+        def test_holds_the_gil(kube32):
+            if send(kube32) != 200:
+                start_daemon()
+                import ctypes
+                ctypes.PyDLL(None).sleep(600)
+        """,
+    )
+    result = suite.run(*FIRST_FAULT, "--kube32-explore-timeout=1500ms")
+    result.assert_outcomes(failed=3)
+    result.stdout.fnmatch_lines(["*still running at * in test_blocks_signals *", "*at * in ignore_cancellation *"])
+    assert result.stdout.str().count("1 fault: 1 hang") == 3
+    pids = (suite.home / "pids").read_text().split()
+    assert len(pids) == 8
+    until(lambda: not any(map(is_running, pids)), "the processes have ended")
+
+
+@contextmanager
+def hanging_exploration(suite: Suite) -> Iterator[subprocess.Popen[str]]:
+    """Yield pytest's process once a run hangs, and check afterwards that the run has ended."""
+    options = ("--kube32-explore", "--kube32-explore-timeout=0", "--kube32-explore-jobs=1")
+    command = [sys.executable, "-m", "pytest", *DISABLED_PLUGINS, *options]
+    pids = Path(suite.home, "pids")
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            until(lambda: pids.exists() and pids.read_text(), "a run hangs")
+            yield process
+        finally:
+            process.kill()
+    until(lambda: not any(map(is_running, pids.read_text().split())), "the run has ended")
+
+
+@pytest.mark.slow
+def test_interrupt_prints_the_findings_so_far(suite: Suite) -> None:
+    write_tests(
+        suite,
+        HANGS.partition("def test_")[0],
+        """
+        def test_both(kube32):
+            status = send(kube32)
+            if status == 429:
+                start_daemon()
+                time.sleep(600)
+            is_fine = status == 200
+            assert is_fine
+        """,
+    )
+    with hanging_exploration(suite) as process:
+        process.send_signal(signal.SIGINT)
+        output, _ = process.communicate()
+    assert process.returncode == pytest.ExitCode.INTERRUPTED
+    assert "Wrong result: list-secrets-1:500" in output
+    assert "3 faults: 1 wrong result, 1 gave up, 1 interrupted" in output
+
+
+@pytest.mark.slow
+def test_runs_end_when_pytest_is_killed(suite: Suite) -> None:
+    write_tests(suite, HANGS)
+    with hanging_exploration(suite) as process:
+        process.kill()
+
+
+@pytest.mark.slow
+def test_one_fault_can_be_repeated_in_a_debugger(suite: Suite, pytester: pytest.Pytester) -> None:
+    write_tests(suite, IGNORES_ERRORS)
+    options = ("--kube32-fault", "list-secrets-1:429", "--pdb")
+    result = pytester.run(sys.executable, "-m", "pytest", *DISABLED_PLUGINS, *options, stdin=b"p 'fine', is_fine\nc\n")
+    result.stdout.fnmatch_lines(["*('fine', False)", "Wrong result: list-secrets-1:429 *"])
+    assert result.ret == pytest.ExitCode.TESTS_FAILED
+
+
+@pytest.mark.slow
+def test_unknown_fault_lists_the_valid_ones(suite: Suite) -> None:
+    write_tests(suite, IGNORES_ERRORS)
+    result = suite.run("--kube32-fault", "get-pods-1:500")
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["Unknown fault ID 'get-pods-1:500'.*", "  list-secrets-1:429", "  list-secrets-1:500"])
