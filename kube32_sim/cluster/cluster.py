@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from datetime import timedelta
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar, Unpack, cast
 
 from kube32_sim.apimachinery.group_resources import CLUSTER_ROLES
@@ -42,13 +43,14 @@ from kube32_sim.cluster.store_factory import to_startup_error
 from kube32_sim.cluster.wiring import (
     Stoppable,
 )
-from kube32_sim.options import OptionKeywords, ServeOptions
+from kube32_sim.options import OptionError, OptionKeywords, ServeOptions
 from kube32_sim.storage.interface import StoreUnavailableError
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.sync import BlockingCluster
     from kube32_sim.features.fork.fork import Fork, ForkState
     from kube32_sim.features.request_log import RequestLog
+    from kube32_sim.kubelet.runtime.local.rules import LocalRule
 
 log = logging.getLogger(__name__)
 
@@ -105,8 +107,9 @@ class Cluster:
             raise
 
     async def _start(self) -> None:
-        # Read the file first, so that an invalid one leaves the store unchanged.
+        # Read the files first, so that an invalid one leaves the store unchanged.
         behaviors = read_behavior_file(self.options.container_behaviors)
+        local_rules = _read_local_rules(self.options.local_programs)
         deps = await self._open_dependencies()
         self._stop_stack += deps.closers
         if self.options.profile is None:  # An existing store remembers its profile.
@@ -122,6 +125,8 @@ class Cluster:
 
         # The default objects contain the server's port, which is not known until the server listens.
         server = await self._start_server()
+        if local_rules:
+            self.add_local_rules(local_rules)
         await self._bootstrap()
         await apply_behaviors(self.client, behaviors)
         await self._start_background_work()
@@ -327,6 +332,26 @@ class Cluster:
             yield fork
             fork.clock.crashes.raise_if_crashed()
 
+    def add_local_rules(self, rules: Sequence[LocalRule]) -> None:
+        """Run matching containers on the host from now on. This implements `run_locally` and `local_programs`.
+
+        Raises:
+            OptionError: The cluster requires no authentication, or is a fork.
+        """
+        from kube32_sim.kubelet.runtime.local.manager import LocalPrograms  # Most clusters have no rules.
+
+        if not self.options.requires_authentication:
+            raise OptionError(
+                "local programs require authentication, or any user of this machine could run programs as you; start "
+                "the cluster with tls_self_signed=True (--tls-self-signed), as in "
+                "@pytest.mark.kube32(tls_self_signed=True)"
+            )
+        # Even read access could reveal a token with which to create a pod.
+        self._components.handler.anonymous_denial = "a cluster with local programs serves no anonymous requests"
+        if self.runtime.local_programs is None:
+            self.runtime.local_programs = LocalPrograms(self.clock, self.store, self.access.server, self.access.ca)
+        self.runtime.local_programs.add_rules(rules)
+
     async def stop(self) -> None:
         """Stop all components in reverse start order."""
         while self._stop_stack:
@@ -422,12 +447,23 @@ class Cluster:
             self._blocking.close()
 
 
+def _read_local_rules(path: Path | None) -> list[LocalRule]:
+    if path is None:
+        return []
+    from kube32_sim.kubelet.runtime.local.rules import read_rule_file  # Most clusters have no rules.
+
+    return read_rule_file(path)
+
+
 class _ForkedCluster(Cluster):
     """The cluster of a fork. It overrides the phases of startup whose results it inherits from its parent."""
 
     def __init__(self, options: ServeOptions, state: ForkState) -> None:
         super().__init__(options)
         self._state = state
+
+    def add_local_rules(self, rules: Sequence[LocalRule]) -> None:
+        raise OptionError("a fork cannot run local programs; use the cluster that it was forked from")
 
     async def _open_dependencies(self) -> ClusterDependencies:
         return build_fork_dependencies(self._state)

@@ -96,7 +96,12 @@ async def build_components(
     Raises:
         OptionError: The file of `--faults` is invalid.
     """
-    backend = await _build_backend(options, profile, deps)
+
+    def runs_locally(pod: JsonObject, container: JsonObject) -> bool:
+        # The runtime writes to the registry's logs, so it is created after this hook.
+        return runtime.find_local_rule(pod, container, "container") is not None
+
+    backend = await _build_backend(options, profile, deps, runs_locally)
     registry = backend.registry
     faults = load_faults(options, registry)
     runtime = _build_runtime(options, profile, deps, registry)
@@ -142,7 +147,12 @@ async def build_components(
     )
 
 
-async def _build_backend(options: ServeOptions, profile: Profile, deps: ClusterDependencies) -> ApiBackend:
+async def _build_backend(
+    options: ServeOptions,
+    profile: Profile,
+    deps: ClusterDependencies,
+    runs_locally: Callable[[JsonObject, JsonObject], bool],
+) -> ApiBackend:
     store = deps.store
     if not profile.api.kube32_group:
         remove_kube32_types(deps.table)
@@ -172,6 +182,7 @@ async def _build_backend(options: ServeOptions, profile: Profile, deps: ClusterD
         broadcasters={broadcaster, http_broadcaster},
         pod_binding=pod_binding,
         has_scheduler=scheduler is not None,
+        runs_locally=runs_locally,
     )
     client = LocalClient(registry, broadcaster)
     recorder = create_recorder(client, deps.clock)

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 
 from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.group_resources import VALIDATING_POLICIES
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apis.sim.container_behaviors import ContainerBehavior
 from kube32_sim.apiserver.admission.request import AdmissionRequest
 from kube32_sim.apiserver.admission.webhook.client import WebhookClient
 from kube32_sim.apiserver.admission.webhook.dispatcher import StoreWebhookDispatcher
@@ -51,6 +54,7 @@ def build_registry(
     has_scheduler: bool,
     extra_hooks: Sequence[KindHook] = (),
     instead_of_webhooks: Callable[[str, AdmissionRequest], None] | None = None,
+    runs_locally: Callable[[JsonObject, JsonObject], bool] = lambda pod, container: False,
 ) -> Registry:
     """Build a registry. The caller must stop its `dynamic_admission` on shutdown.
 
@@ -59,6 +63,7 @@ def build_registry(
         pod_binding: None unless the scheduler binds pods when they are created.
         extra_hooks: Additional steps for writes.
         instead_of_webhooks: If set, no webhook is ever called. It receives the name of each matching admission webhook.
+        runs_locally: Tells whether a pod's container would run as a local program.
     """
     for name in sorted(profile.admission_plugins.intersection(UNSIMULATED_PLUGINS)):
         log.warning("--enable-admission-plugins enables %s, which is not simulated and has no effect", name)
@@ -72,12 +77,17 @@ def build_registry(
     )
     is_bare_api_server = not (api.lenient or profile.has_controllers or options.boards)
     hooks = _build_board_hooks(profile, deps, has_scheduler=has_scheduler)
+    config = build_admission_config(options)
+
+    def may_exit_by_itself(pod: JsonObject, container: JsonObject, behavior: ContainerBehavior | None) -> bool:
+        return runs_locally(pod, container) or config.may_exit_by_itself(pod, container, behavior)
+
     registry = Registry(
         table=deps.table,
         store=store,
         clock=clock,
         ids=ids,
-        config=build_admission_config(options),
+        config=replace(config, may_exit_by_itself=may_exit_by_itself),
         authorizer=authorizer,
         signing_key=deps.credentials.key,
         dynamic_admission=dynamic_admission,

@@ -246,6 +246,13 @@ class ServeOptions(OptionSet):
         default="assume",
         section=Section.SIMULATION,
     ).field()
+    local_programs: Path | None = Option(
+        File(),
+        help="Run the containers that match the rules in this file as processes on the host. Whoever may create such "
+        "a pod can run anything as you. Requires authentication, such as --tls-self-signed.",
+        section=Section.SIMULATION,
+        inherited=False,
+    ).field()
     controllers: str = Option(
         Text("LIST"),
         help="Comma-separated list of controllers to run. `*` enables all, `NAME` enables one, `-NAME` disables "
@@ -558,6 +565,7 @@ class OptionKeywords(TypedDict, total=False):
     seed: int | None
     faults: PathLike | None
     container_behaviors: PathLike | None
+    local_programs: PathLike | None
     on_unsimulated: str
     controllers: str
     scheduler_profile: str | None
@@ -662,6 +670,11 @@ def _check_access_options(options: ServeOptions) -> None:
         raise OptionError("--tls-self-signed cannot be used with --tls-cert")
     if options.client_ca_file is not None and not options.tls:
         raise OptionError("--client-ca-file requires TLS; add --tls-self-signed, or --tls-cert and --tls-key")
+    if options.local_programs is not None and not options.requires_authentication:
+        raise OptionError(
+            "--local-programs requires authentication, or any user of this machine could run programs as you; "
+            "add --tls-self-signed"
+        )
     if not is_loopback(options.host) and not options.requires_authentication and not options.allow_anonymous:
         raise OptionError(
             f"--host {options.host} would give other machines administrator access without authentication; add "

@@ -20,7 +20,7 @@ from kube32_sim.cluster.sync.wait import (
 from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.request_log import ClientRequest
 from kube32_sim.kubelet.runtime import unsimulated
-from kube32_sim.kubelet.runtime.explain import list_skipped_commands
+from kube32_sim.kubelet.runtime.explain import list_local_output, list_skipped_commands, list_unused_rules
 
 MIN_POLLS = 3  # identical reads that show that a client is waiting for a change
 DUE_HORIZON = 1800.0  # seconds; later timers, such as the expiry of Events, are not what a client waits for
@@ -52,6 +52,7 @@ async def describe_cluster(cluster: RunningCluster, first_request: int, failure:
         lines.append(f"  hint: {FROZEN_CLOCK_HINT.format(activity=activity)}")
     lines += [f"  hint: {text}" for text in cluster.faults.describe_unused_rules()]
     lines += [f"  hint: {hint}" for hint in collect_hints(cluster.registry.store, unready, cluster.options.profile)]
+    lines += [f"  hint: {hint}" for hint in list_unused_rules(cluster.runtime) if hint not in failure]
     problems = format_pod_problems(cluster.registry, pods)
     lines += [_shorten(line, mentioned) for line in problems]
     lines += format_section(
@@ -62,6 +63,8 @@ async def describe_cluster(cluster: RunningCluster, first_request: int, failure:
         [text if count == 1 else f"{text} (x{count})" for text, count in rejections.items()],
         last=True,
     )
+    for container, output in list_local_output(cluster.runtime).items():
+        lines += format_section(f"log of the local program in pod/{container}", output, last=True)
     lines += describe_skipped_commands(pods, cluster.runtime, "\n".join([failure, *lines]))
     lines += format_section("ContainerBehaviors that match no existing container", _list_unmatched(cluster, pods))
     return lines

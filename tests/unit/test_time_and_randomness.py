@@ -45,6 +45,7 @@ ALLOWED = {
     # These modules interact with external programs, which run in real time.
     "kube32_sim/cluster/controller_manager.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/apiserver/filters/idle.py": {"asyncio.timeout"},
+    "kube32_sim/kubelet/runtime/local/program.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/cluster/quiet.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/features/request_log.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/cluster/sync/wait.py": {"kube32_sim.apimachinery.util.clock.RealClock"},

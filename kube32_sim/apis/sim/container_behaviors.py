@@ -94,17 +94,7 @@ class ContainerBehavior(NamedTuple):
 
     def matches(self, pod: JsonObject, container: JsonObject) -> bool:
         """Return whether the behavior selects a container of a pod."""
-        metadata = pod["metadata"]
-        if self.match.get("namespace") not in (None, "", metadata.get("namespace")):
-            return False
-        values = {
-            "image": container.get("image", ""),
-            "container": container["name"],
-            "command": " ".join((*(container.get("command") or ()), *(container.get("args") or ()))),
-        }
-        if not all(fnmatchcase(value, self.match.get(field) or "*") for field, value in values.items()):
-            return False
-        return parse_label_selector(self.match.get("labelSelector") or "").matches(metadata.get("labels") or {})
+        return matches_container(self.match, pod, container)
 
     def get_run(self, attempt: int) -> AttemptBehavior:
         """Return the entry of `runs` for an attempt, counted from 0. The last entry repeats."""
@@ -114,6 +104,21 @@ class ContainerBehavior(NamedTuple):
         """Return the first entry of `exec` that matches a command and its arguments, if any."""
         line = " ".join(command)
         return next((answer for answer in self.exec if fnmatchcase(line, answer.command)), None)
+
+
+def matches_container(match: Mapping[str, str], pod: JsonObject, container: JsonObject) -> bool:
+    """Return whether a valid `match` selects a container of a pod."""
+    metadata = pod["metadata"]
+    if match.get("namespace") not in (None, "", metadata.get("namespace")):
+        return False
+    values = {
+        "image": container.get("image", ""),
+        "container": container["name"],
+        "command": " ".join((*(container.get("command") or ()), *(container.get("args") or ()))),
+    }
+    if not all(fnmatchcase(value, match.get(field) or "*") for field, value in values.items()):
+        return False
+    return parse_label_selector(match.get("labelSelector") or "").matches(metadata.get("labels") or {})
 
 
 def parse_container_behavior(obj: JsonObject) -> ContainerBehavior:
@@ -191,7 +196,7 @@ class ContainerBehaviorStrategy(SpecStrategy):
 
 
 def validate_spec(spec: JsonObject) -> Iterator[FieldError]:
-    yield from _validate_match(spec.get("match") or {})
+    yield from validate_match(spec.get("match") or {}, "spec.match")
     pull_duration = (spec.get("imagePull") or {}).get("duration")
     yield from _validate_duration("spec.imagePull.duration", pull_duration, allow_forever=False)
     for index, run in enumerate(spec.get("runs") or ()):
@@ -205,14 +210,14 @@ def validate_spec(spec: JsonObject) -> Iterator[FieldError]:
         yield from _validate_exit_code(f"spec.exec[{index}].exitCode", (answer or {}).get("exitCode"))
 
 
-def _validate_match(match: JsonObject) -> Iterator[FieldError]:
+def validate_match(match: JsonObject, path: str) -> Iterator[FieldError]:
     if namespace := match.get("namespace"):
         for problem in validate_dns1123_label(namespace):
-            yield invalid_value("spec.match.namespace", namespace, problem)
+            yield invalid_value(f"{path}.namespace", namespace, problem)
     try:
         parse_label_selector(match.get("labelSelector") or "")
     except ApiError as error:
-        yield invalid_value("spec.match.labelSelector", match["labelSelector"], error.message)
+        yield invalid_value(f"{path}.labelSelector", match["labelSelector"], error.message)
 
 
 def _validate_duration(path: str, value: str | int | None, *, allow_forever: bool = True) -> Iterator[FieldError]:

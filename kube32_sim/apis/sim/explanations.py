@@ -54,7 +54,7 @@ def _build_container_schema() -> JsonObject:
         {
             "name": describe_string("Name of the container."),
             "source": describe_string(
-                "The first source that applies: Annotations, ContainerBehavior, Shell or Default."
+                "The first source that applies: Annotations, LocalProgram, ContainerBehavior, Shell or Default."
             ),
             "message": describe_string("All sources that apply, and the reason if the command is not run."),
         },

@@ -162,6 +162,7 @@ class ApiHandler:
         self._request_metrics = request_metrics or RequestMetrics()
         self._idle_waiter = IdleWaiter(registry.clock, limits.request_timeout)
         self.observer: RequestObserver | None = None
+        self.anonymous_denial = ""  # if set, why requests without credentials are forbidden, whatever RBAC grants
         self._max_body_bytes = limits.max_request_body_bytes
         self._filter = request_filter
         self._middleware = [*middleware, self.inflight.wrap, *inner_middleware]
@@ -229,6 +230,8 @@ class ApiHandler:
         user = self._authenticator.authenticate(request)
         if self._filter is not None:
             self._filter.check(request, info, user)
+        if self.anonymous_denial and user.is_anonymous and info.kind not in ("health", "version"):
+            raise errors.forbidden(attributes.group, attributes.resource, attributes.name, self.anonymous_denial)
         authorizer = self._registry.authorizer
         if impersonation.is_impersonation_requested(request.headers):
             user = impersonation.impersonate(user, request.headers, authorizer, attributes)

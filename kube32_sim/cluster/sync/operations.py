@@ -7,7 +7,7 @@ requests raise `ApiError`, and invalid arguments raise `ValueError`.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import timedelta
 from typing import Any, Unpack
 
@@ -52,6 +52,8 @@ from kube32_sim.features.faults.named import build_rule
 from kube32_sim.features.request_log import ClientRequest
 from kube32_sim.features.strict import surface
 from kube32_sim.kubelet.runtime.exec_functions import ExecFunction
+from kube32_sim.kubelet.runtime.explain import list_local_program_hints
+from kube32_sim.options.serve import PathLike
 
 Objects = list[JsonObject]
 ClientRequests = list[ClientRequest]
@@ -418,6 +420,40 @@ class ClusterOperations:
         name = name or choose_name(obj["metadata"]["name"] for obj in await self.list(CONTAINER_BEHAVIORS.plural))
         return await self._apply(build_behavior(name, fields), "")
 
+    async def run_locally(
+        self,
+        *,
+        image: str = "",
+        container: str = "",
+        namespace: str = "",
+        labels: str = "",
+        command: Sequence[PathLike] | None = None,
+        working_dir: PathLike | None = None,
+        env: Mapping[str, PathLike] | None = None,
+    ) -> None:
+        """Run matching containers as processes on the host, as in `run_locally(image="op:*", command=["./op"])`.
+
+        This affects containers that start later, and takes precedence over earlier rules. It is not a sandbox, so the
+        cluster must require authentication, as it does with `tls_self_signed=True`.
+
+        Args:
+            image, container: Glob patterns that select containers.
+            namespace, labels: The pod's namespace, and a label selector such as `app=etl`. At least one of these four
+                arguments is required.
+            command: Replaces the container's command, and is followed by its `args`.
+            working_dir: A directory on the host. Defaults to the current one.
+            env: Variables that are added to those of the container, and override them.
+
+        Raises:
+            ValueError: An argument is invalid, or the cluster requires no authentication.
+        """
+        from kube32_sim.kubelet.runtime.local.rules import parse_rule  # Most clusters have no rules.
+
+        match = {"image": image, "container": container, "namespace": namespace, "labelSelector": labels}
+        rule = parse_rule({"match": match, "command": command, "workingDir": working_dir, "env": env})
+        await self._wait_until_idle()
+        self.cluster.add_local_rules([rule])
+
     async def on_exec(self, function: ExecFunction) -> ExecFunction:
         """Answer `exec` requests with a function, and return that function, so that this works as a decorator.
 
@@ -477,14 +513,16 @@ class ClusterOperations:
 
         A ticking or virtual clock is advanced only as far as necessary. While an external client has an open watch, or
         an external kubelet is alive on a ticking clock, the clock runs at most 20 times faster than real time so that
-        the client can keep up.
+        the client can keep up. The same holds for a local program, but while one is starting, stopping or meant to
+        finish, the clock runs no faster than real time.
 
         Args:
             reference: An object such as `deployment/web`, or a type. For a type, all selected objects must meet the
                 condition, and at least one must exist unless the condition is `delete`.
             condition: `condition=Available`, `condition=Ready=False`, `jsonpath={.status.phase}=Running`, `delete`,
                 `create`, or a predicate that takes the object.
-            timeout: Duration on the cluster's clock. Defaults to 10m, or to 30s on the real clock.
+            timeout: Duration on the cluster's clock. Defaults to 10m, or to 30s on the real clock. The default also
+                ends after a local program has held the clock to real time for a minute.
             labels: A label selector, used if `reference` is a type.
 
         Raises:
@@ -506,7 +544,9 @@ class ClusterOperations:
         group_resource = find_type(self.cluster.registry.table, kind).group_resource
         seconds = to_seconds(timeout)
         if not await poll_real_time(lambda: self.cluster.watchers(group_resource), seconds):
-            raise TimeoutError(f"timed out after {seconds:g}s waiting for an external client to watch {kind}")
+            message = f"timed out after {seconds:g}s waiting for an external client to watch {kind}"
+            hints = [f"  hint: {hint}" for hint in list_local_program_hints(self.cluster.runtime)]
+            raise TimeoutError("\n".join([message, *hints]))
 
     async def assert_object(self, reference: str, expected: Any, namespace: str = DEFAULT_NAMESPACE) -> JsonObject:
         """Assert that an object matches a partial expectation (see `matching`), and return the object.

@@ -6,7 +6,8 @@ import json
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import timedelta
-from typing import Any, Protocol
+from math import inf
+from typing import TYPE_CHECKING, Any, Protocol
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_conditions
@@ -27,9 +28,12 @@ from kube32_sim.features.request_log import RequestLog
 from kube32_sim.features.why.diagnosis import PodDiagnoser
 from kube32_sim.kubelet.runtime import unsimulated
 from kube32_sim.kubelet.runtime.exec import ContainerExecutor
-from kube32_sim.kubelet.runtime.explain import list_skipped_commands
+from kube32_sim.kubelet.runtime.explain import list_local_program_hints, list_skipped_commands
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.options import ServeOptions
+
+if TYPE_CHECKING:
+    from kube32_sim.kubelet.runtime.local.rules import LocalRule
 
 
 class WaitCondition(Protocol):
@@ -240,6 +244,7 @@ VIRTUAL_TIMEOUT = 600.0  # default timeout in seconds on a virtual or ticking cl
 REAL_TIMEOUT = 30.0  # default timeout in seconds on the real clock
 MAX_SPEEDUP = 20.0  # virtual seconds per real second while external clients watch; they react in about 50 ms
 UNHURRIED_SECONDS = 5.0  # real time for which a ticking clock is left to run by itself before a wait times out
+LOCAL_TIMEOUT = 60.0  # default limit on the seconds for which local programs hold a wait to real time
 
 
 class RunningCluster(Protocol):
@@ -268,6 +273,8 @@ class RunningCluster(Protocol):
 
     async def advance(self, duration: str | float | timedelta) -> None: ...
 
+    def add_local_rules(self, rules: Sequence[LocalRule]) -> None: ...
+
     def watchers(self, group_resource: GroupResource | None = None) -> int: ...
 
 
@@ -293,14 +300,20 @@ async def poll_real_time(condition: Callable[[], object], seconds: float) -> boo
 
 
 class ClockDriver:
-    """Clock stepper that throttles virtual time while external clients are watching or external kubelets are alive."""
+    """Clock stepper that throttles virtual time for external clients that watch, external kubelets and local programs.
+
+    Attributes:
+        held_seconds: For how long local programs have held the clock to real time.
+    """
 
     def __init__(self, cluster: RunningCluster, *, skip_idle: bool = False) -> None:
         self._cluster = cluster
         self._skip_idle = skip_idle
         self._clock = cluster.clock
         self._real = RealClock()
-        self._throttle_start: tuple[float, float] | None = None  # virtual and real time at which throttling started
+        self.held_seconds = 0.0
+        self._speed_limit = inf
+        self._throttle_start = (0.0, 0.0)  # the virtual and real time at which that limit began to apply
 
     async def step(self, until: float) -> bool:
         """Step the clock toward the Unix time `until`, and return False when there is nothing left to wait for."""
@@ -317,17 +330,30 @@ class ClockDriver:
         return self._clock.now() < until
 
     async def _hurry(self, until: float) -> bool:
-        if not isinstance(self._clock, VirtualClock) or not (self._cluster.watchers() or self._has_external_kubelet()):
-            self._throttle_start = None
-            return await self._clock.step(until, skip_idle=self._skip_idle)
-        if self._throttle_start is None:
+        speed = self._get_speed_limit(until)
+        if speed != self._speed_limit:
+            self._speed_limit = speed
             self._throttle_start = (self._clock.now(), self._real.monotonic())
+        if speed == inf:
+            return await self._clock.step(until, skip_idle=self._skip_idle)
         virtual_start, real_start = self._throttle_start
-        limit = virtual_start + MAX_SPEEDUP * (self._real.monotonic() - real_start)
-        if await self._clock.step(min(until, limit)):
-            return True
-        await self._real.step(self._real.now() + IDLE_POLL_SECONDS)
-        return self._clock.now() < until
+        step_start = self._real.monotonic()
+        has_fired = await self._clock.step(min(until, virtual_start + speed * (step_start - real_start)))
+        if not has_fired:
+            await self._real.step(self._real.now() + IDLE_POLL_SECONDS)
+        if speed == 1:
+            self.held_seconds += self._real.monotonic() - step_start
+        return has_fired or self._clock.now() < until
+
+    def _get_speed_limit(self, until: float) -> float:
+        """Return the most simulated seconds that may pass per real second."""
+        if not isinstance(self._clock, VirtualClock):
+            return inf
+        local_programs = self._cluster.runtime.local_programs
+        if local_programs is not None and local_programs.has_running:
+            is_about_to_time_out = until - self._clock.now() <= UNHURRIED_SECONDS
+            return 1 if local_programs.needs_real_time or is_about_to_time_out else MAX_SPEEDUP
+        return MAX_SPEEDUP if self._cluster.watchers() or self._has_external_kubelet() else inf
 
     def _has_external_kubelet(self) -> bool:
         """Return whether a kubelet that only polls may still act, or its node may still fail, in real time."""
@@ -365,6 +391,8 @@ class ConditionWaiter:
             objects = await self._fetch()
             if self._is_met(objects):
                 return objects
+            if timeout is None and driver.held_seconds >= LOCAL_TIMEOUT:
+                raise TimeoutError(await self._format_timeout_message(objects, round(seconds - (until - clock.now()))))
             if not await driver.step(until):  # The last step may still have met the condition.
                 objects = await self._fetch()
                 if self._is_met(objects):
@@ -402,6 +430,7 @@ class ConditionWaiter:
             lines += await self._diagnose(obj, named=len(objects) > 1)
         if len(waiting) > 3:
             lines.append(f"  and {len(waiting) - 3} more")
+        lines += [f"  hint: {hint}" for hint in list_local_program_hints(self._cluster.runtime)]
         return "\n".join(lines)
 
     async def _describe_missing(self) -> list[str]:

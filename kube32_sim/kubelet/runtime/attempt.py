@@ -17,6 +17,7 @@ from kube32_sim.kubelet.runtime.records import AttemptRecord
 from kube32_sim.storage.logs import Stream
 
 if TYPE_CHECKING:
+    from kube32_sim.kubelet.runtime.local.manager import LocalPrograms
     from kube32_sim.kubelet.runtime.scripts.container_shell import ContainerShell
     from kube32_sim.kubelet.runtime.scripts.runner import ScriptRunner
 
@@ -27,6 +28,8 @@ class AttemptOwner(PodHandle, Protocol):
     """The pod of an attempt. `pod_runtime.PodRuntime` implements this."""
 
     def get_script_runner(self) -> ScriptRunner: ...
+
+    def get_local_programs(self) -> LocalPrograms | None: ...
 
     def find_shell_obstacle(self, name: str) -> str: ...
 
@@ -83,11 +86,19 @@ class AttemptRuntime:
         if record.shell is not None:
             self.get_shell()  # A fork continues the background processes of earlier commands.
         spec = self._owner.get_container_spec(self.name)
-        if record.exit is None and sources.runs_program(spec, record):
-            self._program = self._create_program()
-            self._program.start()
+        if record.exit is not None or not sources.runs_program(spec, record):
+            return
+        if record.local_rule is None:
+            self._program = self._create_shell_program()
+        elif (local_programs := self._owner.get_local_programs()) is not None:
+            self._program = local_programs.create_program(self._owner, record, self)
+        else:
+            self._owner.record.has_lost_state = True
+            self.give_up("a local program does not continue in a fork")
+            return
+        self._program.start()
 
-    def _create_program(self) -> Program:
+    def _create_shell_program(self) -> Program:
         from kube32_sim.kubelet.runtime.scripts.program import ShellProgram  # See `get_shell`.
 
         return ShellProgram(self._owner, self.record, self.get_shell(), self)

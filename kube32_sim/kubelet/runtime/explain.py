@@ -14,11 +14,13 @@ from kube32_sim.kubelet.runtime import commands, sources, unsimulated
 from kube32_sim.kubelet.runtime.container_ids import is_imported
 from kube32_sim.kubelet.runtime.interface import ContainerKind, find_container
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
+from kube32_sim.kubelet.runtime.pod_runtime import PodRuntime
 from kube32_sim.kubelet.runtime.records import PodRecord
 
-Source = Literal["Annotations", "ContainerBehavior", "Shell", "Default"]
+Source = Literal["Annotations", "LocalProgram", "ContainerBehavior", "Shell", "Default"]
 
 _ANNOTATIONS = (RUN_SECONDS, EXIT_CODE, READY_AFTER_SECONDS, LOG)
+_MAX_IMAGES = 5
 
 
 class ContainerExplanation(NamedTuple):
@@ -53,6 +55,49 @@ def list_skipped_commands(pod: JsonObject, runtime: ContainerRuntime) -> list[st
     return [unsimulated.format_message(name, notice) for (name, _), notice in notices.items()]
 
 
+def list_unused_rules(runtime: ContainerRuntime) -> list[str]:
+    """Describe the rules for local programs that have applied to no container."""
+    lines = []
+    for rule in runtime.local_programs.unused_rules if runtime.local_programs else ():
+        patterns = ", ".join(f"{field}={pattern!r}" for field, pattern in rule.match.items())
+        lines.append(f"the local program rule {patterns} matched no container that started after it was added")
+    return lines
+
+
+def list_local_program_hints(runtime: ContainerRuntime) -> list[str]:
+    """Return reasons why a program that a test is waiting for, such as an operator, may not be running."""
+    hints = list_unused_rules(runtime)
+    images = dict.fromkeys(image for pod in runtime.pods.values() for image in _list_idle_deployment_images(pod))
+    if images:
+        hints.append(
+            f"the programs in Deployments' pods are not simulated ({', '.join(list(images)[:_MAX_IMAGES])}); if one "
+            "of them, such as an operator, must act, run it as a local program with run_locally(image=...)"
+        )
+    return hints
+
+
+def _list_idle_deployment_images(runtime: PodRuntime) -> list[str]:
+    names = [name for name, each in runtime.running.items() if each.record.obstacle and each.record.behavior is None]
+    pod = runtime.pod
+    owners = pod["metadata"].get("ownerReferences") or ()
+    if not any(owner["kind"] in ("ReplicaSet", "Deployment") for owner in owners):  # kube32 has no ReplicaSets.
+        return []
+    return [
+        spec.get("image", "") for spec in map(runtime.get_container_spec, names) if not is_wasm_container(pod, spec)
+    ]
+
+
+def list_local_output(runtime: ContainerRuntime) -> dict[str, list[str]]:
+    """Return the last lines in the log of each local program that is running, by `POD/CONTAINER`."""
+    output = {}
+    for pod in runtime.pods.values():
+        for name, attempt in pod.running.items():
+            if attempt.record.local_rule is not None:
+                tail = runtime.logs.get_tail(pod.pod, name, attempt.record.attempt.restart_count)
+                output[f"{pod.key[1]}/{name}"] = tail.decode(errors="replace").splitlines()
+    return output
+
+
 def _explain(pod: JsonObject, status: JsonObject, runtime: ContainerRuntime) -> ContainerExplanation:
     spec, kind = find_container(pod, status["name"])
     name = spec["name"]
@@ -62,7 +107,9 @@ def _explain(pod: JsonObject, status: JsonObject, runtime: ContainerRuntime) -> 
     if record is not None and record.attempt.container_id == container_id:
         behavior = record.behavior
         obstacle = record.obstacle
+        is_local = record.local_rule is not None and not obstacle
     else:  # It has not started, or another kubelet started it.
+        is_local = not container_id and runtime.find_local_rule(pod, spec, kind) is not None
         behaviors = runtime.behaviors
         behavior = behaviors.find_by_container_id(container_id) if container_id else behaviors.find(pod, spec)
         if container_id and kind != "init" and is_imported(container_id):
@@ -74,13 +121,15 @@ def _explain(pod: JsonObject, status: JsonObject, runtime: ContainerRuntime) -> 
     applied = [key for key in _ANNOTATIONS if key in get_annotations(pod)] if kind == "container" else []
     if applied:
         clauses.append(("Annotations", f"follows the pod's annotations ({', '.join(applied)})"))
+    if is_local:
+        clauses.append(("LocalProgram", "runs as a local program on the host"))
     if behavior is not None:
         clauses.append(("ContainerBehavior", f"follows ContainerBehavior {behavior.name}"))
     notices = {subject: notice for (container, subject), notice in known.notices.items() if container == name}
     command_notice = notices.pop(unsimulated.COMMAND, "")
-    if obstacle:
+    if obstacle and not is_local:
         clauses.append(("Default", command_notice or _describe_skipped_command(pod, spec, kind, behavior, obstacle)))
-    else:
+    elif not is_local:
         clauses.append(("Shell", _describe_program(spec, behavior, has_started=record is not None)))
     return ContainerExplanation(name, clauses[0][0], "; ".join([*(text for _, text in clauses), *notices.values()]))
 

@@ -14,14 +14,18 @@ from kube32_sim.apimachinery.util.timers import Callback, do_nothing
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apis.sim.container_behaviors import PLURAL, ContainerBehavior
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
+from kube32_sim.kubelet.runtime.interface import ContainerKind
 from kube32_sim.kubelet.runtime.pod_runtime import PodRuntime
 from kube32_sim.kubelet.runtime.records import PodRecord
+from kube32_sim.kubelet.runtime.sources import is_ended_by_annotation
 from kube32_sim.kubelet.runtime.volumes import PersistentVolumes
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.logs import LogStore
 from kube32_sim.storage.objects import Event
 
 if TYPE_CHECKING:
+    from kube32_sim.kubelet.runtime.local.manager import LocalPrograms
+    from kube32_sim.kubelet.runtime.local.rules import LocalRule
     from kube32_sim.kubelet.runtime.scripts.runner import ScriptRunner
     from kube32_sim.shell import Budget
 
@@ -59,6 +63,7 @@ class ContainerRuntime:
     Attributes:
         strict: No shell is available, as on real boards.
         fails_unsimulated: `--on-unsimulated` is `fail`.
+        local_programs: Set once the cluster has a rule for them.
         pods: The pods that the kubelets track, by UID.
         on_warning: Receives the subject and text of each warning, instead of the log.
     """
@@ -80,6 +85,7 @@ class ContainerRuntime:
         self.records = self.state.pods
         self.volumes = self.state.volumes
         self.behaviors = BehaviorSet(self._on_behaviors_changed)
+        self.local_programs: LocalPrograms | None = None
         self.pods: dict[str, PodRuntime] = {}
         self.on_warning: Callable[[str, str], None] | None = None
         self._logged_warnings: set[str] = set()
@@ -97,7 +103,9 @@ class ContainerRuntime:
         self.volumes.follow_store(store)
 
     async def stop(self) -> None:
-        """Wait until no script is running. Stop the kubelets first."""
+        """Wait until no script or local program is running. Stop the kubelets first."""
+        if self.local_programs is not None:
+            await self.local_programs.stop()
         if self._script_runner is not None:
             await self._script_runner.stop()
 
@@ -125,6 +133,12 @@ class ContainerRuntime:
     def is_frozen(self, pod: JsonObject) -> bool:
         """Return whether kubelets must leave a pod's status as it is. Only a preview freezes pods."""
         return False
+
+    def find_local_rule(self, pod: JsonObject, spec: JsonObject, kind: ContainerKind) -> LocalRule | None:
+        """Return the rule by which a container that starts now runs on the host, if any."""
+        if self.local_programs is None or is_ended_by_annotation(pod, kind):
+            return None
+        return self.local_programs.find_rule(pod, spec)
 
     def find_record(self, pod: JsonObject) -> PodRecord | None:
         """Return what is known about a pod's containers, or None if no local kubelet has seen the pod."""

@@ -163,9 +163,11 @@ class PodData:
                 return f"unable to provision SubPath `{path}`: must not contain '..'"
         return ""
 
-    async def read_environment(self, container: JsonObject, started: AttemptRecord | None = None) -> Environment:
+    async def read_environment(
+        self, container: JsonObject, started: AttemptRecord | None = None, *, with_services: bool = True
+    ) -> Environment:
         """Return the variables of a container that starts now, or those with which the attempt `started` began."""
-        variables: dict[str, str | None] = {**await self._read_service_variables(started)}
+        variables: dict[str, str | None] = {**await self._read_service_variables(started)} if with_services else {}
         is_complete = True
         for source in container.get("envFrom") or ():
             resource: DataResource = "configmaps" if source.get("configMapRef") else "secrets"

@@ -39,5 +39,8 @@ class PodHandle(Protocol):
     def list_written_volumes(self, container: str) -> list[VolumeLocation]:
         """Return the volumes that a container mounts for writing."""
 
+    def warn(self, text: str) -> None:
+        """Tell the user about a limit of the simulation that affects the pod."""
+
     def notify_files_changed(self) -> None:
         """Report that files have changed, so that exec probes and the disk usage may have changed too."""

@@ -22,6 +22,7 @@ from kube32_sim.kubelet.runtime.container_ids import format_container_id, is_imp
 from kube32_sim.kubelet.runtime.interface import (
     Attempt,
     AttemptPlan,
+    ContainerKind,
     DiskUsage,
     HookKind,
     HookResult,
@@ -40,6 +41,8 @@ from kube32_sim.kubelet.runtime.volumes import PersistentVolumes, VolumeLocation
 from kube32_sim.storage.logs import LogStore, Stream
 
 if TYPE_CHECKING:
+    from kube32_sim.kubelet.runtime.local.manager import LocalPrograms
+    from kube32_sim.kubelet.runtime.local.rules import LocalRule
     from kube32_sim.kubelet.runtime.scripts.runner import ScriptRunner
 
 MAX_TERMINATION_MESSAGE_LENGTH = 4096
@@ -57,11 +60,14 @@ class SharedRuntime(Protocol):
     strict: bool
     fails_unsimulated: bool
     behaviors: BehaviorSet
+    local_programs: LocalPrograms | None
     volumes: PersistentVolumes
     records: dict[tuple[str, str], PodRecord]
     pods: dict[str, PodRuntime]
 
     def is_frozen(self, pod: JsonObject) -> bool: ...
+
+    def find_local_rule(self, pod: JsonObject, spec: JsonObject, kind: ContainerKind) -> LocalRule | None: ...
 
     def get_script_runner(self) -> ScriptRunner: ...
 
@@ -228,6 +234,9 @@ class PodRuntime:
         # Annotations cannot end an init container, so an imported one is left to finish by itself.
         if lacks_history and kind != "init" and is_imported(attempt.container_id):
             record.obstacle = sources.IMPORTED
+        elif rule := runtime.find_local_rule(self.pod, spec, kind):
+            record.local_rule = rule
+            record.behavior = sources.without_program_properties(record.behavior)
         else:
             record.obstacle = sources.find_command_obstacle(
                 self.pod, spec, kind, record.behavior, strict=runtime.strict
@@ -282,6 +291,8 @@ class PodRuntime:
         started = [attempt for attempt in added if attempt.record.is_running]
         for attempt in started:
             attempt.start()
+            if attempt.record.local_rule is not None:  # Only now, because it has copied the files that scripts wrote.
+                self._set_unknown_writer(attempt.record, is_running=True)
         return started
 
     def _can_continue(self, attempt: Attempt) -> bool:
@@ -335,7 +346,7 @@ class PodRuntime:
     def _stop(self, name: str) -> None:
         if (attempt := self.running.pop(name, None)) is not None:
             attempt.stop()
-            if attempt.record.obstacle:
+            if attempt.record.obstacle or attempt.record.local_rule is not None:
                 self._set_unknown_writer(attempt.record, is_running=False)
 
     def _release_inherited(self, name: str) -> None:
@@ -382,6 +393,8 @@ class PodRuntime:
             self._release_inherited(name)
         for volume in self.record.volumes.values():
             volume.forget()
+        if (local_programs := self.get_local_programs()) is not None:
+            local_programs.remove_volumes(self.record.volumes.values())
         self.record.volumes.clear()
 
     def remove(self) -> None:
@@ -450,6 +463,9 @@ class PodRuntime:
 
     def get_script_runner(self) -> ScriptRunner:
         return self._node.runtime.get_script_runner()
+
+    def get_local_programs(self) -> LocalPrograms | None:
+        return self._node.runtime.local_programs
 
     def find_shell_obstacle(self, name: str) -> str:
         return sources.find_shell_obstacle(self.pod, self.get_container_spec(name), strict=self._node.runtime.strict)

@@ -1,4 +1,4 @@
-"""The interface between a container and the program that it runs. `scripts/program.py` implements it with the shell."""
+"""The interface between a container and its program, which `scripts/program.py` and `local/program.py` implement."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from kube32_sim.apimachinery.remote_command import ProcessStreams
 from kube32_sim.storage.logs import Stream
 
 SIGTERM = 15
+START_ERROR_EXIT_CODE = 128
 
 
 class ProgramExit(NamedTuple):

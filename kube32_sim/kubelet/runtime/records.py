@@ -13,6 +13,7 @@ from kube32_sim.kubelet.runtime.program import ProgramExit
 from kube32_sim.kubelet.runtime.volumes import WritableVolume
 
 if TYPE_CHECKING:
+    from kube32_sim.kubelet.runtime.local.rules import LocalRule
     from kube32_sim.kubelet.runtime.scripts.state import ShellState
     from kube32_sim.shell import Fork
 
@@ -27,6 +28,7 @@ class AttemptRecord:
 
     Attributes:
         behavior: The ContainerBehavior that matched when the attempt started, as it was then.
+        local_rule: The rule by which the attempt runs as a process on the host, if any.
         obstacle: Why the command is not run, as a clause that can follow "because", or "" if it is simulated.
         given_up_at: The Unix time at which the obstacle arose, if the program had started.
         lacks_history: The attempt started before a restart or a snapshot load, so what it did until then is unknown.
@@ -41,6 +43,7 @@ class AttemptRecord:
 
     attempt: Attempt
     behavior: ContainerBehavior | None
+    local_rule: LocalRule | None = None
     obstacle: str = ""
     given_up_at: float | None = None
     lacks_history: bool = False

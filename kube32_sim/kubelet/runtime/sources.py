@@ -1,7 +1,7 @@
 """Decide each property of an attempt from the first source that sets it. All functions are pure.
 
-The sources are the pod's annotations, a ContainerBehavior, the container's script and the defaults, in that order (see
-docs/reference/containers.md).
+The sources are the pod's annotations, a local program, a ContainerBehavior, the container's script and the defaults, in
+that order (see docs/reference/containers.md).
 """
 
 from __future__ import annotations
@@ -98,7 +98,18 @@ def _get_time_since_sigterm(record: AttemptRecord, time: float) -> float:
 
 def runs_program(spec: JsonObject, record: AttemptRecord) -> bool:
     """Return whether an attempt needs a `Program`. A pause container is simulated without one."""
-    return not record.obstacle and (_has_script(record.behavior) or not commands.is_pause_container(spec))
+    has_stand_in = record.local_rule is not None or _has_script(record.behavior)
+    return not record.obstacle and (has_stand_in or not commands.is_pause_container(spec))
+
+
+def is_ended_by_annotation(pod: JsonObject, kind: ContainerKind) -> bool:
+    """Return whether the pod's annotations decide how it ends, so that a container's program is not run."""
+    return kind != "ephemeral" and _is_end_annotated(pod)
+
+
+def without_program_properties(behavior: ContainerBehavior | None) -> ContainerBehavior | None:
+    """Return what remains of a behavior for a local program, which decides its own log and end."""
+    return None if behavior is None else behavior._replace(script=None, runs=(), stop_after=None)
 
 
 def is_end_described(pod: JsonObject, kind: ContainerKind, run: AttemptBehavior) -> bool:
@@ -117,7 +128,7 @@ def find_command_obstacle(
     pod: JsonObject, spec: JsonObject, kind: ContainerKind, behavior: ContainerBehavior | None, *, strict: bool
 ) -> str:
     """Return why a container's command is not run, or "" if it is simulated as far as the manifest shows."""
-    if kind != "ephemeral" and _is_end_annotated(pod):
+    if is_ended_by_annotation(pod, kind):
         return "the pod has a run-seconds or exit-code annotation"
     if _has_script(behavior) and not strict:
         return ""

@@ -33,7 +33,7 @@ _SCRATCH_DIRECTORIES = ("/media", "/mnt", "/srv", "/tmp", "/var/tmp")
 Path = tuple[str, ...]
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, eq=False)
 class WritableVolume:
     """A volume that containers can write to.
 

@@ -11,7 +11,7 @@ from kube32_sim.kubelet.runtime import commands
 from kube32_sim.kubelet.runtime.interface import START_ERROR
 from kube32_sim.kubelet.runtime.pod_data import expand_references, find_unknown_reference
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
-from kube32_sim.kubelet.runtime.program import ProgramExit, ProgramListener
+from kube32_sim.kubelet.runtime.program import START_ERROR_EXIT_CODE, ProgramExit, ProgramListener
 from kube32_sim.kubelet.runtime.records import AttemptRecord
 from kube32_sim.kubelet.runtime.scripts.container_shell import ContainerShell, forward_input
 from kube32_sim.kubelet.runtime.scripts.runner import ScheduledSession
@@ -20,7 +20,6 @@ from kube32_sim.shell import HistoryLost, NotSimulated, Session, StartError
 
 MAX_CATCH_UP_STEPS = 5000  # to repeat a script's past after a restart
 LOST_HISTORY = "what it did before the server restarted or the snapshot was taken is unknown"
-START_ERROR_EXIT_CODE = 128
 _START_ERROR_PREFIX = (
     "failed to create containerd task: failed to create shim task: OCI runtime create failed: runc create failed: "
     "unable to start container process: "

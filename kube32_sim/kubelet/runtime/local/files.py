@@ -1,0 +1,104 @@
+"""Put a pod's volumes into the cluster's temporary directory. No path from a manifest may lead out of it."""
+
+from __future__ import annotations
+
+import os
+import posixpath
+import tempfile
+from collections.abc import Iterable
+from pathlib import Path, PurePosixPath
+
+from kube32_sim.kubelet.runtime.local.process import LaunchError
+from kube32_sim.kubelet.runtime.local.supervisor import remove_tree
+from kube32_sim.kubelet.runtime.scripts.projections import ProjectedFile
+from kube32_sim.kubelet.runtime.volumes import WritableVolume
+from kube32_sim.shell.system.volumes import Node
+
+
+def join_inside(root: Path, path: str) -> Path:
+    """Return where a container's path is, if `root` is its root directory. As there, `..` cannot go above the root."""
+    return root / posixpath.normpath(f"/{path}").lstrip("/")
+
+
+class Workspace:
+    """A cluster's temporary directory, which only its user can enter."""
+
+    def __init__(self) -> None:
+        self.path = Path(tempfile.mkdtemp(prefix="kube32-sim-")).resolve()
+        self._volumes: dict[WritableVolume, Path] = {}
+
+    def create_directory(self, prefix: str) -> Path:
+        return Path(tempfile.mkdtemp(prefix=f"{prefix}-", dir=self.path))
+
+    def has_volume(self, volume: WritableVolume) -> bool:
+        return volume in self._volumes
+
+    def open_volume(self, volume: WritableVolume) -> Path:
+        """Return the directory of a volume, after copying what scripts have written since it was last opened.
+
+        A host path gets such a directory too, and never the host's files.
+        """
+        if volume not in self._volumes:
+            self._volumes[volume] = self.create_directory("volume")
+        if volume.files is not None:
+            self._copy_script_files(volume.files.root, self._volumes[volume])
+        return self._volumes[volume]
+
+    def _copy_script_files(self, root: Node, directory: Path) -> None:
+        pending = [(root, directory)]
+        while pending:
+            node, path = pending.pop()
+            if node.kind == "directory":
+                self._check(path).mkdir(exist_ok=True)
+                pending += [(child, join_inside(path, name)) for name, child in node.children.items() if child]
+            elif node.kind == "file" and node.data is not None:
+                self._write_file(path, bytes(node.data), 0o644 if node.mode is None else node.mode, node.size)
+            elif node.kind == "symlink":  # Its target would be a path on the host.
+                raise LaunchError(f'a script has put the symbolic link "{path.name}" into a volume')
+
+    def remove_volumes(self, volumes: Iterable[WritableVolume]) -> None:
+        for volume in volumes:
+            if path := self._volumes.pop(volume, None):
+                remove_tree(path)
+
+    def link(self, mount_point: Path, source: Path) -> None:
+        """Make a file or directory appear at a mount point. A missing source is created as a directory."""
+        if not self._check(source).exists():
+            source.mkdir(parents=True)
+        self._check(mount_point.parent).mkdir(parents=True, exist_ok=True)
+        if mount_point.is_dir() and not mount_point.is_symlink():
+            mount_point.rmdir()
+        mount_point.unlink(missing_ok=True)
+        mount_point.symlink_to(source)
+
+    def write_projection(self, mount_point: Path, files: Iterable[ProjectedFile], sub_path: str = "") -> set[Path]:
+        """Write the files of a projected volume, or those at or below `sub_path`, and return their paths."""
+        written = set()
+        for file in files:
+            name = PurePosixPath(file.path)
+            if name.is_relative_to(sub_path) and file.data is not None:
+                path = join_inside(mount_point, str(name.relative_to(sub_path)))
+                self._write_file(path, file.data, file.mode, len(file.data))
+                written.add(path)
+        if not written:
+            self._check(mount_point).mkdir(parents=True, exist_ok=True)
+        return written
+
+    def remove_file(self, path: Path) -> None:
+        (self._check(path.parent) / path.name).unlink(missing_ok=True)
+
+    def _write_file(self, path: Path, data: bytes, mode: int, size: int) -> None:
+        """Replace a file atomically, because a program may be reading it."""
+        self._check(path.parent).mkdir(parents=True, exist_ok=True)
+        descriptor, temporary = tempfile.mkstemp(dir=self.path)
+        with open(descriptor, "wb") as file:
+            file.write(data)
+            file.truncate(size)
+        os.chmod(temporary, mode & 0o777 | 0o400)  # The program's user owns the file, whoever would in a container.
+        os.replace(temporary, path)
+
+    def _check(self, path: Path) -> Path:
+        """Return a path, unless a link that a program has left in a volume leads it out of the workspace."""
+        if self.path not in Path(os.path.realpath(path)).parents:
+            raise LaunchError(f'a symbolic link leads "{path.name}" out of the pod\'s volumes')
+        return path

@@ -1,0 +1,118 @@
+"""Validate the rules that select local programs, from `run_locally` or from the file of `--local-programs`."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Collection, Mapping
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from kube32_sim.apimachinery.util.special_files import read_with_timeout
+from kube32_sim.apis.sim.container_behaviors import validate_match
+from kube32_sim.client.documents import parse_documents
+from kube32_sim.options import OptionError
+
+_RULE_FIELDS = ("match", "command", "workingDir", "env")
+_MATCH_FIELDS = ("image", "command", "container", "namespace", "labelSelector")
+
+
+class LocalRule(NamedTuple):
+    """Which containers run on the host, and how.
+
+    Attributes:
+        match: As in a ContainerBehavior.
+        command: Replaces the container's `command`, unless it is empty.
+        working_dir: An absolute path on the host.
+    """
+
+    match: Mapping[str, str]
+    command: tuple[str, ...]
+    working_dir: str
+    env: Mapping[str, str]
+
+
+def read_rule_file(path: Path) -> list[LocalRule]:
+    """Return the rules in a YAML or JSON file. Raise OptionError unless it has some, and all are valid."""
+    try:
+        return _parse_rule_list(read_with_timeout(path))
+    except OSError as error:
+        raise OptionError(f"--local-programs {path}: {error.strerror}") from error
+    except ValueError as error:
+        raise OptionError(f"--local-programs {path}: {error}") from None
+
+
+def _parse_rule_list(data: bytes) -> list[LocalRule]:
+    entries = []
+    for document in parse_documents(data):
+        if problem := document.error_message or next(iter(document.warnings), ""):
+            raise ValueError(problem)
+        if not isinstance(document.value, list):
+            raise ValueError('expected a list of rules, such as `- match: {image: "operator:*"}`')
+        entries += document.value
+    if not entries:
+        raise ValueError("the file contains no rules")
+    rules = []
+    for number, entry in enumerate(entries, 1):
+        try:
+            rules.append(parse_rule(entry))
+        except ValueError as error:
+            raise ValueError(f"rule {number}: {error}") from None
+    return rules
+
+
+def parse_rule(entry: object) -> LocalRule:
+    """Convert an entry of the rule file, whose working directory is relative to the current one.
+
+    Raises:
+        ValueError: A field is unknown or invalid.
+    """
+    fields = _parse_mapping("a rule", entry, _RULE_FIELDS)
+    command = fields.get("command")
+    if command is not None and not (isinstance(command, list | tuple) and command):
+        raise ValueError(f'command must be a list of words, such as ["python", "operator.py"], not {command!r}')
+    return LocalRule(
+        match=_parse_match(fields.get("match", {})),
+        command=tuple(_parse_text(f"command[{index}]", word) for index, word in enumerate(command or ())),
+        working_dir=os.path.abspath(_parse_text("workingDir", fields.get("workingDir", os.curdir))),
+        env=_parse_env(fields.get("env", {})),
+    )
+
+
+def _parse_match(value: object) -> dict[str, str]:
+    fields = _parse_mapping("match", value, _MATCH_FIELDS)
+    match = {name: text for name, item in fields.items() if (text := _parse_text(f"match.{name}", item)).strip()}
+    if not match:
+        raise ValueError(
+            "match must not be empty, because every container would run on the host; set image, for example"
+        )
+    for error in validate_match(match, "match"):
+        raise ValueError(str(error))
+    return match
+
+
+def _parse_env(value: object) -> dict[str, str]:
+    variables = _parse_mapping("env", value)
+    for name in variables:
+        if not _parse_text("each name in env", name) or "=" in name:
+            raise ValueError(f"env: {name!r} is not a valid name for a variable")
+    return {name: _parse_text(f"env.{name}", item) for name, item in variables.items()}
+
+
+def _parse_mapping(subject: str, value: object, known: Collection[str] = ()) -> dict[str, Any]:
+    """Return the entries of a mapping that are not null."""
+    if not isinstance(value, Mapping):
+        raise ValueError(f"{subject} must be a mapping, not {value!r}")
+    for name in value:
+        # A misspelled field in `match` would select more containers than intended.
+        if known and name not in known:
+            raise ValueError(f'unknown field "{name}" in {subject}; valid fields: {", ".join(known)}')
+    return {name: item for name, item in value.items() if item is not None}
+
+
+def _parse_text(subject: str, value: object) -> str:
+    text = os.fspath(value) if isinstance(value, os.PathLike) else value
+    if not isinstance(text, str):
+        raise ValueError(f"{subject} must be a string, not {value!r}")
+    if "\0" in text:
+        raise ValueError(f"{subject} must not contain a null character")
+    return text

@@ -1,0 +1,468 @@
+"""Test containers that run as processes on the host."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import ssl
+import sys
+import tempfile
+import urllib.error
+import urllib.request
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.cluster.sync import wait
+from kube32_sim.cluster.sync.operations import ClusterOperations
+from kube32_sim.kubelet.runtime.local import manager, program
+from kube32_sim.options import OptionError
+from kube32_sim.storage.logs import DEFAULT_LOG_LIMITS
+from kube32_sim.testing import Kube32
+from kube32_sim.testing.report import describe_cluster
+from tests.support.local_programs import FAMILY, IMAGE, build_local_pod, is_alive
+from tests.support.waiting import until
+
+OPTIONS: dict[str, Any] = {
+    "profile": "kubernetes",
+    "tls_self_signed": True,
+    "clock": "virtual",
+    "nodes": 1,
+    "pod_start_latency": 0,
+    "pod_stop_latency": 0,
+}
+SIM = "sim.kube32.io/v1alpha1"
+
+
+@pytest.fixture
+def temporary(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Return the directory in which the cluster creates its temporary files."""
+    (tmp_path / "tmp").mkdir()
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path / "tmp"))
+    return tmp_path / "tmp"
+
+
+@pytest.fixture
+def cluster(temporary: Path) -> Iterator[Kube32]:
+    with Cluster(**OPTIONS) as cluster:
+        cluster.run_locally(image=IMAGE)
+        yield cluster
+    cluster.cluster.clock.crashes.raise_if_crashed()
+    assert list(temporary.iterdir()) == []
+
+
+def get_status(pod: JsonObject) -> JsonObject:
+    status: JsonObject = pod["status"]["containerStatuses"][0]
+    return status
+
+
+def wait_for_exit(cluster: Kube32, name: str = "p") -> JsonObject:
+    [pod] = cluster.wait_for(f"pod/{name}", lambda pod: get_status(pod)["state"]["terminated"])
+    terminated: JsonObject = get_status(pod)["state"]["terminated"]
+    return terminated
+
+
+def run(cluster: Kube32, pod: JsonObject) -> str:
+    """Run a pod that must succeed, and return its log."""
+    cluster.create(pod)
+    name = pod["metadata"]["name"]
+    terminated = wait_for_exit(cluster, name)
+    assert terminated["exitCode"] == 0, (terminated, cluster.logs(name))
+    return cluster.logs(name)
+
+
+def start(cluster: Kube32, pod: JsonObject) -> list[str]:
+    """Start a pod, and return the words of its first line of output."""
+    cluster.create(pod)
+    name = pod["metadata"]["name"]
+    cluster.wait_for(f"pod/{name}", "condition=Ready")
+    until(lambda: "\n" in cluster.logs(name), "the program prints a line")
+    return cluster.logs(name).split()
+
+
+def build_object(kind: str, name: str, **fields: Any) -> JsonObject:
+    return {"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, **fields}
+
+
+def build_deployment(image: str) -> JsonObject:
+    labels = {"app": "operator"}
+    template = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "main", "image": image}]}}
+    spec = {"selector": {"matchLabels": labels}, "template": template}
+    return build_object("Deployment", "operator", apiVersion="apps/v1", spec=spec)
+
+
+def test_output_and_exit_code_are_those_of_the_container(cluster: Kube32) -> None:
+    cluster.set_behavior(image=IMAGE, exit_code=9, log="from the behavior\n")
+    cluster.create(build_local_pod("echo out; echo err >&2; exit 3"))
+    assert wait_for_exit(cluster)["exitCode"] == 3
+    assert sorted(cluster.logs("p").split()) == ["err", "out"]
+
+
+def test_program_runs_on_a_board() -> None:
+    with Cluster(tls_self_signed=True, clock="virtual") as boards:
+        boards.run_locally(image=IMAGE)
+        assert run(boards, build_local_pod("uname")) == "Linux\n"
+
+
+def test_newest_rule_replaces_the_command_and_keeps_the_args(cluster: Kube32, tmp_path: Path) -> None:
+    command = ["sh", "-c", 'echo "$PWD" "$@" "$LEVEL"', "sh"]
+    cluster.run_locally(container="main", command=command, working_dir=tmp_path, env={"LEVEL": "debug"})
+    container = {"args": ["--level=$(LEVEL)"], "env": [{"name": "LEVEL", "value": "info"}]}
+    assert run(cluster, build_local_pod("exit 1", container=container)) == f"{tmp_path} --level=info debug\n"
+
+
+def test_annotations_take_precedence_over_a_rule(cluster: Kube32, tmp_path: Path) -> None:
+    pod = build_local_pod(f"touch {tmp_path}/ran")
+    pod["metadata"]["annotations"] = {"sim.kube32.io/run-seconds": "1", "sim.kube32.io/exit-code": "4"}
+    cluster.create(pod)
+    assert wait_for_exit(cluster)["exitCode"] == 4
+    assert not (tmp_path / "ran").exists()
+
+
+def test_environment_has_nothing_else_from_the_host_or_services(cluster: Kube32, temporary: Path) -> None:
+    cluster.create(build_object("Service", "db", spec={"ports": [{"port": 5432}]}))
+    names = ("PATH", "HOME", "KUBECONFIG", "KUBE32_SIM_ROOT", "KUBERNETES_SERVICE_HOST", "OWN")
+    container = {"command": ["env"], "env": [{"name": name, "value": "/pod"} for name in names]}
+    variables = dict(line.split("=", 1) for line in run(cluster, build_local_pod("", container=container)).splitlines())
+    for name in ("HOME", "KUBECONFIG", "KUBE32_SIM_ROOT"):
+        assert Path(variables.pop(name)).is_relative_to(temporary)
+    assert variables == {"PATH": os.environ["PATH"], "HOSTNAME": "p", "OWN": "/pod"}
+
+
+def send(cluster: Kube32, path: str, body: JsonObject | None = None, token: str = "") -> tuple[int, str]:
+    headers = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {token}"} if token else {})
+    request = urllib.request.Request(cluster.url + path, json.dumps(body).encode() if body else None, headers)
+    context = ssl.create_default_context(cadata=(cluster.cluster.access.ca or b"").decode())
+    try:
+        with urllib.request.urlopen(request, context=context) as response:
+            return response.status, response.read().decode()
+    except urllib.error.HTTPError as error:
+        with error:
+            return error.code, error.read().decode()
+
+
+def test_kubeconfig_has_the_pods_token_until_the_pod_is_gone(cluster: Kube32) -> None:
+    cluster.create(build_object("ServiceAccount", "robot"))
+    [path] = start(cluster, build_local_pod("echo $KUBECONFIG; exec sleep 600", serviceAccountName="robot"))
+    config = json.loads(Path(path).read_text())
+    assert config["contexts"][0]["context"]["namespace"] == "default"
+    token = config["users"][0]["user"]["token"]
+    cluster.advance("48h")
+    code, text = send(cluster, "/api/v1/pods", token=token)
+    assert (code, "system:serviceaccount:default:robot" in text) == (403, True)
+    cluster.delete("pod/p")
+    cluster.wait_for("pod/p", "delete")
+    assert send(cluster, "/api/v1/pods", token=token)[0] == 401
+
+
+def test_volumes_are_below_the_root_and_follow_updates(cluster: Kube32) -> None:
+    cluster.create(build_object("ConfigMap", "settings", data={"a": "1", "b": "2"}))
+    mounts = [
+        {"name": "settings", "mountPath": "/etc/app"},
+        {"name": "settings", "mountPath": "/etc/only-a", "subPath": "a"},
+    ]
+    volumes = [{"name": "settings", "configMap": {"name": "settings"}}]
+    pod = build_local_pod("echo $KUBE32_SIM_ROOT; exec sleep 600", container={"volumeMounts": mounts}, volumes=volumes)
+    etc = Path(start(cluster, pod)[0]) / "etc"
+
+    def read_files() -> dict[str, str]:
+        return {str(path.relative_to(etc)): path.read_text() for path in etc.rglob("*") if path.is_file()}
+
+    assert read_files() == {"app/a": "1", "app/b": "2", "only-a": "1"}
+    cluster.patch("configmap/settings", {"data": {"a": "new", "b": None}})
+    cluster.settle()
+    assert read_files() == {"app/a": "new", "only-a": "1"}
+
+
+def test_empty_dir_is_shared_with_earlier_containers_and_ends_with_the_pod(cluster: Kube32, temporary: Path) -> None:
+    mounts = {"volumeMounts": [{"name": "work", "mountPath": "/work"}]}
+    init = [
+        {"name": "script", "image": "busybox", "command": ["sh", "-c", "mkdir /work/d; echo a >/work/d/f"], **mounts},
+        {"name": "local", "image": IMAGE, "command": ["sh", "-c", "echo b >>$KUBE32_SIM_ROOT/work/d/f"], **mounts},
+    ]
+    volumes = [{"name": "work", "emptyDir": {}}]
+    pod = build_local_pod("cat $KUBE32_SIM_ROOT/work/d/f", container=mounts, initContainers=init, volumes=volumes)
+    assert run(cluster, pod) == "a\nb\n"
+    cluster.settle()
+    assert list(temporary.glob("*/*")) == []
+
+
+def test_script_does_not_guess_what_a_local_program_wrote(cluster: Kube32) -> None:
+    mounts = {"volumeMounts": [{"name": "work", "mountPath": "/work"}]}
+    init = {"name": "local", "image": IMAGE, "command": ["sh", "-c", "echo a >$KUBE32_SIM_ROOT/work/f"], **mounts}
+    volumes = [{"name": "work", "emptyDir": {}}]
+    container = {"image": "busybox", **mounts}
+    cluster.create(build_local_pod("cat /work/f", container=container, initContainers=[init], volumes=volumes))
+    cluster.wait_for("pod/p", "condition=Initialized")
+    cluster.settle()
+    assert "NotSimulated" in [event["reason"] for event in cluster.events("pod/p")]
+
+
+def test_user_is_warned_that_a_program_misses_the_writes_of_a_script(cluster: Kube32) -> None:
+    mounts = {"volumeMounts": [{"name": "work", "mountPath": "/work"}]}
+    pod = build_local_pod("true", container=mounts, volumes=[{"name": "work", "emptyDir": {}}])
+    pod["spec"]["containers"].append({"name": "helper", "image": "busybox", "command": ["true"], **mounts})
+    run(cluster, pod)
+    [warning] = cluster.cluster.log_requests().pop_warnings()
+    assert 'does not see what the simulated container helper writes to the volume "work"' in warning
+
+
+def test_mount_paths_and_host_paths_do_not_reach_the_host(cluster: Kube32, tmp_path: Path) -> None:
+    host = tmp_path / "host"
+    host.mkdir()
+    (host / "private").touch()
+    cluster.create(build_object("ConfigMap", "settings", data={"key": "value"}))
+    mounts = [
+        {"name": "settings", "mountPath": "/.." * 20 + str(host)},
+        {"name": "host", "mountPath": "../../../node"},
+    ]
+    volumes = [
+        {"name": "settings", "configMap": {"name": "settings"}},
+        {"name": "host", "hostPath": {"path": str(host)}},
+    ]
+    script = f"cd $KUBE32_SIM_ROOT; touch node/new; ls node/ .{host}"
+    log = run(cluster, build_local_pod(script, container={"volumeMounts": mounts}, volumes=volumes))
+    assert log.split() == [f".{host}:", "key", "node/:", "new"]
+    assert [path.name for path in host.iterdir()] == ["private"]
+
+
+@pytest.mark.parametrize("image", [IMAGE, "busybox"])
+def test_link_in_a_volume_does_not_lead_a_mount_to_the_host(cluster: Kube32, tmp_path: Path, image: str) -> None:
+    cluster.create(build_object("ConfigMap", "settings", data={"key": "value"}))
+    work = {"name": "work", "mountPath": "/work"}
+    script = f"ln -s {tmp_path} $KUBE32_SIM_ROOT/work/link"
+    init = {"name": "link", "image": image, "command": ["sh", "-c", script], "volumeMounts": [work]}
+    container = {"volumeMounts": [work, {"name": "settings", "mountPath": "/work/link"}]}
+    volumes = [{"name": "work", "emptyDir": {}}, {"name": "settings", "configMap": {"name": "settings"}}]
+    cluster.create(build_local_pod("true", container=container, initContainers=[init], volumes=volumes))
+    assert "symbolic link" in wait_for_exit(cluster)["message"]
+    assert not (tmp_path / "key").exists()
+
+
+@pytest.mark.parametrize(
+    ("rule", "reason"),
+    [
+        ({"command": ["no-such-program"]}, 'exec: "no-such-program": executable file not found in $PATH'),
+        ({"command": ["./no-such-program"]}, 'exec: "./no-such-program": no such file or directory'),
+        ({"command": ["/etc/passwd"]}, "Permission denied: '/etc/passwd'"),
+        ({"command": ["true"], "working_dir": "/no/such"}, 'the working directory "/no/such" does not exist'),
+        ({}, "set the rule's command"),
+    ],
+)
+def test_program_that_cannot_start_is_a_start_error(cluster: Kube32, rule: dict[str, Any], reason: str) -> None:
+    cluster.run_locally(image=IMAGE, **rule)
+    cluster.create(build_local_pod("", container={"command": None}))
+    terminated = wait_for_exit(cluster)
+    assert (terminated["reason"], terminated["exitCode"]) == ("StartError", 128)
+    assert terminated["message"].endswith(reason)
+
+
+def test_number_of_programs_is_limited(cluster: Kube32, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(manager, "MAX_PROGRAMS", 1)
+    start(cluster, build_local_pod("echo; exec sleep 600", name="first"))
+    cluster.create(build_local_pod("true"))
+    assert "already running, which is the limit" in wait_for_exit(cluster)["message"]
+
+
+def test_log_is_limited(cluster: Kube32) -> None:
+    log = run(cluster, build_local_pod("head -c 9000000 /dev/zero; echo end"))
+    assert log.endswith("end\n")
+    assert len(log) <= DEFAULT_LOG_LIMITS.max_bytes
+
+
+def test_wait_leaves_a_program_its_real_time(cluster: Kube32) -> None:
+    cluster.create(build_local_pod("sleep 0.3", activeDeadlineSeconds=5))
+    cluster.wait_for("pod/p", lambda pod: pod["status"]["phase"] in ("Succeeded", "Failed"))
+    assert cluster.get("pod/p")["status"]["phase"] == "Succeeded"
+
+
+def test_server_gets_sigterm_and_its_grace_period_in_real_time(
+    cluster: Kube32, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(program, "STARTUP_SECONDS", 0)
+    script = f"trap 'sleep 0.5; touch {tmp_path}/stopped; exit' TERM; echo ready; sleep 600 & wait"
+    start(cluster, build_local_pod(script, restartPolicy="Always", terminationGracePeriodSeconds=8))
+    cluster.delete("pod/p")
+    cluster.wait_for("pod/p", "delete")
+    assert (tmp_path / "stopped").exists()
+
+
+def test_default_timeout_ends_a_wait_in_real_time(cluster: Kube32, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(wait, "LOCAL_TIMEOUT", 0.05)
+    cluster.create(build_local_pod("exec sleep 600"))
+    with pytest.raises(TimeoutError, match="was not met"):
+        cluster.wait_for("pod/p", "delete")
+
+
+def end_grace_period(cluster: Kube32) -> None:
+    cluster.delete("pod/p")
+    cluster.advance("30s")
+
+
+@pytest.mark.parametrize(
+    "end",
+    [
+        end_grace_period,
+        lambda cluster: cluster.delete("pod/p", grace_period=0) or cluster.advance("2s"),
+        lambda cluster: cluster.fault("pod/p", "oom"),
+        lambda cluster: cluster.fault("linux-0", "stopped"),
+    ],
+    ids=["grace period", "forced deletion", "pod fault", "node fault"],
+)
+def test_processes_end_with_the_container(cluster: Kube32, end: Callable[[Kube32], None]) -> None:
+    processes = start(cluster, build_local_pod(f"trap '' TERM; {FAMILY}; wait"))
+    assert [is_alive(process) for process in processes] == [True] * 3
+    end(cluster)
+    cluster.settle()
+    assert not any(map(is_alive, processes))
+
+
+def test_descendants_end_when_the_program_exits(cluster: Kube32) -> None:
+    processes = run(cluster, build_local_pod(f"{FAMILY}; mkdir -p $HOME/a/b; chmod 0 $HOME/a")).split()
+    assert [is_alive(process) for process in processes] == [False] * 3
+
+
+def test_processes_end_with_the_cluster(cluster: Kube32) -> None:
+    processes = start(cluster, build_local_pod(f"{FAMILY}; wait"))
+    cluster.close()
+    assert [is_alive(process) for process in processes] == [False] * 3
+
+
+def test_container_fails_if_its_supervisor_is_killed(cluster: Kube32) -> None:
+    supervisor, child = start(cluster, build_local_pod("sleep 600 & echo $PPID $!; wait"))
+    os.kill(int(supervisor), signal.SIGKILL)
+    assert wait_for_exit(cluster)["exitCode"] == 137
+    until(lambda: not is_alive(child), "the child has ended")
+
+
+def test_restart_policy_starts_a_new_process(cluster: Kube32, tmp_path: Path) -> None:
+    script = f"echo run >>{tmp_path}/runs; [ $(wc -l <{tmp_path}/runs) = 3 ]"
+    cluster.run_locally(image=IMAGE, command=["sh", "-c", script])
+    cluster.create(build_local_pod("", container={"command": None}, restartPolicy="OnFailure"))
+    [pod] = cluster.wait_for("pod/p", "jsonpath={.status.phase}=Succeeded")
+    assert get_status(pod)["restartCount"] == 2
+    assert cluster.cluster.log_requests().pop_warnings() == []
+
+
+def test_server_restart_starts_servers_again_but_repeats_no_task(tmp_path: Path) -> None:
+    rules = tmp_path / "rules.json"
+    rules.write_text(json.dumps([{"match": {"image": IMAGE}}]))
+    options = OPTIONS | {"store": f"sqlite:{tmp_path}/db", "local_programs": rules}
+    with Cluster(**options) as first:
+        for name, policy in (("server", "Always"), ("task", "Never")):
+            script = f"echo {name} | tee -a {tmp_path}/runs; exec sleep 600"
+            start(first, build_local_pod(script, name=name, restartPolicy=policy))
+    with Cluster(**options) as second:
+        until(lambda: "server\n" in second.logs("server").splitlines(keepends=True), "the server runs again")
+        assert "NotSimulated" in [event["reason"] for event in second.events("pod/task")]
+    with Cluster(**OPTIONS, store=options["store"]) as without_rules:
+        without_rules.advance("1m")
+        assert without_rules.cluster.runtime.local_programs is None
+    assert (tmp_path / "runs").read_text().split() == ["server", "task", "server"]
+
+
+def test_rules_require_authentication(tmp_path: Path) -> None:
+    with Cluster(clock="virtual") as open_cluster, pytest.raises(OptionError, match="tls_self_signed=True"):
+        open_cluster.run_locally(image=IMAGE)
+    with pytest.raises(OptionError, match=r"--local-programs requires authentication.*--tls-self-signed"):
+        Cluster(local_programs=tmp_path / "rules.yaml")
+
+
+def test_anonymous_request_starts_no_process_whatever_rbac_grants(temporary: Path) -> None:
+    group = "rbac.authorization.k8s.io"
+    role = {"apiGroup": group, "kind": "ClusterRole", "name": "cluster-admin"}
+    subjects = [{"apiGroup": group, "kind": "Group", "name": "system:unauthenticated"}]
+    pods = "/api/v1/namespaces/default/pods"
+    with Cluster(**OPTIONS) as cluster:
+        cluster.create(
+            build_object("ClusterRoleBinding", "x", apiVersion=f"{group}/v1", roleRef=role, subjects=subjects)
+        )
+        assert send(cluster, pods)[0] == 200
+        cluster.run_locally(image=IMAGE)
+        assert send(cluster, pods, build_local_pod("true"))[0] == 403
+        assert send(cluster, "/api/v1/secrets")[0] == 403
+        assert send(cluster, "/readyz")[0] == 200
+        cluster.settle()
+        assert list(temporary.iterdir()) == []
+
+
+def test_fork_starts_no_process(cluster: Kube32, tmp_path: Path) -> None:
+    script = f"echo $$$$ | tee -a {tmp_path}/runs; exec sleep 600"
+    [process] = start(cluster, build_local_pod(script))
+
+    async def use_fork() -> None:
+        assert isinstance(cluster.cluster, Cluster)
+        async with cluster.cluster.fork() as fork:
+            operations = ClusterOperations(fork)
+            await operations.create(build_local_pod(script, name="new"))
+            await operations.advance("1m")
+            assert (await operations.get("pod/p"))["status"]["phase"] == "Running"
+            assert any("does not continue in a fork" in event["message"] for event in await operations.events("pod/p"))
+            await operations.delete("pod/p")
+            await operations.wait_for("pod/p", "delete")
+            with pytest.raises(OptionError, match="a fork cannot run local programs"):
+                await operations.run_locally(image=IMAGE)
+
+    cluster.run(use_fork())
+    assert (tmp_path / "runs").read_text().split() == [process]
+    assert is_alive(process)
+
+
+def test_preview_starts_no_process(cluster: Kube32, temporary: Path) -> None:
+    deployment = build_deployment(IMAGE)
+    cluster.run_locally(image=IMAGE, command=[sys.executable, "-c", "pass"])
+    preview = cluster.create(build_object("SchedulingPreview", "x", apiVersion=SIM, spec={"objects": [deployment]}))
+    assert "linux-0" in json.dumps(preview["status"])
+    assert list(temporary.iterdir()) == []
+
+
+def test_why_names_the_local_program(cluster: Kube32) -> None:
+    start(cluster, build_local_pod("echo; exec sleep 600"))
+    spec = {"pod": {"namespace": "default", "name": "p"}}
+    explanation = cluster.create(build_object("Explanation", "x", apiVersion=SIM, spec=spec))
+    assert [entry["source"] for entry in explanation["status"]["containers"]] == ["LocalProgram"]
+
+
+def test_timeout_names_unused_rules_and_deployments_that_do_nothing(cluster: Kube32) -> None:
+    cluster.apply(build_deployment("operator:1"))
+    with pytest.raises(TimeoutError) as raised:
+        cluster.wait_for("configmap/result", "create")
+    assert f"rule image='{IMAGE}' matched no container" in str(raised.value)
+    assert "not simulated (operator:1)" in str(raised.value)
+    assert "run_locally" in str(raised.value)
+
+
+def test_failure_report_shows_logs_and_only_unused_rules(cluster: Kube32) -> None:
+    cluster.run_locally(image="typo:*")
+    start(cluster, build_local_pod("echo stuck; exec sleep 600"))
+    assert cluster.run(describe_cluster(cluster.cluster, 0)) == [
+        "  hint: the local program rule image='typo:*' matched no container that started after it was added",
+        "  log of the local program in pod/p/main:",
+        "    stuck",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("text", "error"),
+    [
+        ("", "the file contains no rules"),
+        ("match: {image: a}", "expected a list of rules"),
+        ("- command: [a]", "rule 1: match must not be empty"),
+        ("- match: {image: '', labelSelector: ' '}", "rule 1: match must not be empty"),
+        ("- match: {namespace: a, imgae: a}", 'unknown field "imgae" in match'),
+        ("- match: {labelSelector: 'a in'}", "match.labelSelector: Invalid value"),
+        ("- {match: {image: a}, working_dir: a}", 'unknown field "working_dir" in a rule'),
+        ("- {match: {image: a}, command: kopf run}", "command must be a list of words"),
+        ("- {match: {image: a}, env: {PORT: 80}}", "env.PORT must be a string, not 80"),
+        ("- {match: {image: a}, env: {A=B: c}}", "is not a valid name"),
+    ],
+)
+async def test_invalid_rule_file_is_rejected(tmp_path: Path, text: str, error: str) -> None:
+    (tmp_path / "rules.yaml").write_text(text)
+    with pytest.raises(OptionError, match=f"^--local-programs .*rules.yaml: .*{error}"):
+        await Cluster(**OPTIONS, local_programs=tmp_path / "rules.yaml").start()
