@@ -1,16 +1,14 @@
 """Run the commands of each documentation page in order, and compare their output with the page.
 
-In `sh` blocks, a `python3 run.py serve` line kills the previous server and starts a new one. Operators (lines that
-start with `KUBECONFIG=`) run in the background. Other `sh` lines are not run.
+In `sh` blocks, a `python3 run.py serve` line kills the previous server and starts a new one. Other `sh` lines are
+not run.
 """
 
 from __future__ import annotations
 
 import re
 import shlex
-import subprocess
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from itertools import count
 from pathlib import Path
 
@@ -27,20 +25,13 @@ PAGES = [
 ]
 
 
-@contextmanager
-def running_operator(command: str, environment: dict[str, str]) -> Iterator[None]:
-    with subprocess.Popen(["sh", "-c", f"exec env {command}"], cwd=CLONE, env=environment) as process:
-        try:
-            yield
-        finally:
-            process.terminate()
-
-
 @pytest.mark.parametrize("path", PAGES)
-def test_commands_print_documented_output(path: Path, tmp_path: Path) -> None:
+def test_commands_print_documented_output(path: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     page, indexes, normalize = Page(path), count(), normalize_virtual
     environment = user_environment(tmp_path, tmp_path / "kubeconfig")
+    monkeypatch.setenv("PATH", environment["PATH"])  # The server finds local programs there.
     (tmp_path / ".kube").mkdir()
+    (tmp_path / "examples").symlink_to(CLONE / "examples")  # The server runs in this directory.
     with ExitStack() as processes:
         for language, block in re.findall(r"^```(sh|console)\n(.*?)^```$", page.text, re.M | re.S):
             for line in block.splitlines() if language == "sh" else ():
@@ -50,8 +41,6 @@ def test_commands_print_documented_output(path: Path, tmp_path: Path) -> None:
                     processes.close()
                     processes.enter_context(killable_server(tmp_path, *words[3:]))
                     normalize = normalize_virtual if "virtual" in words else normalize_real
-                elif line.startswith("KUBECONFIG="):
-                    processes.enter_context(running_operator(local_line, environment))
             for command in commands(block):
                 page.check_output(next(indexes), run(command.text, environment), normalize)
     assert next(indexes) == len(commands(page.text))

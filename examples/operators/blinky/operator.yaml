@@ -1,0 +1,18 @@
+# The operator. Its image does not exist: ../local-programs.yaml runs blinky.py instead.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: blinky-operator
+spec:
+  replicas: 1
+  selector:
+    matchLabels: {app: blinky-operator}
+  template:
+    metadata:
+      labels: {app: blinky-operator}
+    spec:
+      serviceAccountName: blinky-operator
+      containers:
+        - name: operator
+          image: example.com/blinky-operator:1.0
+          args: [--standalone, --namespace=default]
