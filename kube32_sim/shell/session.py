@@ -144,7 +144,7 @@ class Session:
 
     @property
     def steps(self) -> int:
-        """The number of steps so far. A step takes about 10 microseconds."""
+        """The number of steps so far. A step takes about 20 microseconds."""
         return self._kernel.meter.steps
 
     @property

@@ -232,7 +232,11 @@ async def _command(shell: Shell, arguments: list[str]) -> int:
             await shell.process.write(path + "\n")
             return 0
         return shell.dialects.choose("the exit code of command -v", ash=127, dash=127, bash=1)
-    if not arguments or arguments[0].startswith("-") or arguments[0] in (*SPECIAL_BUILTINS, "command", "declare"):
+    if (
+        not arguments
+        or arguments[0].startswith("-")
+        or arguments[0] in (*SPECIAL_BUILTINS, "command", "declare", "typeset")
+    ):
         raise unsupported(f"command {quote(' '.join(arguments))}")
     if arguments[0] in BUILTINS:
         return await BUILTINS[arguments[0]](shell, arguments[1:])

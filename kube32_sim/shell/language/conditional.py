@@ -65,7 +65,7 @@ async def _evaluate(shell: Shell, expression: Test | Logic) -> bool:
     right = "".join(piece.text for piece in pieces)
     if operator in INTEGER_TESTS:
         return compare_integers(operator, arithmetic.evaluate(shell, left), arithmetic.evaluate(shell, right))
-    return await test_binary(shell.process, operator, left, right)
+    return test_binary(operator, left, right)
 
 
 def _match(shell: Shell, text: str, pieces: list[fields.Piece]) -> bool:

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from kube32_sim.shell.errors import quote, unsupported
 from kube32_sim.shell.language.expansion import expand_number, expand_text, expand_words
-from kube32_sim.shell.language.state import Shell
+from kube32_sim.shell.language.state import Shell, measure_words
 from kube32_sim.shell.language.syntax import Assignment
 from kube32_sim.shell.system.limits import BYTES_PER_STEP, check_size
 from kube32_sim.shell.text import is_name
@@ -34,9 +34,12 @@ async def declare(shell: Shell, command: str, words: list[str], assignments: Seq
     for word in (word for word in words if not word.startswith("-")):
         name, equals, text = word.partition("=")
         values.append((Assignment(name), text if equals else None))
+    size = 0
     for assignment in assignments:
-        values.append((assignment, await _expand(shell, assignment)))
-        check_size(sum(len(value or "") for _, value in values))
+        expanded = await _expand(shell, assignment)
+        size += len(expanded) if isinstance(expanded, str) else measure_words(expanded)
+        check_size(size)
+        values.append((assignment, expanded))
     if not values:
         raise unsupported(f"listing variables with {command}")
 

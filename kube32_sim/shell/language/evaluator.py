@@ -60,11 +60,12 @@ class Interpreter(Shell):
             raise exceeded(f"{MAX_SCRIPT_BYTES >> 10} KiB for a script")
         self.process.allocate(len(text) * _TREE_BYTES_PER_CHARACTER)
         parser = Parser(text, self.dialects, self.meter)
+        end = len(text.rstrip(" \t\n"))
         status = 0
         try:
             await self.meter.step(len(text) // 64)
             while (command := parser.parse_line()) is not None:
-                status = await self.execute(command, "no" if text[parser.position :].strip() else tail)
+                status = await self.execute(command, tail if parser.position >= end else "no")
         except ScriptSyntaxError as error:
             if self._depth:
                 self.dialects.require("a syntax error in eval, a trap or a sourced file", "ash", "dash")
@@ -229,6 +230,10 @@ class Interpreter(Shell):
         await self.run_text(action)
         return status
 
+    def _is_ending(self, tail: Tail) -> bool:
+        """Return whether nothing runs after the current command. Descriptors saved for later would keep pipes open."""
+        return tail == "yes" and not any(self.traps.values())
+
     def _exit_on_error(self, status: int, tail: Tail) -> None:
         if self.checks_errors is None and tail != "yes":
             raise NotSimulated("shells differ in whether set -e applies to a command that failed")
@@ -262,7 +267,8 @@ class Interpreter(Shell):
                 if command.assignments and not arguments:
                     raise unsupported("an assignment with a failed redirection")
                 return status
-            if name == "exec":
+            is_program = name not in BUILTINS and name not in self.functions
+            if name == "exec" or (is_program and self._is_ending(tail)):
                 redirections.keep()
             return await self._run_assigned(command, arguments, tail, is_declaration=is_declaration)
 
@@ -367,8 +373,6 @@ class Interpreter(Shell):
 
     async def _run_background(self, background: syntax.Background, tail: Tail) -> int:
         command = background.command
-        if isinstance(command, syntax.Subshell):  # Shells start only one process for `(...) &`.
-            command = syntax.Block((command.body,))
         commands = command.commands if isinstance(command, syntax.Pipeline) else (command,)
         job = []
         for child in self._start_pipeline(commands, Device()):
@@ -387,11 +391,16 @@ class Interpreter(Shell):
         return 0
 
     async def _run_subshell(self, subshell: syntax.Subshell, tail: Tail) -> int:
+        if self._is_ending(tail) and self.process.is_background:
+            # Shells start only one process for `(...) &`, so `kill $!` reaches it.
+            return await self.execute(subshell.body, tail)
         return await self._wait_in_foreground(self._fork(subshell.body, {}, unset_status=1).process)
 
     async def _run_redirected(self, redirected: syntax.Redirected, tail: Tail) -> int:
         with Redirections(self, self._start_reader) as redirections:
             if await redirections.apply(redirected.redirects):
+                if self._is_ending(tail) and self.process.is_background:
+                    redirections.keep()
                 return await self.execute(redirected.command, tail)
         if "e" in self.options or isinstance(redirected.command, syntax.Subshell):
             self.dialects.require("a failed redirection of a compound command", "dash", "bash")

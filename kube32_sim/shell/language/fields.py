@@ -74,6 +74,7 @@ def _tokenize(text: str, separators: str, meter: Meter) -> Iterator[tuple[str, s
 
 async def expand_pathname(process: Process, pattern: str) -> list[str]:
     """Return the paths that match a pattern, in sorted order."""
+    process.meter.charge(pattern.count("/"))
     components = pattern.split("/")
     patterns = [Pattern(component, process.meter) for component in components]
     if all(compiled.literal is not None for compiled in patterns):

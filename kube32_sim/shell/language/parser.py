@@ -53,6 +53,7 @@ class Parser(WordParser):
         super().__init__(text, dialects, meter, depth)
         self.is_partial = False
         self._documents: list[_Document] = []
+        self._document_count = 0
 
     def parse_line(self) -> Command | None:
         """Parse the commands up to the next newline that ends one. Return None at the end of the text."""
@@ -71,6 +72,7 @@ class Parser(WordParser):
 
     def parse_substitution(self, closer: str) -> Command:
         outer_documents, self._documents = self._documents, []
+        outer_count = self._document_count
         try:
             body = self._parse_block(may_be_empty=True)
             if not self.accept(")") if closer else self.peek():
@@ -79,7 +81,9 @@ class Parser(WordParser):
             if self.is_partial and isinstance(error, IncompleteScriptError):
                 raise
             raise self.reject() from None  # Shells differ in when they notice, and in the exit code.
-        if self._documents:
+        # Bash 5.2 garbles a list in a substitution if it has a here-document.
+        is_list = not isinstance(body, syntax.Simple | syntax.Pipeline) and "bash" in self.dialects.possible
+        if self._documents or (is_list and self._document_count > outer_count):
             raise self.reject()
         self._documents = outer_documents
         return body
@@ -414,6 +418,7 @@ class Parser(WordParser):
         delimiter = "".join(part.text for part in parts)
         is_quoted = any(part.is_quoted for part in parts)
         self._documents.append(_Document(redirect, delimiter, is_quoted, redirect.operator == "<<-"))
+        self._document_count += 1
         redirect.operator = "<<"
 
     def _read_documents(self) -> None:

@@ -244,7 +244,7 @@ Command = (
 
 UNARY_TESTS = frozenset(f"-{letter}" for letter in "nzefdsrwxLhcbpSt")
 INTEGER_TESTS = frozenset({"-eq", "-ne", "-lt", "-le", "-gt", "-ge"})
-BINARY_TESTS = INTEGER_TESTS | {"=", "==", "!=", "<", ">", "-nt", "-ot"}
+BINARY_TESTS = INTEGER_TESTS | {"=", "==", "!=", "<", ">"}
 
 
 def get_literal(word: Word) -> str | None:

@@ -134,6 +134,10 @@ class WordParser(ABC):
             character = self.peek()
             if not depth and self.is_at(closer):
                 continue
+            if closer == "))" and self.dialects.is_bash and self.accept('"'):
+                parts.extend(self.read_quoted('"'))
+                self._expect_closer('"')
+                continue
             depth += (character in "([") - (character in ")]")
             if not character or character in "\"'" or depth < 0:
                 raise self.reject()

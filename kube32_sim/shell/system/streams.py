@@ -119,6 +119,10 @@ class PipeReader(Stream):
         self.is_closed = False
         self.changed = WaitQueue()
 
+    @property
+    def is_full(self) -> bool:
+        return max(self.size, len(self._chunks)) >= BUFFER_BYTES
+
     def append(self, text: str) -> None:
         """Add text whatever the pipe's capacity. An empty text makes one read report the end, as Ctrl-D does."""
         self._meter.allocate(len(text))

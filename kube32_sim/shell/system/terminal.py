@@ -48,7 +48,7 @@ class Console:
     def accepts_input(self) -> bool:
         # A terminal always listens, so that Ctrl-C reaches a program that does not read.
         reader = self._input
-        return reader is not None and reader.has_writer and (self._is_terminal or reader.size < BUFFER_BYTES)
+        return reader is not None and reader.has_writer and (self._is_terminal or not reader.is_full)
 
     def open_streams(self) -> dict[int, Stream]:
         streams: dict[int, Stream] = {0: self._input or Device(), 1: _Output(self, 1), 2: _Output(self, 2)}
@@ -108,7 +108,7 @@ class Console:
             elif character in "\r\n" or character == _END_OF_FILE:
                 ending = "" if character == _END_OF_FILE else "\n"
                 echo.append(ending)
-                if reader.size < BUFFER_BYTES and (self._line or ending or reader.find_blocker() or reader.size):
+                if not reader.is_full:
                     reader.append(self._line + ending)
                 self._line = ""
             elif len(self._line) < _MAX_LINE_BYTES and (character >= " " or character == "\t"):

@@ -85,15 +85,10 @@ async def test_unary(process: Process, name: str, operand: str) -> bool:
     return found.size > 0
 
 
-async def test_binary(process: Process, name: str, left: str, right: str) -> bool:
+def test_binary(name: str, left: str, right: str) -> bool:
     if name in INTEGER_TESTS:
         return compare_integers(name, _parse_operand(left), _parse_operand(right))
-    if name in _COMPARISONS:
-        return _COMPARISONS[name](left, right)
-    first, second = [(found := await process.files.find(path)) and found.modified for path in (left, right)]
-    if first is None or second is None or abs(first - second) < 1:
-        raise unsupported(f"test {name} for files that are missing or of about the same age")
-    return first > second if name == "-nt" else first < second
+    return _COMPARISONS[name](left, right)
 
 
 def _parse_operand(text: str) -> int:
@@ -117,7 +112,7 @@ async def _test(process: Process, words: list[str]) -> bool:
         return any(words)
     if count == 3 and words[1] in BINARY_TESTS and (words[1] not in ("<", ">") or process.name not in ("test", "[")):
         if words[0] not in ("!", "(") or words[1] in ("=", "!="):
-            return await test_binary(process, words[1], words[0], words[2])
+            return test_binary(words[1], words[0], words[2])
     elif count == 2 and words[0] in UNARY_TESTS and words[1] not in BINARY_TESTS:
         return await test_unary(process, *words)
     elif "-a" in words[1:-1] or "-o" in words[1:-1]:

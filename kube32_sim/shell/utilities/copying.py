@@ -67,7 +67,7 @@ def _parse_selection(process: Process, arguments: list[str], flags: str = "") ->
     options, paths = parse_options(process, arguments, "n:c:" + flags, gnu_names={"lines": "n", "bytes": "c"})
     if len(paths) > 1 or ("n" in options and "c" in options) or any(path.startswith("+") for path in paths):
         raise reject(process, arguments)
-    return options.get("c", options.get("n", "10")), "c" in options, options.has_any("fF"), paths
+    return options.get("c", options.get("n", "10")), "c" in options, "f" in options, paths
 
 
 async def head(process: Process, arguments: list[str]) -> int:
@@ -89,7 +89,7 @@ async def head(process: Process, arguments: list[str]) -> int:
 
 
 async def tail(process: Process, arguments: list[str]) -> int:
-    text, is_bytes, follows, paths = _parse_selection(process, arguments, "fF")
+    text, is_bytes, follows, paths = _parse_selection(process, arguments, "f")
     is_from_start = text.startswith("+")
     count = parse_count(process, text.removeprefix("+"))
 
@@ -106,11 +106,6 @@ async def tail(process: Process, arguments: list[str]) -> int:
         if follows:
             await _follow(process, reader)
 
-    if follows and paths and await process.files.find(paths[0]) is None and "-F" in arguments:
-        while await process.files.find(paths[0]) is None:
-            process.kernel.watch_files()
-            await process.suspend(process.kernel.file_change)
-        is_from_start, count = True, 1
     return await read_inputs(process, paths, copy)
 
 

@@ -214,14 +214,14 @@ def _format_field(process: Process, letter: str, path: str, found: Stat) -> str:
 
 
 async def find(process: Process, arguments: list[str]) -> int:
-    """List or delete the files that pass all of `-name`, `-type`, `-mindepth` and `-maxdepth`."""
+    """List the files that pass all of `-name`, `-type`, `-mindepth` and `-maxdepth`."""
     count = next((position for position, word in enumerate(arguments) if word[:1] in ("-", "!", "(")), len(arguments))
     words = arguments[count:]
-    action = words.pop() if words[-1:] in (["-print"], ["-delete"]) and len(words) % 2 else "-print"
+    words = words[:-1] if words[-1:] == ["-print"] else words
     tests = dict(zip(words[::2], words[1::2], strict=False))
     if 2 * len(tests) != len(words) or tests.keys() - {"-name", "-type", "-mindepth", "-maxdepth"}:
         raise reject(process, arguments)
-    if tests.get("-type", "f") not in _FIND_TYPES or (action == "-delete" and tests.get("-type") != "f"):
+    if tests.get("-type", "f") not in _FIND_TYPES:
         raise reject(process, arguments)
     pattern = Pattern(tests.get("-name", "*"), process.meter)
     min_depth = parse_count(process, tests.get("-mindepth", "0"))
@@ -234,7 +234,7 @@ async def find(process: Process, arguments: list[str]) -> int:
             found = await process.files.stat(path, follow=False)
             has_type = "-type" not in tests or found.kind == _FIND_TYPES[tests["-type"]]
             if depth >= min_depth and has_type and pattern.matches(get_base_name(path)):
-                await (process.files.remove(path) if action == "-delete" else process.write(path + "\n"))
+                await process.write(path + "\n")
             if found.kind == "directory" and depth < max_depth:
                 names = await process.files.list_directory(path)
                 pending += [(posixpath.join(path, name), depth + 1) for name in reversed(names)]

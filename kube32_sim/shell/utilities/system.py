@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from math import inf
 
 from kube32_sim.shell.errors import NotSimulated, quote, unsupported
@@ -233,15 +234,10 @@ async def xargs(process: Process, arguments: list[str]) -> int:
         starts = range(0, len(words) or int("r" not in options), size)
         commands = (command + words[start : start + size] for start in starts)
     result = 0
-    for words in commands:
-        status = await run_child(process, words, with_input=False)
+    for invocation in commands:
+        await process.meter.step(1 + len(invocation) // 16)
+        status = await process.wait_for(process.spawn(partial(loader.execute, arguments=invocation), {0: Device()}))
         if status > _XARGS_FAILED:
             raise unsupported(f"the exit code {status} under xargs")
         result = _XARGS_FAILED if status else result
     return result
-
-
-async def run_child(process: Process, command: list[str], *, with_input: bool = True) -> int:
-    await process.meter.step(1 + len(command) // 16)
-    child = process.spawn(lambda child: loader.execute(child, command), None if with_input else {0: Device()})
-    return await process.wait_for(child)
