@@ -16,7 +16,8 @@ jobs:
     # The official image is based on Debian, from which .ci/run installs Chromium.
     container:
       image: python:${{ matrix.python }}
-      options: --init --shm-size=1g
+      # The comparison with real shells creates namespaces and mounts.
+      options: --init --shm-size=1g --cap-add SYS_ADMIN --security-opt apparmor=unconfined
     timeout-minutes: 60
     strategy:
       fail-fast: false

@@ -14,7 +14,8 @@ jobs:
     runs-on: ubuntu-latest
     container:
       image: python:3.11
-      options: --init --shm-size=1g
+      # The comparison with real shells creates namespaces and mounts.
+      options: --init --shm-size=1g --cap-add SYS_ADMIN --security-opt apparmor=unconfined
     timeout-minutes: 120
     env:
       LONG_TESTS: "1"

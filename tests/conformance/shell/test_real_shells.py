@@ -1,0 +1,49 @@
+"""Compare the simulated shell with real ones. It must give the same exit code and output, or not simulate a script."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+from random import Random
+
+import pytest
+
+from kube32_sim.shell import NotSimulated
+from tests.conformance.shell.generator import generate_script
+from tests.conformance.shell.real_shells import create_root, run_scripts
+from tests.support.seeds import choose_size
+from tests.support.shell import run
+
+pytestmark = [pytest.mark.slow, pytest.mark.parametrize("dialect", ["ash", "dash", "bash"])]
+
+# Each line is a script, in which a return symbol stands for a newline.
+WRITTEN = [line.replace("⏎", "\n") for line in Path(__file__).with_name("scripts.txt").read_text("utf-8").splitlines()]
+
+
+def compare(root: Path, dialect: str, scripts: Sequence[str]) -> float:
+    """Assert that no result is wrong, also for an unknown image, and return the share of scripts that are simulated."""
+    claims = [
+        (script, image, (result.status, result.stdout))
+        for script in scripts
+        for image in (dialect, "unknown")
+        if not isinstance((result := run(script, image)).status, NotSimulated)
+    ]
+    simulated = list(dict.fromkeys(script for script, _, _ in claims))
+    create_root(root, dialect)
+    real = dict(zip(simulated, run_scripts(root, simulated), strict=True))
+    differences = [
+        f"{script}\n  simulated ({image}): {result}\n  real: {real[script]}"
+        for script, image, result in claims
+        if result != real[script]
+    ]
+    assert not differences, "\n\n".join(differences)
+    return len(simulated) / len(scripts)
+
+
+def test_written_scripts_match_real_shell(tmp_path: Path, dialect: str) -> None:
+    assert compare(tmp_path, dialect, WRITTEN) >= {"ash": 0.85, "dash": 0.85, "bash": 1.0}[dialect]
+
+
+def test_generated_scripts_match_real_shell(tmp_path: Path, dialect: str) -> None:
+    scripts = [generate_script(Random(seed)) for seed in range(choose_size(1000, long=10_000))]
+    assert compare(tmp_path, dialect, scripts) >= 0.7

@@ -1,0 +1,101 @@
+"""Tests of mounts, permissions, and files and variables that are unknown."""
+
+from __future__ import annotations
+
+import pytest
+
+from kube32_sim.shell import Budget, Mount, NotSimulated, User, Volume
+from tests.support.shell import START, advance, create_container, run, start
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        "test ! -e /etc/passwd",
+        "cat /tmp/agent.jar 2>/dev/null || true",
+        "echo /app/*",
+        "echo x >>/tmp/log; wc -l </tmp/log",
+        "mkdir -p /tmp/d; ls /tmp/d",
+        "rm /tmp/f",
+        "cd /app",
+        'test -n "$PGDATA"',
+        "set -u; echo $PGDATA",
+        "echo 1 >/proc/sys/vm/overcommit_memory",
+        "echo -e a",
+    ],
+)
+def test_script_that_depends_on_unknown_image_is_not_simulated(script: str) -> None:
+    assert isinstance(run(script, "unknown").status, NotSimulated)
+
+
+@pytest.mark.parametrize(
+    ("script", "status"),
+    [
+        ("echo a >/app/out/f; grep -q a /app/out/f; rm /app/out/f; test -e /app/out/f", 1),
+        ("rm -rf /d; mkdir -p /d; ls /d", 0),
+        ('echo "${MODE:-default}"', 0),
+        ('unset MODE; test -n "$MODE"', 1),
+    ],
+)
+def test_script_that_uses_only_its_own_files_and_variables_runs_in_unknown_image(script: str, status: int) -> None:
+    assert run(script, "unknown").status == status
+
+
+@pytest.mark.parametrize(
+    ("user", "script", "status", "message"),
+    [
+        (User(1000, 1000), "cat /data/key", 1, b"Permission denied"),
+        (User(1000, 1000), "chown -R 1000 /data", 1, b"Operation not permitted"),
+        (User(1000, 1000), "touch /ready", 1, b"Permission denied"),
+        (User(1000, 1000, (2000,)), "cat /data/key", 0, b""),
+        (User(), "touch /config/f", 1, b"Read-only file system"),
+        (User(capabilities=frozenset()), "chown 1 /data", 1, b"Operation not permitted"),
+    ],
+)
+def test_permissions_apply(user: User, script: str, status: int, message: bytes) -> None:
+    volume = Volume(Budget())
+    volume.add_file("key", b"", mode=0o440, gid=2000)
+    mounts = [Mount("/data", volume), Mount("/config", volume, is_read_only=True)]
+    result = run(script, create_container(user=user, mounts=mounts))
+    assert result.status == status
+    assert message in result.stderr
+
+
+def test_permission_that_depends_on_unknown_user_is_not_simulated() -> None:
+    volume = Volume(Budget())
+    volume.add_file("key", b"", mode=0o400)
+    container = create_container("unknown", user=User("image", "image"), mounts=[Mount("/data", volume)])
+    assert run("echo a >/data/f; cat /data/f", container).status == 0
+    assert isinstance(run("cat /data/key", container).status, NotSimulated)
+
+
+def test_containers_share_volume_through_sub_path_until_it_is_forgotten() -> None:
+    volume = Volume(Budget())
+    reader = create_container(mounts=[Mount("/all", volume)])
+    run("echo a >/part/f", create_container(mounts=[Mount("/part", volume, "x/y")]))
+    assert run("cat /all/x/y/f", reader).stdout == b"a\n"
+    volume.forget()
+    assert isinstance(run("test -e /all/x", reader).status, NotSimulated)
+
+
+def test_session_pauses_until_stale_volume_is_filled() -> None:
+    volume = Volume(Budget())
+    volume.is_stale = True
+    session = start("cat /token/t", create_container(mounts=[Mount("/token", volume)]))
+    assert session.run(START)
+    assert session.stale_volume is volume
+    volume.add_file("t", b"secret")
+    volume.is_stale = False
+    assert advance(session).stdout == b"secret"
+
+
+def test_volume_counts_bytes_and_enforces_capacity() -> None:
+    budget = Budget()
+    volume = Volume(budget)
+    container = create_container(mounts=[Mount("/data", volume)], budget=budget)
+    run("dd if=/dev/zero of=/data/f bs=1M count=100; echo abc >/data/g", container)
+    assert volume.used == (100 << 20) + 4
+    volume.capacity = volume.used
+    assert b"No space left on device" in run("echo d >>/data/g", container).stderr
+    run("rm /data/*", container)
+    assert volume.used == budget.files.used == 0
