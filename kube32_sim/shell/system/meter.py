@@ -46,7 +46,7 @@ class Meter:
     def __init__(self, budget: Budget, history: History, now: float) -> None:
         self._budget = budget
         self._history = history
-        self._rate = StepRate(capacity=4 * MAX_BURST_STEPS, per_second=2000)
+        self._rate = StepRate(capacity=2 * MAX_BURST_STEPS, per_second=2000)
         self._burst_start = 0
         self._last_chance_to_pause = 0
         self._granted_steps = _STEP_GRANT

@@ -9,6 +9,7 @@ from random import Random
 import pytest
 
 from kube32_sim.shell import Budget, NotSimulated
+from kube32_sim.shell.system import meter
 from tests.conformance.shell.generator import generate_script
 from tests.support.seeds import choose_size, seeds
 from tests.support.shell import IMAGES, advance, create_container, run, start
@@ -36,17 +37,6 @@ _FRAGMENTS = [*"\"'`$(){}[]<>|&;\\\n #*?!=-%:/,.~09é", "${", "$((", "<<", "[[ "
         "ln -s a a; cat a",
         "cat /dev/zero | sort",
         "while :; do sleep 1 & done",
-        *(
-            pytest.param(script, marks=pytest.mark.slow)
-            for script in (
-                "while :; do :; done",
-                "yes",
-                "yes >f",
-                "echo {1..999999999}",
-                "seq 999999999999 | tail -n 1",
-                "while sleep 0.0001; do :; done",
-            )
-        ),
     ],
     ids=lambda script: script[:30],
 )
@@ -54,6 +44,22 @@ def test_runaway_script_is_not_simulated(script: str) -> None:
     budget = Budget()
     assert isinstance(run(script, create_container("bash", budget=budget)).status, NotSimulated)
     assert budget.memory.used == budget.history.used == 0
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        "while :; do :; done",
+        "yes",
+        "yes >f",
+        "echo {1..999999999}",
+        "seq 99999999999 | wc",
+        "while sleep .001; do :; done",
+    ],
+)
+def test_endless_script_exceeds_limit_on_steps(script: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(meter, "MAX_BURST_STEPS", 4000)
+    assert "steps" in str(run(script, "bash").status)
 
 
 @pytest.mark.slow
