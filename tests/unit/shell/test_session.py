@@ -144,7 +144,7 @@ def test_interactive_shell_reports_what_is_not_simulated_and_continues(terminal:
 
 @pytest.mark.parametrize("job", ["sleep 99", "(sleep 99; :)", "{ sleep 99; :; }"])
 def test_background_job_with_redirected_output_does_not_delay_substitution(job: str) -> None:
-    assert run(f"pid=$({job} >/dev/null & echo $!)").seconds == 0
+    assert advance(start(f"pid=$({job} >/dev/null & echo $!)", is_main=True)).seconds == 0
 
 
 def test_kill_reaches_redirected_background_subshell() -> None:
