@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.token_volume import TOKEN_VOLUME_PREFIX
 from kube32_sim.apis.resource.pod_claims import is_reserved_for, list_claim_references
 from kube32_sim.apis.sim.annotations import ASSUME_SECRETS, ASSUME_SECRETS_FOR, get_installation_name
-from kube32_sim.client import NAMESPACES, SERVICE_ACCOUNTS, Client, Resource
+from kube32_sim.client import CLAIMS, NAMESPACES, RESOURCE_CLAIMS, SERVICE_ACCOUNTS, Client, Resource
 from kube32_sim.kubelet.admission import CONFIG_ERROR, FAILED_DEVICES, FAILED_MOUNT, Rejection
 from kube32_sim.kubelet.runtime.pod_data import PodData
 from kube32_sim.kubelet.runtime.pod_runtime import PodRuntime
@@ -139,7 +139,7 @@ async def _check_claim(client: Client, pod: JsonObject, name: str, *, ephemeral:
     """
     namespace = pod["metadata"]["namespace"]
     try:
-        claim = await client.get(Resource("", "v1", "persistentvolumeclaims"), namespace, name)
+        claim = await client.get(CLAIMS, namespace, name)
     except ApiError as error:
         return f"failed to fetch PVC from API server: {error.message}"
     if "deletionTimestamp" in claim["metadata"]:
@@ -181,7 +181,7 @@ async def _check_resource_claim(client: Client, pod: JsonObject, name: str) -> s
     if not name:
         return f'pod "{metadata["namespace"]}/{metadata["name"]}": ResourceClaim not created yet'
     try:
-        claim = await client.get(Resource("resource.k8s.io", "v1", "resourceclaims"), metadata["namespace"], name)
+        claim = await client.get(RESOURCE_CLAIMS, metadata["namespace"], name)
     except ApiError as error:
         return f"fetch ResourceClaim {name}: {error.message}"
     if is_reserved_for(claim, metadata["uid"]):

@@ -12,7 +12,14 @@ from kube32_sim.apimachinery.group_resources import (
     RUNTIME_CLASSES,
 )
 from kube32_sim.apis import sim
-from kube32_sim.client import Resource
+from kube32_sim.client import (
+    AUTOSCALERS,
+    CONTAINER_BEHAVIORS,
+    CONTROLLER_REVISIONS,
+    RESOURCE_CLAIM_TEMPLATES,
+    SERVICE_ACCOUNTS,
+    Resource,
+)
 from kube32_sim.scheduler.kubernetes.model import RELATED_KINDS
 
 _ADMISSION = "admissionregistration.k8s.io"
@@ -40,11 +47,11 @@ DYNAMIC_ADMISSION_KINDS = {
 CLUSTER_WIDE_KINDS = {
     **{kind: Resource(group, "v1", plural) for kind, (group, plural) in SCHEDULING_KINDS.items()},
     **DYNAMIC_ADMISSION_KINDS,
-    "ContainerBehavior": Resource(sim.GROUP, sim.VERSION, "containerbehaviors"),
-    "ControllerRevision": Resource("apps", "v1", "controllerrevisions"),
-    "HorizontalPodAutoscaler": Resource("autoscaling", "v2", "horizontalpodautoscalers"),
-    "ResourceClaimTemplate": Resource("resource.k8s.io", "v1", "resourceclaimtemplates"),
-    "ServiceAccount": Resource("", "v1", "serviceaccounts"),
+    "ContainerBehavior": CONTAINER_BEHAVIORS,
+    "ControllerRevision": CONTROLLER_REVISIONS,
+    "HorizontalPodAutoscaler": AUTOSCALERS,
+    "ResourceClaimTemplate": RESOURCE_CLAIM_TEMPLATES,
+    "ServiceAccount": SERVICE_ACCOUNTS,
 }
 """The kinds that every preview lists in all namespaces. Other kinds are listed only if the manifests need them."""
 
