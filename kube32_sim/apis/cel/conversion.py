@@ -15,6 +15,7 @@ from typing import Any
 from kube32_sim.apimachinery.managedfields.gotext import get_type_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.cel.functions.times import from_datetime
+from kube32_sim.apis.cel.types import escape_property_name
 from kube32_sim.apis.cel.values import (
     NANOS_PER_SECOND,
     Duration,
@@ -74,7 +75,10 @@ def _convert_object(schema: JsonObject, value: JsonObject) -> JsonObject:
 def _convert_list(schema: JsonObject, value: list[Any]) -> list[Any]:
     items = [to_cel_value(schema.get("items") or {}, item) for item in value]
     if schema.get("x-kubernetes-list-type") in ("set", "map"):
-        return UnorderedList(items, schema.get("x-kubernetes-list-map-keys") or ())
+        # Upstream looks for a key field under its escaped name, and so never finds one such as `namespace`. Items
+        # that differ only in that field then collide, and the list is not even equal to itself.
+        key_fields = [escape_property_name(name) or name for name in schema.get("x-kubernetes-list-map-keys") or ()]
+        return UnorderedList(items, key_fields)
     return items
 
 

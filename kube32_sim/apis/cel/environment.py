@@ -20,7 +20,7 @@ from kube32_sim.apimachinery.util.offload import report_work
 from kube32_sim.apis.cel import interpreter, library
 from kube32_sim.apis.cel.budget import EvaluationBudget
 from kube32_sim.apis.cel.descriptors import collect_object_types
-from kube32_sim.apis.cel.literal_checks import check_literals, needs_literal_check
+from kube32_sim.apis.cel.literal_checks import check_literals, check_no_quoted_fields, needs_literal_check
 from kube32_sim.apis.cel.messages import CompileError, EvaluationError, translate_compile_error
 from kube32_sim.apis.cel.tree import SyntaxTree, decode
 from kube32_sim.apis.cel.types import CelType, parse_type
@@ -100,9 +100,11 @@ class Environment:
         if self._checker is None:
             self._checker = library.build_checker_environment(self.variables, bindings=self.bindings)
         try:
-            return self._checker.compile(expression)
+            compiled = self._checker.compile(expression)
         except RuntimeError as error:
             raise CompileError(translate_compile_error(str(error))) from None
+        check_no_quoted_fields(expression)
+        return compiled
 
     def compile_for_runtime(self, expression: str) -> interpreter.Evaluator:
         """Compile an expression for evaluation. Literals are not checked, so maps may have values of mixed types."""

@@ -12,6 +12,9 @@ from kube32_sim.apis.cel.messages import CompileError, InstantiationError
 from kube32_sim.apis.cel.tree import Call, CheckedType, Constant, Expr, ListExpr, StructExpr, SyntaxTree, walk
 
 _NEEDS_CHECK_RE = re.compile(r"[\[{]|\b(?:matches|find|findAll|duration|timestamp)\b")
+_STRING_COMMENT_OR_BACKTICK_RE = re.compile(
+    r"""[rR]("{3}|'{3}|"|').*?\1|("{3}|'{3}|"|')(?:\\.|[^\\])*?\2|//[^\n]*|`""", re.DOTALL
+)
 _PARSERS: dict[str, Callable[[str], object]] = {
     "duration": parse_duration,
     "timestamp": parse_timestamp,
@@ -24,6 +27,15 @@ _TYPE_NAMES = {"timestamp": "google.protobuf.Timestamp", "duration": "google.pro
 def needs_literal_check(source: str) -> bool:
     """Return whether a CEL expression may contain literals that need static checks."""
     return _NEEDS_CHECK_RE.search(source) is not None
+
+
+def check_no_quoted_fields(source: str) -> None:
+    """Raise `CompileError` if an otherwise valid expression has a field name in backticks, which Kubernetes forbids."""
+    if "`" not in source:
+        return
+    for token in _STRING_COMMENT_OR_BACKTICK_RE.finditer(source):
+        if token[0] == "`":
+            raise CompileError(_format_error(source, token.start(), "unsupported syntax: '`'"))
 
 
 def check_literals(tree: SyntaxTree, source: str) -> None:

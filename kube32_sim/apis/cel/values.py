@@ -91,6 +91,9 @@ class SchemaMap(dict[str, Any]):
             self._converted[key] = self._convert(key, self.get(key))
         return self._converted[key]
 
+    def items(self) -> list[tuple[str, Any]]:  # type: ignore[override]
+        return [(key, SchemaMap.__getitem__(self, key)) for key in self]  # The keys are not escaped.
+
 
 class SchemaObject(SchemaMap):
     """An object in a custom resource. A field is found by its escaped or plain name, and a null field is absent."""
@@ -113,16 +116,26 @@ class UnorderedList(list[Any]):
 
     def includes(self, other: list[Any]) -> bool:
         """Return whether every item of `other` is in this list."""
-        items = self._index(self)
-        return all(key in items and are_equal(items[key], item) for key, item in self._index(other).items())
+        items = dict(zip(self._list_keys(self), self, strict=True))
+        pairs = zip(self._list_keys(other), other, strict=True)
+        return all(key in items and are_equal(items[key], item) for key, item in pairs)
 
     def merge(self, other: list[Any]) -> UnorderedList:
         """Return a copy in which each item of `other` replaces the one with the same key, or else is appended."""
-        return UnorderedList((self._index(self) | self._index(other)).values(), self._key_fields)
+        positions = {key: position for position, key in enumerate(self._list_keys(self))}
+        merged = UnorderedList(self, self._key_fields)
+        for key, item in zip(self._list_keys(other), other, strict=True):
+            if key in positions:
+                merged[positions[key]] = item
+                continue
+            if not self._key_fields:  # Upstream drops the repeated items of `other` only for a set.
+                positions[key] = len(merged)
+            merged.append(item)
+        return merged
 
-    def _index(self, items: list[Any]) -> dict[Hashable, Any]:
+    def _list_keys(self, items: list[Any]) -> list[Hashable]:
         charge_work(visits=1 + len(items))
-        return {_to_hashable(self._get_key(item)): item for item in items}
+        return [_to_hashable(self._get_key(item)) for item in items]
 
     def _get_key(self, item: Any) -> Any:
         return [item.get(name) for name in self._key_fields] if self._key_fields and isinstance(item, dict) else item

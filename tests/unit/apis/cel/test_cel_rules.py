@@ -217,9 +217,9 @@ def test_sets_and_list_maps_are_compared_without_order_and_merged() -> None:
     numbers = {"type": "array", "items": _INT, "x-kubernetes-list-type": "set"}
     ports = {
         "type": "array",
-        "items": _object({"namespace": _STRING, "n": _INT}),
+        "items": _object({"zone": _STRING, "n": _INT}),
         "x-kubernetes-list-type": "map",
-        "x-kubernetes-list-map-keys": ["namespace"],
+        "x-kubernetes-list-map-keys": ["zone"],
     }
     schema = _object(
         {"set": numbers, "a": ports, "b": ports},
@@ -227,8 +227,8 @@ def test_sets_and_list_maps_are_compared_without_order_and_merged() -> None:
         "(self.set + [3, 2]).map(n, n) == [1, 2, 3] && self.set.all(index, n, n == index + 1)",
         "self.a != self.b && (self.a + self.b).map(port, port.n) == [3, 2, 4]",
     )
-    first = [{"namespace": "x", "n": 1}, {"namespace": "y", "n": 2}]
-    second = [{"namespace": "z", "n": 4}, {"namespace": "x", "n": 3}]
+    first = [{"zone": "x", "n": 1}, {"zone": "y", "n": 2}]
+    second = [{"zone": "z", "n": 4}, {"zone": "x", "n": 3}]
     assert _validate(_spec(schema), {"set": [1, 2], "a": first, "b": second}) == []
 
 
@@ -325,3 +325,32 @@ def test_validation_does_not_modify_object() -> None:
     _validate(_spec(schema), value, {"n": 2, "list": ["a"]})
     assert value == {"n": 1, "list": ["b", "a"]}
     assert isinstance(value["n"], int)
+
+
+def test_map_values_are_converted_when_all_entries_are_read() -> None:
+    rule = "[1].transformMapEntry(i, v, self).a / 2.0 == 0.5"
+    numbers = {"type": "object", "additionalProperties": {"type": "number"}, **_rules(rule)}
+    assert _validate(_spec(numbers), {"a": 1}) == []
+
+
+@pytest.mark.parametrize(("key", "is_equal"), [("zone", True), ("namespace", False)])
+def test_map_list_comparison_does_not_find_key_named_after_reserved_word(key: str, is_equal: bool) -> None:
+    """kube-apiserver has this bug, so such a rule must not pass here."""
+    schema = {
+        "type": "array",
+        "x-kubernetes-list-type": "map",
+        "x-kubernetes-list-map-keys": ["name", key],
+        "items": _object({"name": _STRING, key: _STRING}),
+        **_rules("self == oldSelf"),
+    }
+    distinct_names = [{"name": "a", key: "x"}, {"name": "b", key: "x"}]
+    assert _validate(_spec(schema), distinct_names, distinct_names[::-1]) == []
+    same_name = [{"name": "a", key: "x"}, {"name": "a", key: "y"}]
+    assert (_validate(_spec(schema), same_name, same_name) == []) is is_equal
+
+
+@pytest.mark.parametrize("prefix", ["'`' != ''", r'"\"`" != r"\d"', "'''a'`''' != ''", "true // it's `\n"])
+def test_backtick_is_allowed_only_in_strings_and_comments(prefix: str) -> None:
+    assert _validate(_spec(_object({"n": _INT}, f"{prefix} && self.n == 1")), {"n": 1}) == []
+    [error] = _validate(_spec(_object({"n": _INT}, f"{prefix} && self.`n` == 1 && '' == ''")), {"n": 1})
+    assert "unsupported syntax: '`'" in error
