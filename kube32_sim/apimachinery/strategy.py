@@ -155,10 +155,11 @@ class Strategy:
         metadata = obj["metadata"]
         if "generation" in old["metadata"]:
             metadata["generation"] = old["metadata"]["generation"]
-            if context.resource_type.tracks_generation and self.get_generation_fields(
-                obj
-            ) != self.get_generation_fields(old):
+            if context.resource_type.tracks_generation and self._is_new_generation(obj, old):
                 metadata["generation"] += 1
+
+    def _is_new_generation(self, obj: JsonObject, old: JsonObject) -> bool:
+        return self.get_generation_fields(obj) != self.get_generation_fields(old)
 
     def get_generation_fields(self, obj: JsonObject) -> JsonObject:
         """Return the fields whose changes increment the generation."""

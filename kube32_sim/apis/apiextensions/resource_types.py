@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any
 
 import orjson
@@ -152,6 +152,11 @@ class CustomResourceStrategy(Strategy):
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         self.check_served(context)
         super().prepare_create(obj, context)
+
+    def _is_new_generation(self, obj: JsonObject, old: JsonObject) -> bool:
+        # Compare the encodings, because 1, 1.0 and true are equal in Python but not in upstream's comparison.
+        encode = partial(orjson.dumps, option=orjson.OPT_SORT_KEYS)
+        return encode(self.get_generation_fields(obj)) != encode(self.get_generation_fields(old))
 
     def get_generation_fields(self, obj: JsonObject) -> JsonObject:
         """Return the object as seen in this version, without its metadata.

@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.errors import NIL_PATH, FieldError, invalid_value, 
 from kube32_sim.apimachinery.managedfields.shapes import Shape
 from kube32_sim.apimachinery.resources import compute_version_rank
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.floats import convert_whole_floats, may_have_whole_floats
 from kube32_sim.apis.apiextensions.jsonpath import parse_simple_path
 from kube32_sim.apis.apiextensions.scale import ScalePaths, validate_scale
 from kube32_sim.apis.apiextensions.structural import StructuralSchema
@@ -124,8 +125,11 @@ class CustomVersion:
             return self._stored.migrate(obj)
         # A create discards the status, including its default.
         lacks_default = "status" not in obj and "default" in self._raw.get("properties", {}).get("status", {})
+        encoded = orjson.dumps(obj)
         # Server-side apply keeps nulls, and validation accepts them in fields without a type.
-        return self.prune_and_default(obj) if lacks_default or b":null" in orjson.dumps(obj) else obj
+        if lacks_default or b":null" in encoded or may_have_whole_floats(encoded):
+            return self.prune_and_default(obj)
+        return obj
 
     def apply_defaults(self, obj: JsonObject) -> None:
         """Apply defaults in place, raising a 413 if they would make the object too large."""
@@ -148,13 +152,13 @@ class CustomVersion:
         return {**obj, "apiVersion": self.api_version} if self.uses_webhook else obj
 
     def prune_and_default(self, obj: JsonObject) -> JsonObject:
-        """Prune and default an object in this version, and drop its apiVersion."""
+        """Prune and default an object in this version for storage, and drop its apiVersion."""
         if "apiVersion" in obj:
             obj = {name: value for name, value in obj.items() if name != "apiVersion"}
         migrated = self.coerce(obj)
         with suppress(DefaultingLimitError):  # keep the object even if it is only partly defaulted
             self.schema.set_defaults(migrated)
-        return migrated
+        return convert_whole_floats(migrated)
 
     def validate(
         self,

@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
 from kube32_sim.apimachinery.strategy import ObjectReader
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
+from kube32_sim.apimachinery.util.floats import convert_whole_floats
 from kube32_sim.apis import conversion
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 
@@ -117,7 +118,7 @@ class AdmissionRequest:
 
 def _decode(content: JsonObject, resource_type: ResourceType) -> JsonObject:
     if not resource_type.schema:
-        return decode_custom_resource(content, resource_type.kind, resource_type)[0]
+        return decode_custom_resource(convert_whole_floats(content), resource_type.kind, resource_type)[0]
     try:
         return decode_value(content, resource_type.schema, lenient=resource_type.lenient)[0]
     except DecodeError as error:

@@ -16,6 +16,7 @@ from kube32_sim.apimachinery.serializer.decode import (
     decode_value,
 )
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.floats import convert_whole_floats
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 
 
@@ -91,6 +92,7 @@ class ApplyConfiguration:
         """Decode the merged object against the resource's schema. Raise a 400 ApiError on a type mismatch."""
         resource_type = self._resource_type
         if not resource_type.schema:
+            obj = convert_whole_floats(obj)  # Upstream converts the body from YAML to JSON, even if it is JSON.
             return decode_custom_resource(obj, resource_type.kind, resource_type, keep_nulls=True)[0]
         try:
             decoded, unknown = decode_value(

@@ -11,6 +11,7 @@ from kube32_sim.apimachinery.errors import format_go_value
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer.decode import DecodeError
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.floats import convert_whole_floats
 from kube32_sim.apimachinery.validation.meta import validate_annotations, validate_labels
 from kube32_sim.apis.apiextensions.version import CrdState, CustomVersion
 from kube32_sim.apis.conversion import ConversionFailedError
@@ -64,7 +65,8 @@ class ConversionWebhook:
             raise ConversionFailedError(500, "", f"request to convert CR from an invalid group/version: {source}")
         sent = {"apiVersion": source, "kind": self._kind, "metadata": {}, **obj}
         try:
-            return target.prune(_check_object(sent, await self._call(sent, target.api_version), target.api_version))[0]
+            converted = _check_object(sent, await self._call(sent, target.api_version), target.api_version)
+            return convert_whole_floats(target.prune(converted)[0])
         except (WebhookUnreachableError, InvalidResponseError) as error:
             reason = f"failed: {str(error).removeprefix('failed to call webhook: ')}"
         except DecodeError as error:

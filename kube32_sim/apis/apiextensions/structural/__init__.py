@@ -14,6 +14,7 @@ from kube32_sim.apimachinery.managedfields.shapes import Shape
 from kube32_sim.apimachinery.serializer.decode import MAX_DEPTH_MSG, DecodeError
 from kube32_sim.apimachinery.serializer.jsontext import MAX_VALUES
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.floats import convert_whole_floats
 from kube32_sim.apis.apiextensions.structural import defaulting
 from kube32_sim.apis.apiextensions.structural.embedded import (
     coerce_metadata,
@@ -140,7 +141,7 @@ class StructuralSchema:
 
     @cached_property
     def _defaulter(self) -> defaulting.Defaulter | None:
-        return defaulting.build_defaulter(self._schema)
+        return defaulting.build_defaulter(convert_whole_floats(self._schema))
 
     @cached_property
     def has_defaults(self) -> bool:

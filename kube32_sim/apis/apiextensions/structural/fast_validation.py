@@ -12,6 +12,7 @@ from typing import Any
 
 from kube32_sim.apimachinery import selectors
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.floats import is_integral
 from kube32_sim.apimachinery.util.offload import report_work
 from kube32_sim.apis.apiextensions.structural.formats import get_format_checker
 from kube32_sim.apis.apiextensions.structural.patterns import PatternError, compile_matcher
@@ -29,7 +30,6 @@ from kube32_sim.apis.apiextensions.structural.values import (
     get_allowed_types,
     get_items_schema,
     get_known_format,
-    is_integral,
 )
 
 Predicate = Callable[[Any], bool]

@@ -6,12 +6,10 @@ from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural.values import (
-    copy_normalized,
     deep_copy,
     get_additional_properties,
     get_child_schema,
     get_items_schema,
-    normalize_float,
     should_drop_null,
 )
 
@@ -61,7 +59,7 @@ class Pruner:
     def prune(self, value: Any, unknown: list[str], path: Path) -> Any:
         """Return a pruned copy of a map or list, appending the paths of unknown fields to `unknown`."""
         if self._preserve_unknown and self._schema is None:
-            return copy_normalized(value)
+            return deep_copy(value)
         return (
             self._prune_fields(value, unknown, path) if type(value) is dict else self._prune_items(value, unknown, path)
         )
@@ -78,8 +76,6 @@ class Pruner:
                 if kind is dict or kind is list:
                     child = self._children.get(name) or self._get_child(name)
                     pruned[name] = child.prune(item, unknown, (path, name))
-                elif kind is float:
-                    pruned[name] = normalize_float(item, get_child_schema(self._schema or {}, name))
                 elif (
                     item is not None
                     or self._keep_nulls
@@ -87,7 +83,7 @@ class Pruner:
                 ):
                     pruned[name] = item
             elif self._preserve_unknown:
-                pruned[name] = copy_normalized(item)
+                pruned[name] = deep_copy(item)
             elif path is not None or name not in META_FIELDS:
                 unknown.append(format_path(path, name))
         return pruned
@@ -103,7 +99,7 @@ class Pruner:
             if kind is dict or kind is list:
                 pruned.append(items.prune(item, unknown, (path, index)))
             else:
-                pruned.append(normalize_float(item, schema) if kind is float else item)
+                pruned.append(item)
         return pruned
 
     def _get_child(self, name: str) -> Pruner:

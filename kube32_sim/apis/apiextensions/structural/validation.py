@@ -29,6 +29,7 @@ from kube32_sim.apimachinery.errors import (
 )
 from kube32_sim.apimachinery.managedfields.gotext import format_number, quote
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.floats import is_integral
 from kube32_sim.apimachinery.util.offload import report_work
 from kube32_sim.apis.apiextensions.structural.correlation import CorrelatedObject
 from kube32_sim.apis.apiextensions.structural.formats import get_format_checker
@@ -43,7 +44,6 @@ from kube32_sim.apis.apiextensions.structural.values import (
     get_items_schema,
     get_json_type,
     get_known_format,
-    is_integral,
     to_go_json,
 )
 

@@ -1,4 +1,4 @@
-"""Copy, normalize and compare JSON values as Go does, and read types, subschemas and enums from schemas."""
+"""Copy and compare JSON values as Go does, and read types, subschemas and enums from schemas."""
 
 from __future__ import annotations
 
@@ -12,7 +12,6 @@ from kube32_sim.apis.apiextensions.structural.formats import get_format_checker
 
 MAX_INT64 = (1 << 63) - 1
 MIN_INT64 = -(1 << 63)
-_MAX_SAFE_INTEGER = (1 << 53) - 1  # the largest float that go-openapi accepts as an integer
 
 _NUMERIC_FORMATS = {"integer": ("int32", "int64"), "number": ("float", "double")}
 
@@ -23,26 +22,6 @@ def deep_copy(value: Any) -> Any:
     if kind is dict:
         return {name: deep_copy(item) for name, item in value.items()}
     return [deep_copy(item) for item in value] if kind is list else value
-
-
-def copy_normalized(value: Any) -> Any:
-    """Recursively copy a schemaless value, converting whole floats to integers."""
-    kind = type(value)
-    if kind is dict:
-        return {name: copy_normalized(item) for name, item in value.items()}
-    if kind is list:
-        return [copy_normalized(item) for item in value]
-    return normalize_float(value, None) if kind is float else value
-
-
-def normalize_float(value: float, schema: JsonObject | None) -> float:
-    """Convert a whole float to an int, because Go clients cannot decode `1.0` into an integer field.
-
-    The value is returned unchanged if it is fractional, if its magnitude is 2**53 or more, or if `schema` declares a
-    non-numeric type.
-    """
-    types = get_allowed_types(schema or {})
-    return int(value) if is_integral(value) and (not types or not _NUMERIC_FORMATS.keys().isdisjoint(types)) else value
 
 
 def is_deep_equal(left: Any, right: Any) -> bool:
@@ -64,11 +43,6 @@ def to_go_json(value: Any) -> Any:
     if isinstance(value, float) and abs(value) < 1e21 and value == int(value):
         return int(value)
     return [to_go_json(item) for item in value] if isinstance(value, list) else value
-
-
-def is_integral(value: float) -> bool:
-    """Return whether a float is a whole number within the exactly representable range."""
-    return -_MAX_SAFE_INTEGER <= value <= _MAX_SAFE_INTEGER and value == int(value)
 
 
 def get_json_type(value: Any) -> tuple[str, str]:

@@ -23,6 +23,7 @@ from aiohttp.abc import AbstractResolver, ResolveResult
 from kube32_sim.apimachinery.group_resources import ENDPOINTS, PODS, SERVICES
 from kube32_sim.apimachinery.strategy import ObjectReader
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.floats import convert_whole_floats
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.apiserver.admission.webhook.review import MAX_RESPONSE_BYTES
 from kube32_sim.options import WebhookRoutes
@@ -248,7 +249,7 @@ class WebhookClient:
         try:
             async with self._get_session().post(
                 url,
-                data=orjson.dumps(body),
+                data=orjson.dumps(convert_whole_floats(body)),  # Go cannot decode `2.0` into an integer.
                 ssl=target.context,
                 timeout=aiohttp.ClientTimeout(total=timeout),
                 allow_redirects=False,

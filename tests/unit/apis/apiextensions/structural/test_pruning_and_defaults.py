@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Any
 
-import orjson
 import pytest
 
 from kube32_sim.apimachinery.serializer.decode import DecodeError
@@ -158,22 +157,3 @@ def test_has_defaults_detects_nested_defaults() -> None:
     assert not StructuralSchema({"type": "object", "properties": {"a": STRING}}).has_defaults
     assert StructuralSchema({"type": "object", "properties": {"a": {"items": {"default": 1}}}}).has_defaults
     StructuralSchema({}).set_defaults({"metadata": {}})
-
-
-@pytest.mark.parametrize(
-    ("schema", "value", "text"),
-    [
-        ({"type": "integer"}, 1.0, "1"),
-        ({"type": "number"}, -2.0, "-2"),
-        ({"type": "number"}, 2.5, "2.5"),
-        ({"x-kubernetes-int-or-string": True}, 1.0, "1"),
-        ({"type": "integer"}, 1e18, "1e+18"),
-        (STRING, 1.0, "1.0"),
-        ({"type": "array", "items": {"type": "number"}}, [1.0, 1.5], "[1,1.5]"),
-        ({"type": "array", "items": STRING}, [1.0], "[1.0]"),
-        ({"type": "object", PRESERVE: True}, {"a": [{"b": 1.0}], "c": 2.0}, '{"a":[{"b":1}],"c":2}'),
-    ],
-)
-def test_prune_converts_whole_floats_to_integers(schema: JsonObject, value: Any, text: str) -> None:
-    """Go clients reject `1.0` for an integer field."""
-    assert orjson.dumps(pruned(schema, value)[0]).decode() == text
