@@ -118,7 +118,7 @@ class AdmissionRequest:
 
 def _decode(content: JsonObject, resource_type: ResourceType) -> JsonObject:
     if not resource_type.schema:
-        return decode_custom_resource(convert_whole_floats(content), resource_type.kind, resource_type)[0]
+        return convert_whole_floats(decode_custom_resource(content, resource_type.kind, resource_type)[0])
     try:
         return decode_value(content, resource_type.schema, lenient=resource_type.lenient)[0]
     except DecodeError as error:
