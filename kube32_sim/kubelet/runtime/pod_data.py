@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339
-from kube32_sim.client import SERVICE_ACCOUNTS, SERVICES, Resource
+from kube32_sim.client import NODES, SERVICE_ACCOUNTS, SERVICES, Resource
 from kube32_sim.kubelet.resize import build_allocated_pod, is_resize_pending
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
 from kube32_sim.kubelet.runtime.records import AttemptRecord
@@ -141,7 +141,7 @@ class PodData:
 
     async def _read_allocatable(self, node_name: str, resource: str) -> str | None:
         try:
-            node = await self._client.get(Resource("", "v1", "nodes"), "", node_name)
+            node = await self._client.get(NODES, "", node_name)
         except ApiError:
             return None
         allocatable: dict[str, str] = get_nested(node, "status.allocatable") or {}
