@@ -49,7 +49,7 @@ async def find_executable(process: Process, name: str, search_path: str | None) 
     if "" in directories and image.programs is None:
         directories.extend(PROGRAM_DIRECTORIES)
     for directory in directories:
-        path = posixpath.join(directory or ".", name)
+        path = f"{(directory or '.').removesuffix('/')}/{name}"
         if is_simulated and _is_program_path(process, path):
             return Executable(path, is_file=False)
         if is_simulated and directory in _SYSTEM_DIRECTORIES:
@@ -107,9 +107,9 @@ def is_never_a_program(name: str) -> bool:
 
 def _is_program_path(process: Process, path: str) -> bool:
     image = process.kernel.container.image
-    directory, name = posixpath.split(path)
     if image.programs is not None:
         return path in image.programs
+    directory, _, name = path.rpartition("/")
     return directory in PROGRAM_DIRECTORIES and name in process.kernel.programs and name not in image.absent_programs
 
 

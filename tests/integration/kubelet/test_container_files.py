@@ -155,7 +155,7 @@ async def test_security_context_limits_writes(pods: PodCluster, text: str, conte
 async def test_empty_dir_in_memory_is_full_at_its_size_limit(pods: PodCluster) -> None:
     source = {"emptyDir": {"medium": "Memory", "sizeLimit": "1Mi"}}
     assert await run(pods, "head -c 1000000 /dev/zero > /shared/a", source) == ""
-    assert await run(pods, "head -c 2000000 /dev/zero > /shared/a", source) in ("Error:1", NOT_SIMULATED)
+    assert await run(pods, "dd if=/dev/zero of=/shared/a bs=1024 count=2000", source) == "Error:1"
 
 
 @pytest.mark.parametrize("source", [CLAIM, HOST_PATH, {"hostPath": {"path": "/data"}}])

@@ -9,9 +9,10 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import CONFIG_MAPS, PODS, Resource
+from kube32_sim.client import CONFIG_MAPS, Resource
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
 from tests.support.scripts import EMPTY_DIR, KEEP, SHARED, Execution, execute, list_notices, script
+from tests.support.snapshots import load_objects, save_all
 
 CLAIMS = Resource("", "v1", "persistentvolumeclaims")
 HEALTHY = {"exec": {"command": ["cat", "/tmp/healthy"]}, "periodSeconds": 5, "initialDelaySeconds": 5}
@@ -98,6 +99,13 @@ async def test_fork_has_its_own_files(pods: PodCluster) -> None:
     assert await execute(pods, "cat /shared/a") == Execution("a\n", 0)
 
 
+async def test_fork_keeps_what_exec_wrote_in_a_container_that_is_not_simulated(pods: PodCluster) -> None:
+    await pods.create(container(**SHARED), volumes=EMPTY_DIR)
+    await execute(pods, "echo a > /shared/a; echo b > /tmp/b")
+    async with pods.cluster.fork() as cluster:
+        assert await execute(PodCluster(cluster), "cat /shared/a /tmp/b") == Execution("a\nb\n", 0)
+
+
 async def test_fork_repeats_neither_a_pre_stop_hook_nor_sigterm(pods: PodCluster) -> None:
     hook = {"preStop": {"exec": {"command": ["sh", "-c", "echo hook > /proc/1/fd/1; sleep 5"]}}}
     main = script("trap 'echo term; sleep 5; exit 0' TERM; sleep 600 & wait", lifecycle=hook)
@@ -138,17 +146,31 @@ async def test_restart_fails_no_pod_and_announces_what_it_gives_up(tmp_path: Pat
     async with running_pod_cluster(**options) as pods:
         await prepare(pods)
     async with running_pod_cluster(**options) as pods:
-        await pods.advance(100)
-        for pod in (await pods.client.list(PODS, "default")).items:
-            name = pod["metadata"]["name"]
-            has_event = any(event.startswith("NotSimulated") for event in await pods.count_events(name))
-            assert has_event == (name != "counter"), name
-            assert await pods.get_state(name=name) == ("Completed:0" if name in ("counter", "exec") else "Running"), (
-                name
-            )
-        assert [line.split()[0] for line in (await pods.read_log(name="counter")).splitlines()] == [
-            str(number) for number in range(1, 51)
-        ]
+        await check_that_losses_are_announced(pods)
+
+
+async def test_snapshot_load_fails_no_pod_and_announces_what_it_gives_up(pods: PodCluster) -> None:
+    await prepare(pods)
+    header, *objects = await save_all(pods.cluster)
+    async with running_pod_cluster(nodes=0, on_unsimulated="fail", start_time="2026-01-01T00:00:25Z") as loaded:
+        await load_objects(loaded.cluster, objects, header)
+        await check_that_losses_are_announced(loaded)
+        await loaded.create(
+            script("test ! -e /shared/lock", **SHARED),
+            volumes=PODS_WITH_STATE["lock"]["volumes"],
+            restartPolicy="Never",
+        )
+        assert await loaded.get_state() == "NotSimulated:127"
+
+
+async def check_that_losses_are_announced(pods: PodCluster) -> None:
+    await pods.advance(100)
+    for name in PODS_WITH_STATE:
+        has_event = any(event.startswith("NotSimulated") for event in await pods.count_events(name))
+        assert has_event == (name != "counter"), name
+        assert await pods.get_state(name=name) == ("Completed:0" if name in ("counter", "exec") else "Running"), name
+    counted = [line.split()[0] for line in (await pods.read_log(name="counter")).splitlines()]
+    assert counted == [str(number) for number in range(1, 51)]
 
 
 @pytest.mark.parametrize("command", [["sleep", "60"], ["sh", "-c", "sleep 30; sleep 30; true"]])

@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
+import json
 from collections.abc import AsyncIterator
+from contextlib import redirect_stderr
+from io import StringIO
+from pathlib import Path
 
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.cli import main
 from kube32_sim.client import PODS
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
 from tests.support.scripts import KEEP, create_job, execute, list_notices, script
@@ -165,3 +171,16 @@ async def test_exec_that_needs_something_unknown_fails_and_says_so(image: str, t
         assert result.output.startswith("kube32-sim: the command is not simulated: ")
         assert (await execute(pods, "test ! -e /etc/passwd")).code != 0
         assert await pods.get_state() == "Running"
+
+
+async def test_preview_assumes_even_if_the_server_fails(tmp_path: Path) -> None:
+    template = {"spec": {"restartPolicy": "Never", "containers": [script("curl http://db")]}}
+    path = tmp_path / "job.json"
+    path.write_text(
+        json.dumps({"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "j"}, "spec": {"template": template}})
+    )
+    async with running_pod_cluster(on_unsimulated="fail") as pods:
+        output = StringIO()
+        with redirect_stderr(output):
+            code = await asyncio.to_thread(main.run, ["preview", "-f", str(path), "--server", pods.cluster.url])
+    assert (code, "127" in output.getvalue()) == (0, False)
