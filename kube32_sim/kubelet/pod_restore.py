@@ -25,7 +25,7 @@ from kube32_sim.kubelet.pod_state import (
 from kube32_sim.kubelet.probes import create_probe_states
 from kube32_sim.kubelet.restarts import INITIAL_BACKOFF, compute_nth_backoff, should_restart
 from kube32_sim.kubelet.runtime.container_ids import format_imported_id, is_imported
-from kube32_sim.kubelet.runtime.interface import Attempt, ContainerKind, is_sidecar, iter_containers
+from kube32_sim.kubelet.runtime.interface import Attempt, is_sidecar, iter_containers
 
 _STATUS_FIELDS = ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses")
 
@@ -56,13 +56,9 @@ def restore_pod_state(pod: JsonObject, now: float, *, on_board: bool = False) ->
         else ContainerState(spec["name"])
         for spec in pod["spec"].get("ephemeralContainers") or ()
     )
-    if not on_board and not is_finished(pod):
-        kinds = iter_containers(pod)
-        containers = [
-            _resume_restart(pod, spec, kind, container)
-            for (spec, kind), container in zip(kinds, containers, strict=True)
-        ]
     state = state.with_containers(tuple(containers))
+    if not on_board and not is_finished(pod):
+        state = _resume_restarts(pod, state)
     state = state._replace(passed_init_containers=_count_passed_init_containers(state))
     if is_finished(pod):
         return _mark_finished(state)
@@ -107,15 +103,19 @@ def _restore_container(pod: JsonObject, spec: JsonObject, status: JsonObject | N
     )
 
 
-def _resume_restart(
-    pod: JsonObject, spec: JsonObject, kind: ContainerKind, container: ContainerState
-) -> ContainerState:
-    """Let a container wait for its restart if the status was read between its exit and that restart."""
-    last = container.terminated
-    if last is None or not should_restart(pod, spec, last.code, kind):
-        return container
-    delay = compute_nth_backoff(container.restarts + 1)
-    return container.wait_for_restart(last, last.finished + delay, delay)
+def _resume_restarts(pod: JsonObject, state: PodState) -> PodState:
+    """Let containers wait for their restarts if the status was read between their exits and those restarts."""
+    containers = []
+    for (spec, kind), container in zip(iter_containers(pod), state.all_containers, strict=True):
+        last = container.terminated
+        delay = compute_nth_backoff(container.restarts + 1)
+        if last is not None and should_restart(pod, spec, last.code, kind):
+            containers.append(container.wait_for_restart(last, last.finished + delay, delay))
+        else:
+            containers.append(container)
+    resumed = state.with_containers(tuple(containers))
+    is_done = all(container.terminated for container in resumed.containers)
+    return state if is_done else resumed  # The sidecars of a pod that is done were stopped for good.
 
 
 def _restore_waiting(

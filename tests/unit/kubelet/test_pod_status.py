@@ -202,3 +202,24 @@ def test_conditions_from_other_components_are_preserved() -> None:
     assert target in status["conditions"]
     assert conditions(status)["Ready"] == ("True", "")
     assert conditions(status)["PodScheduled"] == ("True", "")
+
+
+def test_container_restarts_if_its_state_is_restored_from_the_status_of_its_exit() -> None:
+    obj = pod(annotations={"run-seconds": "3", "exit-code": "1"})
+    (exited,) = simulate(obj, 3).checkpoints
+    obj["status"] = status_of(obj, exited)
+    assert "terminated" in obj["status"]["containerStatuses"][0]["state"]
+    restored = restore_pod_state(obj, T0 + 3)
+    assert restored is not None
+    assert [attempt.restart_count for attempt in advance(obj, restored, T0 + 3).starts] == [1]
+
+
+def test_stopped_sidecar_does_not_restart_if_a_pod_that_is_done_is_restored() -> None:
+    sidecar = {"name": "log", "image": "log:1", "restartPolicy": "Always"}
+    obj = pod(policy="Never", init=(sidecar,), annotations={"run-seconds": "3"})
+    obj["status"] = status_of(obj, simulate(obj, 3).checkpoints[-1])
+    assert "terminated" in obj["status"]["initContainerStatuses"][0]["state"]
+    restored = restore_pod_state(obj, T0 + 3)
+    assert restored is not None
+    step = advance(obj, restored, T0 + 3)
+    assert (step.starts, step.state.is_terminal) == ((), True)
