@@ -34,6 +34,8 @@ async def inject_node_fault(client: Client, names: Sequence[str], text: str | No
         ApiError: One of the nodes does not exist. Nothing was changed.
     """
     fault = None if text is None else parse_fault(text)
+    if text is not None and parse_pod_fault(text):
+        raise FaultError(f"{text} is a fault of pods; name the target as pod/NAME")
     if text is not None and fault is None:
         raise FaultError(f'invalid node fault "{text}": must be one of {FAULT_SYNTAX}')
     for name in names:

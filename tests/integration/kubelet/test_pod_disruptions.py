@@ -106,6 +106,11 @@ async def test_fault_that_does_not_apply_changes_nothing(
     assert pods.cluster.store.revision == revision
 
 
+async def test_pod_fault_for_a_bare_name_says_how_to_name_a_pod(pods: PodCluster) -> None:
+    with pytest.raises(ValueError, match="name the target as pod/NAME"):
+        await pods.fault("p", "oom")
+
+
 async def test_pod_on_a_stopped_node_cannot_crash(pods: PodCluster) -> None:
     await pods.create()
     await pods.fault(NODE, "stopped")
