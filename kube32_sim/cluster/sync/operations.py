@@ -334,7 +334,7 @@ class ClusterOperations:
             ValueError: The fault is invalid or does not apply, such as `oom` for a pod that is not running.
         """
         if not isinstance(fault, str):
-            raise ValueError(f"invalid fault {fault!r}: must be a string, such as 'stopped' or 'oom'")
+            raise ValueError(f"invalid fault {fault!r}: must be one of the fault names, such as 'stopped' or 'oom'")
         await self._set_fault(target, fault, container, namespace)
 
     async def heal(self, node: str) -> None:

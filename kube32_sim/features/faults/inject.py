@@ -37,7 +37,7 @@ async def inject_node_fault(client: Client, names: Sequence[str], text: str | No
     if text is not None and parse_pod_fault(text):
         raise FaultError(f"{text} is a fault of pods; name the target as pod/NAME")
     if text is not None and fault is None:
-        raise FaultError(f'invalid node fault "{text}": must be one of {FAULT_SYNTAX}')
+        raise FaultError(f"invalid fault {text!r}: must be one of {FAULT_SYNTAX}")
     for name in names:
         node = await client.get(NODES, "", name)
         if fault is not None and (obstacle := find_fault_obstacle(node, fault)):
@@ -57,7 +57,7 @@ async def inject_pod_fault(client: Client, namespace: str, name: str, text: str,
     """
     fault = parse_pod_fault(text)
     if fault is None or fault.container:
-        raise FaultError(f'invalid pod fault "{text}": must be one of {POD_FAULT_SYNTAX}')
+        raise FaultError(f"invalid fault {text!r} for a pod: must be one of {POD_FAULT_SYNTAX}")
     if fault.kind == "evict" and container:
         raise FaultError("evict applies to a whole pod; do not select a container")
     for _ in range(MAX_CONFLICTS):
