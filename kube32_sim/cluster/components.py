@@ -15,6 +15,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import build_service_account_user
 from kube32_sim.apimachinery.util.metrics import ClusterMetrics
 from kube32_sim.apis.builtin import enable_leniency, remove_kube32_types
+from kube32_sim.apiserver.admission.request import WebhookStandIn
 from kube32_sim.apiserver.bootstrap import create_rules_writer
 from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler
 from kube32_sim.apiserver.loopback import LocalClient
@@ -22,6 +23,7 @@ from kube32_sim.apiserver.registry.custom_types import CRDController
 from kube32_sim.apiserver.registry.kinds.pods import PodBindingHook
 from kube32_sim.apiserver.registry.rbac import AGGREGATION_MANAGER, ClusterRoleAggregator, build_authorizer
 from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.apiserver.registry.write import KindHook
 from kube32_sim.apiserver.server.handler import ApiHandler
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.cluster.controller_manager import MeteredBinder, create_recorder, create_scheduler
@@ -101,7 +103,9 @@ async def build_components(
         # The runtime writes to the registry's logs, so it is created after this hook.
         return runtime.find_local_rule(pod, container, "container") is not None
 
-    backend = await _build_backend(options, profile, deps, runs_locally)
+    # A fork's parent serves requests on the same event loop, so loading a large store must not block that loop.
+    scheduler = await create_scheduler(options, profile, deps.store, may_yield=deps.is_fork)
+    backend = build_backend(options, profile, deps, scheduler, runs_locally=runs_locally)
     registry = backend.registry
     faults = load_faults(options, registry)
     runtime = _build_runtime(options, profile, deps, registry)
@@ -147,12 +151,17 @@ async def build_components(
     )
 
 
-async def _build_backend(
+def build_backend(
     options: ServeOptions,
     profile: Profile,
     deps: ClusterDependencies,
-    runs_locally: Callable[[JsonObject, JsonObject], bool],
+    scheduler: Scheduler | None,
+    *,
+    extra_hooks: Sequence[KindHook] = (),
+    instead_of_webhooks: WebhookStandIn | None = None,
+    runs_locally: Callable[[JsonObject, JsonObject], bool] = lambda pod, container: False,
 ) -> ApiBackend:
+    """Build the API of a cluster or of a preview's copy. See `build_registry` for the keyword arguments."""
     store = deps.store
     if not profile.api.kube32_group:
         remove_kube32_types(deps.table)
@@ -162,8 +171,6 @@ async def _build_backend(
     http_broadcaster = broadcaster
     if store.defers_durability:  # HTTP clients must not see a write that can still be rolled back.
         http_broadcaster = WatchBroadcaster(store, deps.clock.task_counter, durable_only=True)
-    # A fork's parent serves requests on the same event loop, so loading a large store must not block that loop.
-    scheduler = await create_scheduler(options, profile, store, may_yield=deps.is_fork)
     metrics = ClusterMetrics(scheduler)
 
     def record_scheduling_events(pod: JsonObject) -> None:
@@ -183,6 +190,8 @@ async def _build_backend(
         pod_binding=pod_binding,
         has_scheduler=scheduler is not None,
         runs_locally=runs_locally,
+        extra_hooks=extra_hooks,
+        instead_of_webhooks=instead_of_webhooks,
     )
     client = LocalClient(registry, broadcaster)
     recorder = create_recorder(client, deps.clock)

@@ -4,36 +4,35 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import replace
+from functools import partial
 from itertools import chain
 from typing import Any
 
-from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW
 from kube32_sim.apimachinery.group_resources import CRDS, LEASES
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import build_node_user
 from kube32_sim.apimachinery.util.clock import Clock, VirtualClock, format_rfc3339_micro
 from kube32_sim.apimachinery.util.ids import IdGenerator
-from kube32_sim.apis.builtin import build_builtin_table, enable_leniency, remove_kube32_types
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.core.service_account_tokens import SigningKey
 from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE
 from kube32_sim.apiserver.authentication.credentials import Credentials
 from kube32_sim.apiserver.bootstrap import bootstrap
-from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.custom_types import CRDController
-from kube32_sim.apiserver.registry.kinds.pods import PodBindingHook
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import Controller
 from kube32_sim.client.runtime.runner import ControllerRunner
+from kube32_sim.cluster.components import build_backend
 from kube32_sim.cluster.controller_descriptor import ControllerContext, ControllerDescriptor
 from kube32_sim.cluster.controller_manager import ControllerManager
 from kube32_sim.cluster.dependencies import ClusterDependencies
 from kube32_sim.cluster.profile import KUBERNETES, Profile, resolve_profile
-from kube32_sim.cluster.registry_factory import build_registry
 from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneSpec, RunScope
 from kube32_sim.features.preview.source.server_options import INHERITED_OPTIONS
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.kubelet.node_object import LEASE_NAMESPACE, build_heartbeat_patch
+from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.process import PROGRAM as KUBELET
 from kube32_sim.kubelet.process import KubeletGroup
 from kube32_sim.kubelet.resume import resolve_node_type
@@ -42,7 +41,6 @@ from kube32_sim.kubelet.usage import simulate_pod_usage
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.logs import LogStore
 from kube32_sim.storage.memory import MemoryStore
-from kube32_sim.storage.watch import WatchBroadcaster
 
 # These controllers affect no pod, act only because time passes, or would delete objects that a partial export lacks
 # the context for.
@@ -61,12 +59,11 @@ _OMITTED_CONTROLLERS = frozenset(
         ),
     )
 )
-_NODE_CONTROLLERS = ("node-lifecycle", "node-taint")
 _INDEXED_RESOURCES = ("nodes", "volumeattachments")  # Controllers learn of these only from their watches.
 
 
 class PreviewControlPlane:
-    """Implementation of `features.preview.cluster_copy.control_plane.Sandbox`.
+    """Implementation of `features.preview.cluster_copy.control_plane.ControlPlane`.
 
     `parent` holds the options of the server that is previewed.
     """
@@ -77,10 +74,6 @@ class PreviewControlPlane:
         self._profile = resolve_profile(self._options)
         clock = VirtualClock(spec.start_time)
         table = build_builtin_table()
-        if not self._profile.api.kube32_group:
-            remove_kube32_types(table)
-        if self._profile.api.lenient:
-            enable_leniency(table)
         store = MemoryStore(table, clock)
         self._key = SigningKey()
         deps = ClusterDependencies(
@@ -92,22 +85,19 @@ class PreviewControlPlane:
             credentials=Credentials(users_by_token=None, token="", key=self._key, context=None, ca=None),
             journal=Journal(clock),
         )
-        broadcaster = WatchBroadcaster(store, clock.task_counter)
-        binds_on_create = not spec.scheduler.algorithm.event_driven
-        self.registry = build_registry(
-            options=self._options,
-            profile=self._profile,
-            deps=deps,
-            authorizer=ALWAYS_ALLOW,
-            broadcasters={broadcaster},
-            pod_binding=PodBindingHook(store, spec.scheduler, lambda pod: None) if binds_on_create else None,
-            has_scheduler=True,
+        backend = build_backend(
+            self._options,
+            self._profile,
+            deps,
+            spec.scheduler,
             extra_hooks=[spec.pod_hook],
             instead_of_webhooks=spec.on_webhook,
         )
-        self.client = LocalClient(self.registry, broadcaster)
+        self.registry = backend.registry
+        self.client = backend.client
         self._controllers: ControllerManager | None = None
         self._kubelets: KubeletGroup | None = None
+        self._node_types: dict[str, NodeType | None] = {}  # by UID
 
     async def serve_custom_types(self) -> None:
         controller = CRDController(self.registry, lambda group_resource, removed: None)
@@ -159,7 +149,10 @@ class PreviewControlPlane:
         stored = store.get(NODES.group_resource, node)
         if stored is None or self._kubelets is None or self._kubelets.get(node) is not None:
             return
-        node_type = resolve_node_type(store, stored.get_object())
+        # A board's size is derived from its report and its pods, which disagree while a trial restarts one of them.
+        if stored.uid not in self._node_types:
+            self._node_types[stored.uid] = resolve_node_type(store, stored.get_object())
+        node_type = self._node_types[stored.uid]
         if node_type is None:
             return
         # Without a Lease, the kubelet would register again and overwrite the node's labels and capacity.
@@ -230,7 +223,7 @@ class _ScopedControllerManager(ControllerManager):
                 yield replace(row, create=_create_autoscaler)
             elif row.name == "daemonset" and profile.replica_sets and not self._binds_daemon_pods:
                 yield replace(row, create=_create_daemon_set_controller)
-            elif row.name not in _OMITTED_CONTROLLERS and (row.name != "node-lifecycle" or self._scope.failed_nodes):
+            elif row.name not in _OMITTED_CONTROLLERS and (row.name != "node-lifecycle" or self._scope.monitors_nodes):
                 yield row
 
     def _create_runner(self, row: ControllerDescriptor) -> ControllerRunner:
@@ -239,7 +232,7 @@ class _ScopedControllerManager(ControllerManager):
 
         def list_initial(resource: Resource) -> Iterable[Any]:
             group_resource = resource.group_resource
-            if resource == NODES and row.name in _NODE_CONTROLLERS:  # They must know how many nodes are healthy.
+            if resource == NODES and row.name == "node-lifecycle":  # It must know how many nodes are healthy.
                 return store.list(group_resource)
             if resource == PODS and group_resource in row.triggers:
                 # The controller starts only after the first pod that needs it was created, and so missed that event.
@@ -250,26 +243,17 @@ class _ScopedControllerManager(ControllerManager):
         def list_observed(resource: Resource) -> Iterable[Any]:
             if resource == PODS:
                 return scope.list_indexed_pods()
-            is_indexed = resource.plural in _INDEXED_RESOURCES and row.name not in _NODE_CONTROLLERS
+            is_indexed = resource.plural in _INDEXED_RESOURCES and row.name != "node-lifecycle"
             return store.list(resource.group_resource) if is_indexed else ()
 
-        key_filters: dict[str, Callable[[str], bool]] = {
-            "node-lifecycle": lambda name: name in scope.failed_nodes,
-            "node-taint": lambda name: name not in scope.frozen_nodes or name in scope.failed_nodes,
-            "garbage-collector": lambda uid: not self._has_unknown_owner(uid),
-        }
         runner = super()._create_runner(row)
         runner.restrict(
             list_initial=list_initial,
             list_observed=list_observed,
-            accepts_key=key_filters.get(row.name),
+            accepts_key=partial(scope.may_reconcile, row.name),
             errors=scope.errors.setdefault(row.name, {}),
         )
         return runner
-
-    def _has_unknown_owner(self, uid: str) -> bool:
-        stored = self._context.store.get_by_uid(uid)
-        return stored is not None and not stored.deleting and any(map(self._scope.is_unknown_owner, stored.owners))
 
 
 def _create_daemon_set_controller(context: ControllerContext) -> Controller:

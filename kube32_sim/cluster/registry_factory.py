@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.sim.container_behaviors import ContainerBehavior
-from kube32_sim.apiserver.admission.request import AdmissionRequest
+from kube32_sim.apiserver.admission.request import WebhookStandIn
 from kube32_sim.apiserver.admission.webhook.client import WebhookClient
 from kube32_sim.apiserver.admission.webhook.dispatcher import StoreWebhookDispatcher
 from kube32_sim.apiserver.registry.computed_endpoints import ComputedEndpoints
@@ -53,7 +53,7 @@ def build_registry(
     pod_binding: PodBindingHook | None,
     has_scheduler: bool,
     extra_hooks: Sequence[KindHook] = (),
-    instead_of_webhooks: Callable[[str, AdmissionRequest], None] | None = None,
+    instead_of_webhooks: WebhookStandIn | None = None,
     runs_locally: Callable[[JsonObject, JsonObject], bool] = lambda pod, container: False,
 ) -> Registry:
     """Build a registry. The caller must stop its `dynamic_admission` on shutdown.
@@ -62,7 +62,7 @@ def build_registry(
         broadcasters: All broadcasters of the store, whose watchers need computed resources to be kept up to date.
         pod_binding: None unless the scheduler binds pods when they are created.
         extra_hooks: Additional steps for writes.
-        instead_of_webhooks: If set, no webhook is ever called. It receives the name of each matching admission webhook.
+        instead_of_webhooks: If set, no webhook is ever called. It answers for each matching admission webhook.
         runs_locally: Tells whether a pod's container would run as a local program.
     """
     for name in sorted(profile.admission_plugins.intersection(UNSIMULATED_PLUGINS)):
@@ -113,7 +113,7 @@ def _build_dynamic_admission(
     *,
     authorizer: Authorizer,
     webhook_client: WebhookClient,
-    instead_of_webhooks: Callable[[str, AdmissionRequest], None] | None,
+    instead_of_webhooks: WebhookStandIn | None,
 ) -> DynamicAdmission:
     reader = StoreObjectReader(deps.store)
     webhooks = StoreWebhookDispatcher(

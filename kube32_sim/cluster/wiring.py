@@ -282,7 +282,6 @@ class _LazyPreviewResource:
             profile = resolve_profile(deps.options)
             self._previews = PreviewResource(
                 registry=deps.registry,
-                scheduler=deps.scheduler,
                 profile=profile.name,
                 scheduler_profile=profile.scheduler,
                 scheduler_config=deps.options.scheduler_config,

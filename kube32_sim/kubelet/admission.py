@@ -156,7 +156,7 @@ class BoardLedger(ResourceLedger):
             grant = self._allocate(pod, memory, claims, running=False)
         except FirewallError as error:
             return Rejection(CAPABILITY_FAILURE, f"{_FIREWALL_PREFIX}{error}")
-        if claims.needs_card and SD not in self._total:
+        if claims.needs_card and not self._total.get(SD):
             return Rejection(CAPABILITY_FAILURE, "the pod's volume needs a microSD card, but the node has none")
         return grant
 

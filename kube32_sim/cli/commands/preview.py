@@ -19,7 +19,7 @@ MAX_INT_DIGITS = 100_000  # in an operations file; parsing an integer takes quad
 
 
 def run(parsed: argparse.Namespace) -> int:
-    """Run the requested preview. Return 1 if the apply or the drain would go wrong, or else 0.
+    """Run the requested preview. Return 1 if its answer is no, or else 0.
 
     Raises ManifestError, PreviewError or KubeconfigError for unusable input, and OptionError for conflicting options.
     """
@@ -157,17 +157,17 @@ def _read_file_or_stdin(path: str) -> str:
 
 def run_preview(parsed: argparse.Namespace) -> int:
     """Preview manifests or answer a question about the cluster."""
-    # These imports are slow. --operations needs none of them, and a single pod needs no simulation.
+    # These imports are slow. --operations needs none, and Kestrel's preview needs no copy of the cluster.
     import asyncio
 
-    from kube32_sim.cli.commands.preview_manifests import preview_directly, print_prediction, read_input
+    from kube32_sim.cli.commands.preview_manifests import preview_with_kestrel, print_prediction, read_input
 
     parsed.output = parsed.output or "table"
     # `asyncio.run` would format its result for its signal handler, which takes seconds for a large cluster.
     with closing(asyncio.new_event_loop()) as loop:
         state, manifests = loop.run_until_complete(read_input(parsed))
     has_question = bool(list_questions(parsed))
-    prediction = None if has_question else preview_directly(parsed, state, manifests)
+    prediction = None if has_question else preview_with_kestrel(parsed, state, manifests)
     if prediction is not None:
         return print_prediction(parsed, prediction)
 

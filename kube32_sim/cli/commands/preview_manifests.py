@@ -1,4 +1,4 @@
-"""Read the input of `kube32-sim preview`, and preview standalone pods or start a simulation."""
+"""Read the input of `kube32-sim preview`, and answer the previews that need only Kestrel."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from kube32_sim.cli.commands.output import write_stdout
 from kube32_sim.cli.progress import show_progress_bar
 from kube32_sim.client.manifests import Manifest, read_manifests
 from kube32_sim.features.preview.output.placements import render
-from kube32_sim.features.preview.questions.kestrel import admit_pods, place_pods
+from kube32_sim.features.preview.questions.kestrel import admit_pods, is_kestrel_preview, place_pods
 from kube32_sim.features.preview.results import Prediction, PreviewError
 from kube32_sim.features.preview.scheduling import placer
 from kube32_sim.features.preview.scheduling.profiles import detect_profile
-from kube32_sim.features.preview.source.reading import assume_pod_limits, read_cluster, read_file
+from kube32_sim.features.preview.source.reading import add_board_types, assume_pod_limits, read_cluster, read_file
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.options import ServeOptions
 from kube32_sim.options.nodes import LINUX
@@ -43,7 +43,7 @@ async def read_input(parsed: argparse.Namespace) -> tuple[ClusterState, list[Man
         access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
         parsed.namespace = parsed.namespace or access.namespace or DEFAULT_NAMESPACE
         manifests = read_manifests(parsed.filename, parsed.namespace)
-        state = await read_cluster(access, manifests)
+        state = await read_cluster(access, manifests, displaces_pods=bool(parsed.drain or parsed.survive))
     if controllers := state.server_options.get("controllers"):
         print_warnings([f"the simulator runs with --controllers {controllers}, but the preview assumes the default"])
     parsed.profile = parsed.profile or state.server_scheduler
@@ -55,8 +55,6 @@ async def read_input(parsed: argparse.Namespace) -> tuple[ClusterState, list[Man
     if parsed.nodes and parsed.profile == "kubernetes":
         state = assume_pod_limits(state)
     if parsed.board_file is not None:
-        from kube32_sim.features.preview.questions.explain.node_changes import add_board_types  # imports the kubelet
-
         state = add_board_types(state, parsed.board_file)
     return replace(state, scheduler_config=config), manifests
 
@@ -86,17 +84,16 @@ async def _create_empty_cluster(parsed: argparse.Namespace, manifests: Sequence[
     return state
 
 
-def preview_directly(
+def preview_with_kestrel(
     parsed: argparse.Namespace, state: ClusterState, manifests: Sequence[Manifest]
 ) -> Prediction | None:
-    """Return the prediction for standalone pods, or None if the manifests need a simulation."""
-    pods = admit_pods(manifests, state, parsed.profile)
+    """Return Kestrel's placements, or None if the manifests need the copy of the cluster."""
+    pods = admit_pods(manifests, state) if is_kestrel_preview(manifests, parsed.profile) else None
     if pods is None:
         return None
     check_output_size(parsed, len(pods), len(state.nodes))
-    pod_placer = placer.create_placer(parsed.profile, state, pods)
     with show_progress_bar(len(pods), "pods") as progress:
-        return place_pods(pod_placer, pods, state, details=wants_details(parsed), limit=parsed.limit, progress=progress)
+        return place_pods(pods, state, details=wants_details(parsed), limit=parsed.limit, progress=progress)
 
 
 def wants_details(parsed: argparse.Namespace) -> bool:

@@ -1,4 +1,4 @@
-"""Run the previews that need a simulation: workloads, --explain, --how-many, --survive, --drain and --nodes-needed."""
+"""Copy the cluster, ask it the question of the command line, and print the answer."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from dataclasses import replace
 from functools import partial
 from typing import NamedTuple
 
+from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.cli.commands.output import write_stdout
@@ -16,17 +17,16 @@ from kube32_sim.cli.progress import show_progress_bar
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.cluster.preview import PreviewControlPlane
 from kube32_sim.features.preview.cluster_copy.running import MAX_PODS, ClusterCopy, open_copy
-from kube32_sim.features.preview.output import capacity as capacity_printer
-from kube32_sim.features.preview.output import explanation as changes_printer
+from kube32_sim.features.preview.output import capacity
+from kube32_sim.features.preview.output.explanation import render as render_explanation
+from kube32_sim.features.preview.questions.apply.placements import PlacementReporter
 from kube32_sim.features.preview.questions.apply.prediction import check_manifests, count_requested_pods, predict
 from kube32_sim.features.preview.questions.drain import drain_nodes, select_nodes
-from kube32_sim.features.preview.questions.explain.explanation import Explanation, build_explanation
-from kube32_sim.features.preview.questions.explain.trials import SuggestionTrials
+from kube32_sim.features.preview.questions.explain.explanation import explain_placement
 from kube32_sim.features.preview.questions.how_many.analysis import CapacityAnalysis
 from kube32_sim.features.preview.questions.nodes_needed import count_needed_nodes
 from kube32_sim.features.preview.questions.survive import analyze_failures
 from kube32_sim.features.preview.results import CandidatePod, Placement, Prediction, PreviewError
-from kube32_sim.features.preview.scheduling.boards import release_pods
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.options import ServeOptions
 from kube32_sim.scheduler.cache import get_pod_key
@@ -35,11 +35,11 @@ _EXPECTED_TRIALS = 20  # of a search for the number of nodes, for the progress b
 
 
 class Answer(NamedTuple):
-    """The answer to a question. `is_failure` means that the drain or the change in question would go wrong."""
+    """The answer to a question. `is_no` makes the command exit with 1."""
 
     text: str
     warnings: Sequence[str]
-    is_failure: bool = False
+    is_no: bool
 
 
 async def simulate(
@@ -55,6 +55,11 @@ async def simulate(
     async with open_copy(state, parsed.profile, partial(PreviewControlPlane, parent=parent), manifests) as cluster:
         if parsed.how_many:
             return _print_answer(await _count_pods(parsed, cluster, manifests))
+        if parsed.explain is not None and not parsed.filename:
+            # Unlike `predict`, this keeps the log that has the decision, if the pod was scheduled in the copy.
+            pod = _find_pending_pod(parsed.explain, cluster, parsed.namespace)
+            print_warnings([*state.warnings, *cluster.loaded.warnings])
+            return _print_answer(await _explain(parsed, cluster, pod))
         with show_progress_bar(total, "pods") as cluster.on_pod_created:
             prediction = await predict(cluster, manifests, details=details, limit=parsed.limit)
         cluster.on_pod_created = int
@@ -70,7 +75,7 @@ async def simulate(
 def _print_answer(answer: Answer) -> int:
     print_warnings(answer.warnings)
     write_stdout(answer.text)
-    return 1 if answer.is_failure else 0
+    return 1 if answer.is_no else 0
 
 
 async def _answer(
@@ -78,8 +83,8 @@ async def _answer(
 ) -> Answer:
     """Answer a question about the cluster as it is after the manifests have been applied."""
     if parsed.explain is not None:
-        explanation = await _explain(parsed, cluster, prediction)
-        return Answer(changes_printer.render(explanation, parsed.output), [*prediction.failures, *explanation.warnings])
+        placement = _find_placement(parsed.explain, prediction.placements, parsed.namespace)
+        return await _explain(parsed, cluster, placement, prediction.failures)
     if parsed.nodes_needed:
         return await _count_nodes(parsed, cluster, manifests, prediction)
     if parsed.drain is not None:
@@ -92,7 +97,8 @@ async def _count_nodes(
 ) -> Answer:
     with show_progress_bar(_EXPECTED_TRIALS, "trials") as progress:
         needed = await count_needed_nodes(cluster, manifests, prediction, progress)
-    return Answer(capacity_printer.render_nodes_needed(parsed.profile, needed, parsed.output), needed.warnings)
+    text = capacity.render_nodes_needed(parsed.profile, needed, parsed.output)
+    return Answer(text, [*needed.failures, *needed.warnings], is_no=bool(needed.unplaced or needed.failures))
 
 
 async def _check_drain(parsed: argparse.Namespace, cluster: ClusterCopy, prediction: Prediction) -> Answer:
@@ -100,8 +106,8 @@ async def _check_drain(parsed: argparse.Namespace, cluster: ClusterCopy, predict
     with show_progress_bar(len(nodes), "nodes") as progress:
         drain = await drain_nodes(cluster, nodes, progress)
     problems = prediction.list_problems()
-    text = capacity_printer.render_drain(parsed.profile, drain, parsed.output)
-    return Answer(text, [*problems, *drain.warnings], is_failure=bool(problems or drain.blocked or drain.stranded))
+    text = capacity.render_drain(parsed.profile, drain, parsed.output)
+    return Answer(text, [*problems, *drain.warnings], is_no=bool(problems or drain.blocked or drain.stranded))
 
 
 async def _check_survival(parsed: argparse.Namespace, cluster: ClusterCopy, prediction: Prediction) -> Answer:
@@ -113,9 +119,8 @@ async def _check_survival(parsed: argparse.Namespace, cluster: ClusterCopy, pred
     warnings = [*problems, *analysis.warnings]
     if pending := set(cluster.scheduler.cache.waiting).difference(failing):
         warnings.append(f"pods that are pending even without a failure: {format_names(sorted(pending))}")
-    text = capacity_printer.render(parsed.profile, None, analysis, parsed.output)
-    # Scripts rely on status 0 for either answer, and read it from the JSON output.
-    return Answer(text, warnings, is_failure=bool(problems))
+    text = capacity.render(parsed.profile, None, analysis, parsed.output)
+    return Answer(text, warnings, is_no=bool(problems) or not analysis.is_survivable)
 
 
 async def _count_pods(parsed: argparse.Namespace, cluster: ClusterCopy, manifests: Sequence[Manifest]) -> Answer:
@@ -128,33 +133,17 @@ async def _count_pods(parsed: argparse.Namespace, cluster: ClusterCopy, manifest
         if parsed.survive:
             survival = await analysis.estimate_survival(planner, parsed.survive)
     warnings = [*analysis.warnings, *estimate.warnings, *(survival.warnings if survival else ())]
-    return Answer(capacity_printer.render(parsed.profile, estimate, survival, parsed.output), warnings)
+    text = capacity.render(parsed.profile, estimate, survival, parsed.output)
+    is_no = estimate.rounds == 0 or (survival is not None and not survival.rounds and not survival.unbounded)
+    return Answer(text, warnings, is_no)
 
 
-async def _explain(parsed: argparse.Namespace, cluster: ClusterCopy, prediction: Prediction) -> Explanation:
-    if parsed.filename:
-        placement = _find_placement(parsed.explain, prediction.placements, parsed.namespace)
-        candidate = placement.pod
-    else:
-        placement = None
-        candidate = _find_pending_pod(parsed.explain, cluster.state, parsed.namespace)
-    key = get_pod_key(candidate.obj)
-    state = cluster.capture_state()
-    own = [pod for pod in state.pods if get_pod_key(pod) == key]
-    state = replace(state, pods=[pod for pod in state.pods if get_pod_key(pod) != key])
-    if placement is not None and not own:  # It would not be created, or it is a hook that has been deleted.
-        return Explanation(placement, parsed.profile, is_created=False)
-
-    if own and (claims := own[0]["status"].get("resourceClaimStatuses")):
-        # The scheduler finds the claims that were generated for a pod through its status.
-        candidate = replace(candidate, obj={**candidate.obj, "status": {"resourceClaimStatuses": claims}})
-    state = release_pods(state, own)  # A board's report includes the pod if it is running.
-    trials = SuggestionTrials(cluster, state, candidate.obj)
-    explanation = await build_explanation(state, candidate, parsed.profile, trials.confirm)
-    if placement is not None and (placement.node or explanation.fits):
-        # The simulation has seen more than the scheduler, such as the pod's victims or a missing ConfigMap.
-        explanation = replace(explanation, placement=placement)
-    return explanation
+async def _explain(
+    parsed: argparse.Namespace, cluster: ClusterCopy, placement: Placement, failures: Sequence[str] = ()
+) -> Answer:
+    explanation = await explain_placement(cluster, placement)
+    text = render_explanation(explanation, parsed.output)
+    return Answer(text, [*failures, *explanation.warnings], is_no=bool(failures) or not explanation.fits)
 
 
 def _parse_pod_name(text: str, namespace: str) -> tuple[str, str]:
@@ -181,10 +170,10 @@ def _find_placement(text: str, placements: Sequence[Placement], default_namespac
     raise PreviewError(f"--explain: no pod {text} in the manifests (new pods: {format_names(names) or 'none'})")
 
 
-def _find_pending_pod(text: str, state: ClusterState, default_namespace: str) -> CandidatePod:
-    """Find a Pending pod of the cluster, and return it without its status."""
+def _find_pending_pod(text: str, cluster: ClusterCopy, default_namespace: str) -> Placement:
+    """Find a Pending pod of the cluster, and return what has become of it in the copy."""
     key = "/".join(_parse_pod_name(text, default_namespace))
-    pods = {get_pod_key(pod): pod for pod in state.pods}
+    pods = {get_pod_key(pod): pod for pod in cluster.state.pods}
     pod = pods.get(key)
     if pod is None:
         pending = [name for name, other in pods.items() if not other["spec"].get("nodeName") and not is_finished(other)]
@@ -196,4 +185,8 @@ def _find_pending_pod(text: str, state: ClusterState, default_namespace: str) ->
         raise PreviewError(f"--explain: pod {key} has finished, so it will not be scheduled")
     if node := pod["spec"].get("nodeName"):
         raise PreviewError(f"--explain: pod {key} is already bound to node {node}")
-    return CandidatePod({name: value for name, value in pod.items() if name != "status"}, source=f"pod {key}")
+    candidate = CandidatePod(pod, source=f"pod {key}")
+    stored = cluster.store.get(PODS, key)
+    if stored is None:
+        return Placement(candidate, "", None, "a controller would delete the pod")
+    return replace(PlacementReporter(cluster, {}).describe_existing(stored), pod=candidate)

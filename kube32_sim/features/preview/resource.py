@@ -1,7 +1,6 @@
 """Serve SchedulingPreview requests from the server's current state.
 
-A single pod is placed on the live scheduler cache if possible, or else on a copy of it in a worker thread. All other
-previews are simulated on the server's event loop, as forks are.
+Kestrel places pods in a worker thread. The copy of the cluster runs on the server's event loop, as forks do.
 """
 
 from __future__ import annotations
@@ -11,15 +10,13 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
-from kube32_controllers.common.scheduler import Scheduler
-
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock
-from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES, offload, report_work, run_step
+from kube32_sim.apimachinery.util.offload import offload, report_work, run_step
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.registry.identity import ensure_namespace_matches
@@ -31,20 +28,17 @@ from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneF
 from kube32_sim.features.preview.cluster_copy.running import open_copy
 from kube32_sim.features.preview.output.placements import build_document
 from kube32_sim.features.preview.questions.apply.prediction import check_manifests, predict
-from kube32_sim.features.preview.questions.kestrel import admit_pods, are_standalone_pods, place_pods
+from kube32_sim.features.preview.questions.kestrel import admit_pods, is_kestrel_preview, place_pods
 from kube32_sim.features.preview.results import Prediction, PreviewError
-from kube32_sim.features.preview.scheduling.placer import MAX_NODE_RESULTS, PodPlacer, create_placer
-from kube32_sim.features.preview.scheduling.profiles import PROFILES
+from kube32_sim.features.preview.scheduling.placer import MAX_NODE_RESULTS
+from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, PROFILES
 from kube32_sim.features.preview.source.live import (
     CapturedState,
     MayList,
     TranslationCache,
-    read_related_state,
-    simulate_live,
 )
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.options.values import ConfigDocument
-from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.storage.gc_pause import pause_gc
 
 KIND = "SchedulingPreview"
@@ -68,13 +62,12 @@ class _PreviewRequest:
 
 
 class PreviewResource:
-    """The handler for SchedulingPreview requests. `scheduler` is None if the scheduler is disabled."""
+    """The handler for SchedulingPreview requests."""
 
     def __init__(
         self,
         *,
         registry: Registry,
-        scheduler: Scheduler | None,
         profile: str,
         scheduler_profile: str,
         scheduler_config: ConfigDocument | None,
@@ -83,7 +76,6 @@ class PreviewResource:
         control_plane_factory: ControlPlaneFactory,
     ) -> None:
         self._registry = registry
-        self._scheduler = scheduler
         self._profile = profile
         self._scheduler_profile = scheduler_profile
         self._scheduler_config = scheduler_config
@@ -107,9 +99,7 @@ class PreviewResource:
         preview_request = await run_step(_parse_request, name, spec, self._scheduler_profile, size=request.size)
         may_list = partial(self._may_list, request)
         try:
-            prediction = self._preview_live(preview_request, may_list) if request.size < LARGE_INPUT_BYTES else None
-            if prediction is None:
-                prediction = await self._preview_copy(preview_request, may_list)
+            prediction = await self._predict(preview_request, may_list)
             if prediction.rejections:
                 raise PreviewError("\n".join(prediction.rejections))
         except PreviewError as error:
@@ -120,32 +110,17 @@ class PreviewResource:
         document = build_document(prediction, preview_request.profile)
         return {**document, "metadata": echoed, "spec": {**spec, "profile": preview_request.profile}}
 
-    def _preview_live(self, request: _PreviewRequest, may_list: MayList) -> Prediction | None:
-        """Place a single pod on the live scheduler cache. Return None if the request needs more than that."""
-        scheduler = self._scheduler
-        if scheduler is None or request.profile != self._scheduler_profile or request.profile == KestrelAlgorithm.name:
-            return None
-        if not are_standalone_pods(request.manifests, request.profile):
-            return None
-        related = read_related_state(self._registry, request.manifests[0], scheduler.cache, may_list)
-        state = self._add_settings(related, request)
-        pods = admit_pods(request.manifests, state, request.profile, self._admission)
-        if pods is None:
-            return None
-        with pause_gc(), simulate_live(scheduler.algorithm, self._registry.store, state) as simulation:
-            return place_pods(PodPlacer(simulation), pods, state, details=True, limit=request.limit)
-
     def _may_list(self, write: WriteRequest, resource_type: ResourceType, namespace: str) -> bool:
         attributes = AuthorizationAttributes(
             "list", resource_type.group, resource_type.version, resource_type.plural, namespace=namespace
         )
         return self._registry.authorizer.decide(write.user, attributes).allowed
 
-    async def _preview_copy(self, request: _PreviewRequest, may_list: MayList) -> Prediction:
+    async def _predict(self, request: _PreviewRequest, may_list: MayList) -> Prediction:
         captured = CapturedState(self._registry, request.manifests, may_list, blobs=self._strict)
         max_pods = min(MAX_PODS, MAX_NODE_RESULTS // max(1, len(captured.nodes)))
         check_manifests(request.manifests, len(captured.nodes), max_pods)
-        if are_standalone_pods(request.manifests, request.profile):
+        if is_kestrel_preview(request.manifests, request.profile):
             with pause_gc():
                 prediction = await self._place_offloaded(request, captured)
             if prediction is not None:
@@ -157,13 +132,11 @@ class PreviewResource:
             return await predict(simulator, request.manifests, details=True, limit=request.limit)
 
     async def _place_offloaded(self, request: _PreviewRequest, captured: CapturedState) -> Prediction | None:
-        """Place standalone pods in a worker thread, or return None if they need a simulation.
+        """Run Kestrel's preview in a worker thread, or return None if the pods need the copy of the cluster.
 
         Kestrel translations are cached for `CACHE_TTL` seconds if the cluster has at most `MAX_CACHED_OBJECTS` nodes
         and pods in total.
         """
-        if request.profile != KestrelAlgorithm.name:
-            return await offload(self._place, request, captured, None)
         translations = self._translations or TranslationCache()
         self._drop_translations()  # Take the cache, so that concurrent previews cannot share it.
         prediction = await offload(self._place, request, captured, translations)
@@ -173,16 +146,14 @@ class PreviewResource:
         return prediction
 
     def _place(
-        self, request: _PreviewRequest, captured: CapturedState, translations: TranslationCache | None
+        self, request: _PreviewRequest, captured: CapturedState, translations: TranslationCache
     ) -> Prediction | None:
-        if translations is not None:
-            translations.refresh(captured)
+        translations.refresh(captured)
         state = self._add_settings(captured.decode(translations), request)
-        pods = admit_pods(request.manifests, state, request.profile, self._admission)
+        pods = admit_pods(request.manifests, state, self._admission)
         if pods is None:
             return None
-        placer = create_placer(request.profile, state, pods, translations)
-        return place_pods(placer, pods, state, details=True, limit=request.limit, progress=report_work)
+        return place_pods(pods, state, details=True, limit=request.limit, progress=report_work, translator=translations)
 
     def _add_settings(self, state: ClusterState, request: _PreviewRequest) -> ClusterState:
         config = self._scheduler_config if request.profile == self._scheduler_profile else None
@@ -240,7 +211,7 @@ def _to_field_errors(error: PreviewError | ManifestError, request: _PreviewReque
     A line that starts with a manifest's location is attributed to that manifest. Other lines concern the cluster.
     """
     titles = {manifest.source: manifest.display_name for manifest in request.manifests}
-    default_field = "spec" if PROFILES[request.profile].models_boards else "spec.profile"
+    default_field = "spec" if request.profile == DEFAULT_PROFILE else "spec.profile"
     for line in str(error).split("\n"):
         location = _LOCATION_PATTERN.match(line)
         if location is None:

@@ -124,6 +124,11 @@ class Placement:
     note: str = ""
     omitted: int = 0
 
+    @property
+    def would_run(self) -> bool:
+        """Whether the pod gets a node, and starts and stays there."""
+        return bool(self.node) and not self.note
+
 
 @dataclass(frozen=True, slots=True)
 class Prediction:
@@ -146,7 +151,7 @@ class Prediction:
 
     def list_failing_pods(self) -> list[str]:
         """Return `namespace/name` of each pod that would not run on the node that it is given, if any."""
-        return [item.pod.key for item in self.placements if not item.node or item.note]
+        return [item.pod.key for item in self.placements if not item.would_run]
 
     def list_problems(self) -> list[str]:
         """Return a summary of everything that would fail, apart from the `rejections`."""

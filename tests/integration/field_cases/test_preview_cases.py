@@ -10,7 +10,7 @@ from kube32_sim import Cluster
 from kube32_sim.cli import main
 from kube32_sim.cluster.sync.handle import BlockingCluster
 from tests.integration.field_cases.helpers import apply_case, find_case
-from tests.support.objects import container, pod_manifest
+from tests.support.objects import container, deployment, pod_manifest, pod_template, with_kind
 
 
 @pytest.fixture
@@ -98,3 +98,53 @@ def test_storage_quota_prevents_a_pod(preview):
     code, status, _ = preview(find_case(28).read_text())
     assert (code, list_placed(status)) == (1, {"db-0": True, "db-1": True, "db-2": False})
     assert "exceeded quota: storage" in status["placements"][2]["message"]
+
+
+def test_drain_waits_for_a_terminating_pod(cluster, preview):
+    apply_case(cluster, 37)
+    cluster.delete("pod/stuck")
+    cluster.advance(5)
+    code, status, _ = preview("", "--drain", "linux-0")
+    (blocked,) = status["drain"]["blocked"]
+    assert (code, blocked["pod"], "finalizers example.com/cleanup" in blocked["message"]) == (1, "default/stuck", True)
+
+
+def test_nodes_needed_adds_nodes_to_every_zone(cluster, preview):
+    for node, zone in (("linux-0", "a"), ("linux-1", "b")):
+        cluster.patch(f"node/{node}", {"metadata": {"labels": {"topology.kubernetes.io/zone": zone}}})
+    code, status, _ = preview(find_case(38).read_text(), "--nodes-needed")
+    assert (code, {item["like"]: item["count"] for item in status["nodesNeeded"]["nodes"]}) == (
+        0,
+        {"linux-0": 3, "linux-1": 3},
+    )
+
+
+@pytest.mark.parametrize("source", ["server", "snapshot"])
+def test_budget_of_a_custom_resource_allows_the_drain(cluster, preview, tmp_path, capsys, source):
+    apply_case(cluster, 39)
+    uid = cluster.get("broker/mq")["metadata"]["uid"]
+    owner = {"apiVersion": "example.com/v1", "kind": "Broker", "name": "mq", "controller": True, "uid": uid}
+    for name in ("mq-0", "mq-1"):
+        cluster.patch(f"pod/{name}", {"metadata": {"ownerReferences": [owner]}})
+    cluster.advance(5)
+    options = []
+    if source == "snapshot":
+        options = ["--nodes", str(tmp_path / "cluster.jsonl")]
+        assert main.run(["snapshot", "save", options[1], "--server", cluster.url]) == 0
+        capsys.readouterr()
+    code, status, err = preview("", "--drain", "linux-0", *options)
+    assert (code, status["drain"]["evicted"], "replaced by Broker/mq" in err) == (0, ["default/mq-0"], True)
+
+
+def test_replacement_has_the_injected_sidecar(preview):
+    code, status, err = preview("", "--nodes", str(find_case(40)), "--drain", "worker-0")
+    assert (code, status["drain"]["stranded"], "admission adds the same" in err) == (1, ["default/web-a"], True)
+    code, status, _ = preview("", "--nodes", str(find_case(40)), "--survive", "node")
+    assert (code, status["survival"]["survives"]) == (1, False)
+
+
+def test_new_nodes_run_the_static_pods(preview):
+    template = pod_template("web", containers=[container(resources={"requests": {"cpu": "1"}})])
+    app = with_kind("Deployment", deployment("web", 5, template=template))
+    code, status, err = preview(json.dumps(app), "--nodes", str(find_case(41)), "--nodes-needed")
+    assert (code, status["nodesNeeded"]["total"], "kube-proxy-worker-0" in err) == (0, 4, True)

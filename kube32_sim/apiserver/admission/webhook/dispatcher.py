@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -21,7 +20,7 @@ from kube32_sim.apimachinery.strategy import ObjectReader
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.conversion import run_with_conversions
-from kube32_sim.apiserver.admission.request import AdmissionRequest
+from kube32_sim.apiserver.admission.request import AdmissionRequest, WebhookStandIn
 from kube32_sim.apiserver.admission.webhook import review
 from kube32_sim.apiserver.admission.webhook.client import WebhookClient, WebhookUnreachableError
 from kube32_sim.apiserver.admission.webhook.configuration import MUTATING, VALIDATING, Webhook, WebhookConfigurations
@@ -66,7 +65,7 @@ class StoreWebhookDispatcher:
         client: WebhookClient,
         *,
         skip_simulated: bool,
-        instead_of_call: Callable[[str, AdmissionRequest], None] | None = None,
+        instead_of_call: WebhookStandIn | None = None,
     ) -> None:
         self._mutating = WebhookConfigurations(table, store, MUTATING)
         self._validating = WebhookConfigurations(table, store, VALIDATING)
@@ -176,8 +175,7 @@ class StoreWebhookDispatcher:
         request with a warning.
         """
         if self._instead_of_call is not None:  # A preview must not reach another cluster's webhooks.
-            self._instead_of_call(hook.name, request)
-            return None
+            return review.AdmissionResponse(True, {}, self._instead_of_call(hook.name, request, mutating), ())
         if request.dry_run and not hook.supports_dry_run:
             raise review.build_dry_run_unsupported_error(hook.name)
         if self._skip_simulated and (reason := self._client.explain_simulated_backend(hook.client_config, self._store)):

@@ -17,7 +17,7 @@ from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Emit, Lister, ReconcileResult
 from kube32_sim.features.preview.results import CandidatePod, NodeResult, Placement, limit_results
-from kube32_sim.features.preview.scheduling.placer import NodeEvaluator, PluginEvaluator
+from kube32_sim.features.preview.scheduling.node_results import NodeEvaluator, PluginEvaluator
 from kube32_sim.scheduler.cache import PodInfo
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.storage.interface import Store
@@ -61,9 +61,14 @@ def find_workload(store: Store, pod: JsonObject) -> Workload:
     reference = get_controller_ref(pod)
     if reference is None:
         return metadata["namespace"], f"Pod/{metadata.get('name', '')}"
+    return find_owner_workload(store, metadata["namespace"], reference)
+
+
+def find_owner_workload(store: Store, namespace: str, reference: JsonObject) -> Workload:
+    """Return the workload that a reference names, or the controller of that workload if it is a ReplicaSet."""
     if reference["kind"] == "ReplicaSet" and (replica_set := store.get_by_uid(reference["uid"])):
         reference = get_controller_ref(replica_set.get_object()) or reference
-    return metadata["namespace"], f"{reference['kind']}/{reference['name']}"
+    return namespace, f"{reference['kind']}/{reference['name']}"
 
 
 def has_old_template(store: Store, pod: JsonObject) -> bool:
@@ -122,6 +127,7 @@ class ChangeLog:
         preemptors: The `namespace/name` of the pod that preempted each victim.
         replacements: The pod that replaces each victim or failed pod.
         failed_creates: The error of each controller whose latest attempt to create a pod or claim failed.
+        denied_by_quota: The workloads to which a quota denied a pod.
         delayed_by_quota: The workloads that created a pod after a quota had denied one.
         pod_warnings: The latest Warning event of each pod's kubelet.
     """
@@ -137,6 +143,7 @@ class ChangeLog:
     preemptors: dict[str, str] = field(default_factory=dict)
     replacements: dict[str, str] = field(default_factory=dict)
     failed_creates: dict[str, str] = field(default_factory=dict)
+    denied_by_quota: set[Workload] = field(default_factory=set)
     delayed_by_quota: dict[Workload, None] = field(default_factory=dict)
     pod_warnings: dict[str, str] = field(default_factory=dict)
     _attempted: set[str] = field(default_factory=set)
@@ -145,8 +152,12 @@ class ChangeLog:
 
     def record(self, emit: Emit) -> None:
         """Handle an event of a controller."""
-        if emit.reason == "FailedCreate":
-            self.failed_creates[emit.involved_object.get("uid", "")] = emit.message
+        if emit.reason != "FailedCreate":
+            return
+        owner = emit.involved_object
+        self.failed_creates[owner.get("uid", "")] = emit.message
+        if "exceeded quota" in emit.message:
+            self.denied_by_quota.add(find_owner_workload(self.store, owner["namespace"], owner))
 
     def observe_pod(self, event: Event) -> None:
         stored = event.stored

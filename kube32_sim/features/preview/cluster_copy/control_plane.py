@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Protocol
 
 from kube32_controllers.common.scheduler import Scheduler
 
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apiserver.admission.request import AdmissionRequest
+from kube32_sim.apiserver.admission.request import WebhookStandIn
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.write import KindHook
@@ -26,7 +26,7 @@ class ControlPlaneSpec:
         scheduler: Has an empty cache, which the caller must keep up to date.
         binds_daemon_pods: The DaemonSet controller bypasses the scheduler, as it does with `--scheduler-profile`.
         is_simulator: The state comes from a simulator. Any other cluster is assumed to run all its provisioners.
-        on_webhook: Receives the name of each matching admission webhook. No webhook is called.
+        on_webhook: Answers for each matching admission webhook. No webhook is called.
     """
 
     profile: str
@@ -35,7 +35,7 @@ class ControlPlaneSpec:
     is_simulator: bool
     start_time: float
     pod_hook: KindHook
-    on_webhook: Callable[[str, AdmissionRequest], None]
+    on_webhook: WebhookStandIn
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,9 +46,8 @@ class RunScope:
         list_active: Lists the objects that controllers examine when they start. Others wait for their next change.
         list_indexed_pods: Lists the pods that controllers must know even at rest: orphans, and users of claims.
         is_frozen: Returns whether kubelets must leave a pod alone.
-        failed_nodes: The only nodes whose missing heartbeats are noticed.
-        frozen_nodes: Nodes whose taints are not reconciled.
-        is_unknown_owner: Returns whether a UID belongs to an owner that was not loaded, but that still exists.
+        may_reconcile: Returns whether the controller with the given name may act on a key.
+        monitors_nodes: Missing heartbeats are noticed.
         runs_scripts: Containers run their commands, and no controller runs.
         events: Receives the controllers' events.
         errors: Receives the current errors of the controllers, by controller and key.
@@ -57,9 +56,8 @@ class RunScope:
     list_active: Callable[[GroupResource], Iterable[StoredObject]]
     list_indexed_pods: Callable[[], Iterable[StoredObject]]
     is_frozen: Callable[[JsonObject], bool]
-    failed_nodes: Collection[str]
-    frozen_nodes: Collection[str]
-    is_unknown_owner: Callable[[str], bool]
+    may_reconcile: Callable[[str, str], bool]
+    monitors_nodes: bool
     runs_scripts: bool
     events: EventSink
     errors: dict[str, dict[str, str]]

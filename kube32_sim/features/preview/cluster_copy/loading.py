@@ -1,11 +1,10 @@
-"""Write a cluster's objects directly into the store of a sandbox, and stand in for those that could not be read."""
+"""Write a cluster's objects directly into the store of its copy, and stand in for those that could not be read."""
 
 from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
 
 import orjson
 
@@ -14,7 +13,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_conditions, get_name, get_nested
 from kube32_sim.apimachinery.meta import get_object_key as get_store_key
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import EPOCH, format_rfc3339, parse_optional_time, yield_to_loop
 from kube32_sim.apis import conversion
 from kube32_sim.apis.core.node_state import reports_free_resources
@@ -23,7 +22,14 @@ from kube32_sim.apis.core.quota_usage import find_group_resource
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlane
-from kube32_sim.features.preview.cluster_copy.owners import Objects, WorkloadKey, adopt_pods
+from kube32_sim.features.preview.cluster_copy.gaps import (
+    LoadedState,
+    inspect_owners,
+    inspect_pods,
+    pause_named_controllers,
+)
+from kube32_sim.features.preview.cluster_copy.injection import UNKNOWN_WEBHOOK_CONFIGURATION
+from kube32_sim.features.preview.cluster_copy.owners import Objects, WorkloadKey, adopt_pods, find_samples
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.scheduling.boards import get_revision
 from kube32_sim.features.preview.source.decoding import NODE, POD, RESOURCE_TYPES, decode_existing
@@ -40,28 +46,6 @@ YIELD_EVERY = 256  # objects loaded between yields to the event loop, which may 
 _SIMULATED_WAITS = ("ContainerCreating", "PodInitializing", "CreateContainerConfigError")
 _ALWAYS_ACTIVE_KINDS = ("Namespace", "PodDisruptionBudget")
 _ASSUMED_KINDS = ("Namespace", "ServiceAccount", "ConfigMap", "Secret", "RuntimeClass")
-
-
-@dataclass(slots=True)
-class LoadedState:
-    """What the simulation must know about the loaded objects.
-
-    Attributes:
-        active: The keys of the objects that controllers still have to act on, by resource.
-        indexed_pods: The keys of the pods for which `is_indexed_pod` is true.
-        frozen_pods: The node of each pod, by UID, that keeps its status until it is deleted or leaves that node.
-        down_nodes: Names of the nodes that are not Ready, and therefore get no kubelet.
-        unhealthy_nodes: These nodes and those under pressure. Their taints must stay, whatever a kubelet reports.
-        unknown_owners: UIDs of owners that were not loaded.
-    """
-
-    active: dict[GroupResource, dict[str, None]] = field(default_factory=lambda: defaultdict(dict))
-    indexed_pods: dict[str, None] = field(default_factory=dict)
-    frozen_pods: dict[str, str] = field(default_factory=dict)
-    down_nodes: set[str] = field(default_factory=set)
-    unhealthy_nodes: set[str] = field(default_factory=set)
-    unknown_owners: set[str] = field(default_factory=set)
-    warnings: list[str] = field(default_factory=list)
 
 
 def find_start_time(state: ClusterState) -> float:
@@ -129,7 +113,11 @@ class StateLoader:
             if number % YIELD_EVERY == 0:
                 await yield_to_loop()
         planned = dict(_iter_planned_workloads(manifests))
+        self._sample_injections()
         adopt_pods(self._objects, planned, replica_sets=self._upstream)
+        inspect_owners(self._objects, manifests, self._result)
+        inspect_pods(self._objects, self._registry.clock.now(), self._result)
+        pause_named_controllers(self._objects, manifests, self._result)
         self._assume_references(manifests)
         for job in self._objects["Job"].values():
             remove_deadline(job)
@@ -138,10 +126,8 @@ class StateLoader:
 
         await self._store_kinds([kind for kind in self._objects if kind not in (CRD_KIND, "Node", "Pod")])
         await self._store_nodes_and_pods(cache)
-        store = self._registry.store
         for kind, namespace, name in planned:  # Its controller must record the current revision before the update.
             self._result.active[RESOURCE_TYPES[kind].group_resource][f"{namespace}/{name}"] = None
-        self._result.unknown_owners = {uid for uid in self._result.unknown_owners if store.get_by_uid(uid) is None}
         await self._control_plane.bootstrap()
         return self._result
 
@@ -229,6 +215,15 @@ class StateLoader:
             }
         return {**pod, "spec": spec, "status": status}
 
+    def _sample_injections(self) -> None:
+        kind = UNKNOWN_WEBHOOK_CONFIGURATION["kind"]
+        is_listed = self._state.has_listed(kind)
+        if not self._upstream or (is_listed and not self._objects[kind]):
+            return
+        self._result.samples = find_samples(self._objects)
+        if self._result.samples and not is_listed:
+            self._collect(UNKNOWN_WEBHOOK_CONFIGURATION)
+
     def _subtract_unseen_usage(self, quota: JsonObject) -> None:
         """Lower a quota by the reported usage of kinds that were not read, which its controller would count as 0."""
         namespace = quota["metadata"]["namespace"]
@@ -246,7 +241,7 @@ class StateLoader:
 
     def _assume_references(self, manifests: Sequence[Manifest]) -> None:
         """Add empty objects for what workloads need, if the state cannot tell whether it exists."""
-        declared = {(manifest.kind, manifest.name) for manifest in manifests}
+        declared = {(item.kind, *self._get_key(item.namespace, Reference(item.kind, item.name))) for item in manifests}
         for namespace in dict.fromkeys(key[0] for objects in self._objects.values() for key in objects if key[0]):
             if ("", namespace) not in self._objects["Namespace"]:
                 self._assume("", Reference("Namespace", namespace))
@@ -257,21 +252,24 @@ class StateLoader:
             if manifest.namespace != "default" and (resource_type is None or resource_type.namespaced):
                 references.append(Reference("Namespace", manifest.namespace))
             if spec.get("volumes") or get_nested(manifest.obj, "spec.volumeClaimTemplates") or _is_claim(manifest):
-                self._warn_about_storage_classes(manifest, declared)
+                self._warn_about_storage_classes(manifest, manifests)
             for reference in references:
-                if reference[:2] not in declared and self._is_unknown(manifest.namespace, reference):
+                is_declared = (reference.kind, *self._get_key(manifest.namespace, reference)) in declared
+                if not is_declared and self._is_unknown(manifest.namespace, reference):
                     self._result.warnings.append(_describe_assumption(manifest, reference))
                     self._assume(manifest.namespace, reference)
-        # Existing workloads evidently have what they need.
-        for kind in WORKLOAD_KINDS:
-            for (namespace, _), workload in self._objects[kind].items():
-                for reference in iter_references(find_pod_spec(workload)):
-                    if self._is_unknown(namespace, reference):
-                        self._assume(namespace, reference)
+        # Existing workloads evidently have what they need, and so do the pods that are replaced without a template.
+        existing = [workload for kind in WORKLOAD_KINDS for workload in self._objects[kind].values()]
+        existing += (self._objects["Pod"][key.partition("/")[::2]] for key in sorted(self._result.unmanaged_pods))
+        for obj in existing:
+            namespace = obj["metadata"]["namespace"]
+            for reference in iter_references(get_nested(obj, "spec.template.spec") or obj["spec"]):
+                if self._is_unknown(namespace, reference):
+                    self._assume(namespace, reference)
 
-    def _warn_about_storage_classes(self, manifest: Manifest, declared: Iterable[tuple[str, str]]) -> None:
+    def _warn_about_storage_classes(self, manifest: Manifest, manifests: Iterable[Manifest]) -> None:
         creates_claims = _is_claim(manifest) or b'"volumeClaimTemplate' in orjson.dumps(manifest.obj, default=str)
-        has_class = self._state.has_listed("StorageClass") or any(kind == "StorageClass" for kind, _ in declared)
+        has_class = self._state.has_listed("StorageClass") or any(item.kind == "StorageClass" for item in manifests)
         if creates_claims and not has_class:
             self._result.warnings.append(
                 f"{manifest.display_name}: no StorageClass was found, so no volume can be provisioned; "
@@ -303,10 +301,12 @@ class StateLoader:
             self._objects[reference.kind][key].setdefault("data", {}).update(dict.fromkeys(reference.keys, ""))
 
     async def _store_kinds(self, kinds: Iterable[str]) -> None:
+        store = self._registry.store
         for kind in kinds:
             for number, obj in enumerate(self._objects[kind].values(), 1):
                 resource_type = self._find_type(obj)
-                if resource_type is not None:
+                # Serving a CRD has already created its APIService.
+                if resource_type is not None and not store.get(resource_type.group_resource, get_name(obj)):
                     stored = await self._store(resource_type, obj)
                     if not _is_at_rest(kind, obj):
                         self._result.active[stored.group_resource][stored.key] = None
@@ -321,6 +321,7 @@ class StateLoader:
         entries = [(POD, pod) for pod in pods] + [(NODE, node) for node in self._objects["Node"].values()]
         entries.sort(key=lambda entry: get_revision(entry[1]))
         revisions = {}
+        unsettled_nodes = {get_name(node) for node in self._state.nodes if not _is_node_at_rest(node)}
         for number, (resource_type, obj) in enumerate(entries, 1):
             stored = await self._store(resource_type, obj)
             revisions[stored.uid] = stored.revision
@@ -328,6 +329,8 @@ class StateLoader:
                 self._result.indexed_pods[stored.key] = None
             if resource_type is NODE:
                 cache.put_node(obj, stored.revision)
+                if stored.name in unsettled_nodes:
+                    self._result.active[NODE.group_resource][stored.key] = None
             elif _is_frozen(obj):
                 self._result.frozen_pods[stored.uid] = obj["spec"]["nodeName"]
             elif not is_finished(obj):
@@ -348,7 +351,6 @@ class StateLoader:
         metadata.pop("resourceVersion", None)
         values = store.get_bucket(resource_type.group_resource).read_field_values(content)
         encoded = encode_object(content, metadata.get("labels") or {}, values, orjson.dumps)
-        self._result.unknown_owners.update(encoded.owners)
         key = get_store_key(resource_type, metadata.get("namespace", ""), metadata["name"])
         return (await store.create_encoded(resource_type.group_resource, key, encoded)).stored
 
@@ -384,6 +386,13 @@ def _is_frozen(pod: JsonObject) -> bool:
     return status["phase"] == "Running" or any(
         get_nested(item, "state.waiting.reason") not in _SIMULATED_WAITS for item in statuses
     )
+
+
+def _is_node_at_rest(node: JsonObject) -> bool:
+    """Return whether a node needs no taint or label from a controller. A handwritten one, without a UID, may."""
+    spec = node.get("spec") or {}
+    is_healthy = all((item.get("type") == "Ready") == (item.get("status") == "True") for item in get_conditions(node))
+    return "uid" in node["metadata"] and is_healthy and not spec.get("taints") and not spec.get("unschedulable")
 
 
 def _is_at_rest(kind: str, obj: JsonObject) -> bool:

@@ -20,6 +20,7 @@ from kube32_controllers.upstream.deployment.replica_sets import HASH_LABEL, comp
 from kube32_sim.apimachinery.meta import get_labels, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_active
+from kube32_sim.features.preview.cluster_copy.injection import Sample
 from kube32_sim.features.preview.source.state import get_object_key
 
 REVISION_LABEL = "controller-revision-hash"
@@ -58,6 +59,26 @@ def adopt_pods(objects: Objects, planned: Mapping[WorkloadKey, JsonObject], *, r
         reference = get_controller_ref(replica_set) or {}
         if deployment := objects["Deployment"].get((get_object_key(replica_set)[0], reference.get("name", ""))):
             _set_controller(replica_set, deployment)
+
+
+def find_samples(objects: Objects) -> dict[tuple[str, str], Sample]:
+    """Return the newest running pod of each workload whose template is known, by namespace and `KIND/NAME`.
+
+    Call this before `adopt_pods`, which changes the labels that show a pod's revision.
+    """
+    samples = {}
+    for (kind, namespace, name), pods in _group_by_workload(objects).items():
+        workload = objects[kind].get((namespace, name))
+        for pod in sorted(filter(is_active, pods), key=lambda pod: pod["metadata"]["creationTimestamp"], reverse=True):
+            reference = get_controller_ref(pod) or {}
+            replica_set = objects["ReplicaSet"].get((namespace, reference["name"]))
+            source = replica_set if reference["kind"] == "ReplicaSet" else None
+            if source is None and workload is not None and _is_current(objects, workload, pod):
+                source = workload
+            if source is not None:
+                samples[namespace, f"{kind}/{name}"] = Sample(pod, source["spec"]["template"]["spec"])
+                break
+    return samples
 
 
 def _group_by_workload(objects: Objects) -> dict[WorkloadKey, list[JsonObject]]:

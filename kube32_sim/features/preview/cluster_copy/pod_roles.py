@@ -6,10 +6,14 @@ from kube32_controllers.common.util.unbinding import is_daemon_pod
 
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.validation.annotations import MIRROR_POD_ANNOTATION
 
-_MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
+
+def is_mirror_pod(pod: JsonObject) -> bool:
+    """Return whether a pod stands for a static pod, which a kubelet runs from a file."""
+    return MIRROR_POD_ANNOTATION in get_annotations(pod)
 
 
 def is_tied_to_node(pod: JsonObject) -> bool:
     """Return whether a pod is a DaemonSet or static pod, which exists only for its node and never moves."""
-    return is_daemon_pod(pod) or _MIRROR_ANNOTATION in get_annotations(pod)
+    return is_daemon_pod(pod) or is_mirror_pod(pod)

@@ -8,15 +8,16 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter, defaultdict
-from collections.abc import AsyncIterator, Callable, Collection, Iterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 from kube32_controllers.common.util.pod_control import get_controller_ref
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.group_resources import AUTOSCALERS, EVENTS, LEASES, NODES, PODS
-from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.meta import get_conditions, get_nested, set_condition
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
@@ -35,7 +36,10 @@ from kube32_sim.features.preview.cluster_copy.change_log import (
     has_old_template,
 )
 from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneFactory, ControlPlaneSpec, RunScope
-from kube32_sim.features.preview.cluster_copy.loading import LoadedState, StateLoader, find_start_time, is_indexed_pod
+from kube32_sim.features.preview.cluster_copy.gaps import LoadedState
+from kube32_sim.features.preview.cluster_copy.injection import UNKNOWN_WEBHOOK, repeat_injection
+from kube32_sim.features.preview.cluster_copy.loading import StateLoader, find_start_time, is_indexed_pod
+from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, select_cluster_profile
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
 from kube32_sim.features.preview.source.state import ClusterState
@@ -55,18 +59,21 @@ QUIET_PERIOD = 20.0  # without a change; longer than the interval of any control
 RETRY_PERIOD = 65.0  # longer than a controller's backoff after an error
 STARTUP_PERIOD = 600.0  # for a pod to become ready or to stop; a Deployment's default progress deadline
 
+_CLAIM_STATUS_FIELDS = ("resourceClaimStatuses", "extendedResourceClaimStatus")  # Controllers write these.
+
 UNSETTLED_MESSAGE = f"the simulation did not settle within {format_duration(SETTLE_LIMIT)} of simulated time"
 
 
 @dataclass(slots=True)
 class Experiment:
-    """The bookkeeping of a simulation or of one of its trials.
+    """The bookkeeping of a change to the copy or of one of its trials.
 
     Attributes:
         watched_pods: The keys of the pods that run their scripts. If there are any, nothing else runs.
         undo: The first version of each object that has changed, or None if it did not exist.
-        webhooks: The objects that each admission webhook would have received.
-        assumed_owners: The controllers that are not simulated, and whose pods were replaced on their behalf.
+        notes: The objects to which each warning applies, by the text that precedes their names.
+        failed_pods: The number of failed pods, by the UID of their controller, or by their key if it is absent.
+        next_numbers: The number in the next generated pod name, by namespace and prefix.
         is_settled: No run has reached `SETTLE_LIMIT`.
     """
 
@@ -74,20 +81,17 @@ class Experiment:
     failed_nodes: Collection[str] = ()
     watched_pods: Collection[str] = ()
     undo: dict[tuple[GroupResource, str], StoredObject | None] = field(default_factory=dict)
-    webhooks: dict[str, dict[str, None]] = field(default_factory=lambda: defaultdict(dict))
-    assumed_owners: dict[str, None] = field(default_factory=dict)
+    notes: dict[str, dict[str, None]] = field(default_factory=lambda: defaultdict(dict))
     failed_pods: Counter[str] = field(default_factory=Counter)
     next_numbers: Counter[tuple[str, str]] = field(default_factory=Counter)
     is_settled: bool = True
 
+    def note(self, text: str, subject: str) -> None:
+        """Add a subject to the warning that starts with `text`."""
+        self.notes[text][subject] = None
+
     def list_warnings(self) -> list[str]:
-        warnings = [
-            f'admission webhook "{name}" was not called, and may change or reject {format_names(objects)}'
-            for name, objects in self.webhooks.items()
-        ]
-        if self.assumed_owners:
-            warnings.append(f"assuming that deleted pods are replaced by {format_names(self.assumed_owners)}")
-        return warnings
+        return [f"{text} {format_names(subjects)}" for text, subjects in self.notes.items()]
 
 
 class _PodLimits(KindHook):
@@ -137,7 +141,7 @@ class ClusterCopy:
             is_simulator=bool(state.server_profile),
             start_time=find_start_time(state),
             pod_hook=_PodLimits(self),
-            on_webhook=self._note_webhook,
+            on_webhook=self._answer_webhook,
         )
         self._control_plane = factory(spec)
         self.registry = self._control_plane.registry
@@ -146,12 +150,11 @@ class ClusterCopy:
         self.clock = self.registry.clock
         self.loaded = LoadedState()
         self._experiments = [Experiment(ChangeLog(self.store, self.scheduler.algorithm))]
-        self._helper: asyncio.Task[None] | None = None
-        self._wake_helper = self.clock.new_signal()
-        self._nodes_to_start: dict[str, None] = {}
-        self._autoscalers_to_wake: dict[str, None] = {}
-        self._orphans: list[JsonObject] = []
-        self._changing_pods: dict[str, str] = {}  # the nodes of the pods that are starting or stopping, by key
+        self._worker: asyncio.Task[None] | None = None
+        self._wake_worker = self.clock.new_signal()
+        self._deferred: dict[tuple[str, str], Callable[[], Awaitable[object]]] = {}  # by purpose and object
+        # The node of each pod that is starting or stopping, and the seconds that this may take, by key.
+        self._changing_pods: dict[str, tuple[str, float]] = {}
         self._changed_at = self.clock.now()
         self._min_ready_seconds = 0
         self._errors: dict[str, dict[str, str]] = {}
@@ -217,7 +220,9 @@ class ClusterCopy:
         self._experiments.append(experiment)
         for key in watched_pods:
             if (stored := self.store.get(PODS, key)) is not None:
-                await self.put(PODS, key, {**stored.copy(), "status": {"phase": "Pending"}})
+                pod = stored.copy()
+                claims = {name: value for name, value in pod["status"].items() if name in _CLAIM_STATUS_FIELDS}
+                await self.put(PODS, key, {**pod, "status": {"phase": "Pending", **claims}})
         await self.catch_up()  # The controllers must see the trial's changes as events.
         yield experiment
         await self._stop()
@@ -226,8 +231,7 @@ class ClusterCopy:
         await self._restore(experiment.undo)
         self._experiments.pop()
         self.loaded.active = defaultdict(dict, active)
-        self._orphans.clear()
-        self._autoscalers_to_wake.clear()
+        self._deferred.clear()
 
     async def _restore(self, undo: dict[tuple[GroupResource, str], StoredObject | None]) -> None:
         # Boards come last and are always written, because a report includes only the pods with older revisions.
@@ -251,22 +255,27 @@ class ClusterCopy:
         else:
             await self.store.update(group_resource, key, lambda current: obj, force=True)
 
-    async def add_nodes(self, nodes: Sequence[JsonObject]) -> None:
-        """Add nodes that are Ready, and settle. Their DaemonSet pods are scheduled before other pending pods."""
-        self.scheduler.only_daemon_pods = True
-        for node in nodes:
-            await self.create_unchecked(NODES, node)
-        await self.settle()
-        self.scheduler.only_daemon_pods = False
-        await self.settle()
-
-    async def create_unchecked(self, group_resource: GroupResource, obj: JsonObject) -> None:
+    async def create_unchecked(self, group_resource: GroupResource, obj: JsonObject, uid: str = "") -> None:
         """Store a copy of an object as a new one, without admission."""
-        metadata = {**obj["metadata"], "uid": self.registry.ids.generate_uid()}
+        metadata = {**obj["metadata"], "uid": uid or self.registry.ids.generate_uid()}
         metadata["creationTimestamp"] = self.clock.now_rfc3339()
         content = {name: value for name, value in obj.items() if name not in ("apiVersion", "kind")}
         key = f"{metadata.get('namespace', '')}/{metadata['name']}".removeprefix("/")
         await self.put(group_resource, key, {**content, "metadata": metadata})
+
+    async def add_running_pod(self, original: JsonObject, name: str, node: str) -> None:
+        """Put a pod like `original` on a node, where it counts as ready."""
+        uid = self.registry.ids.generate_uid()
+        self.loaded.frozen_pods[uid] = node
+        pod = _build_twin(original)
+        pod["metadata"]["name"] = name
+        pod["spec"]["nodeName"] = node
+        pod["status"] = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
+        await self.create_unchecked(PODS, pod, uid)
+
+    def has_absent_controller(self, pod: JsonObject) -> bool:
+        """Return whether a pod has a controller in the real cluster, but not in the copy."""
+        return get_pod_key(pod) in self.loaded.unmanaged_pods and get_controller_ref(pod) is not None
 
     def list_controller_errors(self) -> dict[tuple[str, str], str]:
         """Return the errors that the controllers keep getting, by controller and key."""
@@ -288,22 +297,22 @@ class ClusterCopy:
 
     async def catch_up(self) -> None:
         """Let the controllers and kubelets do what needs no time."""
-        if self._helper is None:
+        if self._worker is None:
             self._errors = {}
             scope = RunScope(
                 list_active=self._list_active,
                 list_indexed_pods=self._list_indexed_pods,
                 is_frozen=self._is_frozen,
-                failed_nodes=self.experiment.failed_nodes,
-                frozen_nodes=self.loaded.unhealthy_nodes,
-                is_unknown_owner=self.loaded.unknown_owners.__contains__,
+                may_reconcile=self._may_reconcile,
+                monitors_nodes=bool(self.experiment.failed_nodes),
                 runs_scripts=bool(self.experiment.watched_pods),
                 events=self,
                 errors=self._errors,
             )
             self._control_plane.start(scope)
-            self._nodes_to_start = dict.fromkeys(self._changing_pods.values())
-            self._helper = self.clock.spawn(self._run_helper(), "preview helper")
+            for node, _ in self._changing_pods.values():
+                self._defer("kubelet", node, partial(self._start_kubelet, node))
+            self._worker = self.clock.spawn(self._run_deferred(), "preview worker")
         await self.clock.settle()
 
     async def settle(self, quiet_period: float = QUIET_PERIOD, until: Callable[[], bool] = bool) -> None:
@@ -324,44 +333,90 @@ class ClusterCopy:
         waits = [self._min_ready_seconds + QUIET_PERIOD]
         if any(self._errors.values()):
             waits.append(RETRY_PERIOD)
-        if any(map(self._has_kubelet, self._changing_pods.values())):
-            waits.append(STARTUP_PERIOD)
+        waits += (seconds for node, seconds in self._changing_pods.values() if self.has_kubelet(node))
         return max(waits)
 
     async def _stop(self) -> None:
-        if self._helper is not None:
-            self._helper.cancel()
-            await asyncio.gather(self._helper, return_exceptions=True)
-            self._helper = None
+        if self._worker is not None:
+            self._worker.cancel()
+            await asyncio.gather(self._worker, return_exceptions=True)
+            self._worker = None
             await self._control_plane.stop()
 
-    async def _run_helper(self) -> None:
-        """Start kubelets when they are needed, and stand in for controllers that are not simulated."""
-        while True:
-            while self._nodes_to_start:
-                name = next(iter(self._nodes_to_start))
-                del self._nodes_to_start[name]
-                if self._has_kubelet(name):
-                    await self._control_plane.start_kubelet(name)
-            while self._autoscalers_to_wake:
-                key = self._autoscalers_to_wake.popitem()[0]
-                if (autoscaler := self.store.get(AUTOSCALERS, key)) is not None:
-                    await self.put(AUTOSCALERS, key, autoscaler.copy())
-            while self._orphans:
-                await self._recreate(self._orphans.pop(0))
-            await self._wake_helper.wait()
+    def _defer(self, purpose: str, key: str, work: Callable[[], Awaitable[object]]) -> None:
+        """Have the worker task do something that a store listener cannot, because it writes."""
+        self._deferred[purpose, key] = work
+        self._wake_worker.set()
 
-    def _has_kubelet(self, node: str) -> bool:
+    async def _run_deferred(self) -> None:
+        while True:
+            while self._deferred:
+                await self._deferred.pop(next(iter(self._deferred)))()
+            await self._wake_worker.wait()
+
+    def has_kubelet(self, node: str) -> bool:
         return node not in self.loaded.down_nodes and node not in self.experiment.failed_nodes
 
-    async def _recreate(self, pod: JsonObject) -> None:
-        kept = ("name", "namespace", "labels", "annotations", "ownerReferences")
-        metadata = {name: value for name, value in pod["metadata"].items() if name in kept}
-        spec = {name: value for name, value in pod["spec"].items() if name != "nodeName"}
-        if self.store.get(PODS, get_pod_key(pod)) is None:
-            await self.create_unchecked(PODS, {"metadata": metadata, "spec": spec, "status": {"phase": "Pending"}})
+    async def _start_kubelet(self, node: str) -> None:
+        if self.has_kubelet(node):
+            await self._control_plane.start_kubelet(node)
 
-    # What the sandbox asks and reports
+    # Standing in for what the real cluster has and the copy lacks
+
+    async def _recreate(self, pod: JsonObject) -> None:
+        key = get_pod_key(pod)
+        self.experiment.failed_pods[key] += 1  # Something may delete every replacement at once.
+        if self.store.get(PODS, key) is None and self.experiment.failed_pods[key] <= MAX_FAILED_PODS:
+            await self.create_unchecked(PODS, _build_twin(pod))
+
+    async def _set_readiness_gates(self, key: str) -> None:
+        if (stored := self.store.get(PODS, key)) is None:
+            return
+        pod = stored.copy()
+        known = {condition["type"] for condition in get_conditions(pod)}
+        gates = {gate["conditionType"] for gate in pod["spec"]["readinessGates"]} & self.loaded.working_gates - known
+        for gate in sorted(gates):
+            set_condition(pod["status"], {"type": gate, "status": "True"})
+            self.experiment.note("assuming that a controller sets, as on the running pods, the readiness gate", gate)
+        if gates:
+            await self.put(PODS, key, pod)
+
+    async def _touch(self, group_resource: GroupResource, key: str) -> None:
+        if (stored := self.store.get(group_resource, key)) is not None:
+            await self.put(group_resource, key, stored.copy())
+
+    def _answer_webhook(self, name: str, request: AdmissionRequest, is_mutating: bool) -> list[JsonObject] | None:
+        """Note that a webhook was not called, and return the JSON Patch that it presumably would have."""
+        group_resource = request.resource_type.group_resource
+        if request.subresource == "status" or group_resource in (EVENTS, LEASES):
+            return None
+        obj = request.obj or request.old or {}
+        is_replica = group_resource == PODS and not request.subresource and get_controller_ref(obj) is not None
+        workload = find_workload(self.store, obj) if is_replica else ("", "")
+        subject = f"the pods of {workload[1]}" if is_replica else f"{request.resource_type.kind}/{request.name}"
+        if name != UNKNOWN_WEBHOOK:
+            self.experiment.note(f'admission webhook "{name}" was not called, and may change or reject', subject)
+        sample = self.loaded.samples.get(workload)
+        if sample is None or not is_mutating or request.old is not None:
+            return None
+        spec = repeat_injection(sample, obj["spec"], is_pinned=is_tied_to_node(obj))
+        if spec == obj["spec"]:
+            return None
+        self.experiment.note("assuming that admission adds the same as to the running pods to", subject)
+        return [{"op": "replace", "path": "/spec", "value": spec}]
+
+    # What the control plane asks and reports
+
+    def _may_reconcile(self, controller: str, key: str) -> bool:
+        has_failed = key in self.experiment.failed_nodes
+        if controller == "node-lifecycle":  # Most nodes have no kubelet, and therefore send no heartbeats.
+            return has_failed
+        if controller == "node-taint":
+            return has_failed or key not in self.loaded.unhealthy_nodes
+        if controller == "garbage-collector":  # An owner that was not loaded still exists.
+            stored = self.store.get_by_uid(key)
+            return stored is None or stored.deleting or self.loaded.unknown_owners.isdisjoint(stored.owners)
+        return (controller, *key.split("/")[:2]) not in self.loaded.paused_workloads
 
     def _list_active(self, group_resource: GroupResource) -> Iterator[StoredObject]:
         for key in list(self.loaded.active[group_resource]):
@@ -377,7 +432,7 @@ class ClusterCopy:
         if watched := self.experiment.watched_pods:
             return get_pod_key(pod) not in watched or _keeps_failing(pod)
         if is_terminating(pod):
-            return False
+            return pod["metadata"]["uid"] in self.loaded.stuck_pods
         if _keeps_failing(pod):  # The simulation would never settle.
             return True
         # kube32 moves a pod without changing its UID, and the pod must then start on its new node.
@@ -401,16 +456,6 @@ class ClusterCopy:
             if (namespace, name) not in self.reserved_names and self.store.get(PODS, f"{namespace}/{name}") is None:
                 return name
             numbers[namespace, prefix] += 1
-
-    def _note_webhook(self, name: str, request: AdmissionRequest) -> None:
-        group_resource = request.resource_type.group_resource
-        if request.subresource == "status" or group_resource in (EVENTS, LEASES):
-            return
-        obj = request.obj or request.old or {}
-        subject = f"{request.resource_type.kind}/{request.name}"
-        if group_resource == PODS and not request.subresource and get_controller_ref(obj) is not None:
-            subject = f"the pods of {find_workload(self.store, obj)[1]}"
-        self.experiment.webhooks[name][subject] = None
 
     def record(self, emit: Emit) -> None:
         self.experiment.log.record(emit)
@@ -457,8 +502,7 @@ class ClusterCopy:
         kind = self.registry.table.get_by_group_resource(stored.group_resource).kind
         for autoscaler in self.list_autoscalers((stored.namespace, f"{kind}/{stored.name}")):
             if autoscaler.key not in self.loaded.active[AUTOSCALERS]:
-                self._autoscalers_to_wake[autoscaler.key] = None
-                self._wake_helper.set()
+                self._defer("autoscaler", autoscaler.key, partial(self._touch, AUTOSCALERS, autoscaler.key))
 
     def _observe_pod(self, event: Event) -> None:
         stored = event.stored
@@ -478,17 +522,18 @@ class ClusterCopy:
             if has_failed and owner is not None and not stored.deleting:
                 experiment.failed_pods[owner["uid"]] += 1
                 experiment.log.note_failure(pod)
+            is_started = stored.uid not in self.loaded.frozen_pods and pod["status"].get("phase") == "Running"
+            if is_started and pod["spec"].get("readinessGates"):
+                self._defer("gates", stored.key, partial(self._set_readiness_gates, stored.key))
         elif owner is None:
             is_displaced = (
                 stored.uid in experiment.log.preemptors or pod["spec"].get("nodeName") in experiment.failed_nodes
             )
             if is_displaced and self.requeues_standalone_pods:
-                self._orphans.append(pod)
-        elif owner["uid"] in self.loaded.unknown_owners and owner["kind"] not in ("DaemonSet", "Node"):
-            self._orphans.append(pod)
-            experiment.assumed_owners[f"{owner['kind']}/{owner['name']}"] = None
-        if self._orphans or self._nodes_to_start:
-            self._wake_helper.set()
+                self._defer("replacement", stored.key, partial(self._recreate, pod))
+        elif self.has_absent_controller(pod) and not is_tied_to_node(pod):
+            self._defer("replacement", stored.key, partial(self._recreate, pod))
+            experiment.note("assuming that deleted pods are replaced by", f"{owner['kind']}/{owner['name']}")
 
     def _track_pod(self, stored: StoredObject, *, is_gone: bool) -> None:
         """Start the kubelet of a pod that has changed, and note whether the pod is still starting or stopping."""
@@ -497,12 +542,21 @@ class ClusterCopy:
         self._changing_pods.pop(stored.key, None)
         if not node:
             return
-        self._nodes_to_start[node] = None
+        self._defer("kubelet", node, partial(self._start_kubelet, node))
         if is_gone or self.store.get(NODES, node) is None:
             return
         is_steady = is_finished(pod) or self._is_frozen(pod)
         if stored.deleting or not (is_steady or (is_ready(pod) and pod["spec"].get("restartPolicy") == "Always")):
-            self._changing_pods[stored.key] = node
+            grace_period = pod["metadata"].get("deletionGracePeriodSeconds", 0)
+            self._changing_pods[stored.key] = node, max(STARTUP_PERIOD, grace_period + QUIET_PERIOD)
+
+
+def _build_twin(pod: JsonObject) -> JsonObject:
+    """Return a pod as its controller would create it again: pending, and without a node."""
+    kept = ("name", "namespace", "labels", "annotations", "ownerReferences")
+    metadata = {name: value for name, value in pod["metadata"].items() if name in kept}
+    spec = {name: value for name, value in pod["spec"].items() if name != "nodeName"}
+    return {"metadata": metadata, "spec": spec, "status": {"phase": "Pending"}}
 
 
 def get_scale_target(autoscaler: JsonObject) -> str:
@@ -511,12 +565,11 @@ def get_scale_target(autoscaler: JsonObject) -> str:
 
 
 def _keeps_failing(pod: JsonObject) -> bool:
-    """Return whether a container is waiting to retry a failed pull, or to restart after repeated failures."""
+    """Return whether a container is waiting to retry a failed pull, or to restart after repeated exits."""
     status = pod["status"]
     for container in (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())):
         reason = get_nested(container, "state.waiting.reason")
-        has_failed = get_nested(container, "lastState.terminated.exitCode")
-        if reason == "ImagePullBackOff" or (reason and has_failed and container.get("restartCount", 0) >= MAX_RESTARTS):
+        if reason == "ImagePullBackOff" or (reason and container.get("restartCount", 0) >= MAX_RESTARTS):
             return True
     return False
 

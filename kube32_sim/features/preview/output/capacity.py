@@ -72,15 +72,16 @@ def render_nodes_needed(profile: str, result: NodesNeeded, output: str) -> str:
         ],
         "unplaced": list(result.unplaced),
     }
-    if result.unplaced:
-        summary = f"More nodes like the existing ones would not help these pods: {format_names(result.unplaced)}."
-        if total:
-            summary += f" All other pods fit with {pluralize(total, 'more node')}."
-    elif total:
-        summary = f"All pods fit with {pluralize(total, 'more node')}."
-    else:
-        summary = "All pods fit: no more nodes are needed."
-    lines = [escape_unprintable(summary)]
+    sentences = []
+    if result.unhelped:
+        sentences.append(
+            f"More nodes like the existing ones would not help these pods: {format_names(result.unhelped)}."
+        )
+    if others := [key for key in result.unplaced if key not in result.unhelped]:
+        sentences.append(f"These pods would not run, for the reasons in the warnings: {format_names(others)}.")
+    if total:
+        sentences.append(f"All {'other ' if sentences else ''}pods fit with {pluralize(total, 'more node')}.")
+    lines = [escape_unprintable(" ".join(sentences) or "All pods fit: no more nodes are needed.")]
     if total:
         rows = [(addition.like, str(addition.count), str(addition.daemon_pods)) for addition in result.additions]
         lines += ["", *format_table([("LIKE NODE", "ADD", "DAEMONSET PODS"), *rows])]

@@ -1,4 +1,4 @@
-"""Drain nodes in a simulation, as `kubectl drain --ignore-daemonsets --delete-emptydir-data` does."""
+"""Answer `--drain` with the requests of `kubectl drain --ignore-daemonsets --delete-emptydir-data`."""
 
 from __future__ import annotations
 
@@ -13,10 +13,12 @@ from kube32_sim.apimachinery.meta import get_labels, get_name
 from kube32_sim.apimachinery.selectors import compile_label_selector, parse_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
+from kube32_sim.apis.core.pod.state import is_active, is_finished, is_terminating
 from kube32_sim.client import NODES, PODS
+from kube32_sim.features.preview.cluster_copy.pod_roles import is_mirror_pod, is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import UNSETTLED_MESSAGE, ClusterCopy
-from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, list_reasons
-from kube32_sim.features.preview.questions.survive import find_stranded_pods, list_movable_pods
+from kube32_sim.features.preview.questions.apply.placements import explain_missing_pods
+from kube32_sim.features.preview.questions.survive import find_stranded_pods
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.scheduler.cache import get_pod_key
 
@@ -68,7 +70,7 @@ def select_nodes(cluster: ClusterCopy, text: str) -> list[str]:
 async def drain_nodes(
     cluster: ClusterCopy, nodes: Sequence[str], progress: Callable[[int], object] = int
 ) -> DrainResult:
-    """Cordon all nodes, and then evict the pods of each in turn. `progress` is called with 1 after each node."""
+    """Cordon all nodes, and then drain each in turn. `progress` is called with 1 after each node."""
     experiment = cluster.start_experiment()
     for node in nodes:
         await cluster.client.patch(NODES, "", node, {"spec": {"unschedulable": True}})
@@ -76,44 +78,62 @@ async def drain_nodes(
     evicted: list[JsonObject] = []
     blocked: list[BlockedPod] = []
     for node in nodes:
-        pods = list_movable_pods(cluster, [node])
-        blocked += await _evict_all(cluster, node, pods)
-        remaining = {item.pod for item in blocked}
-        evicted += (pod for pod in pods if get_pod_key(pod) not in remaining)
+        pods = [pod.get_object() for pod in cluster.store.list_by_field(PODS.group_resource, "spec.nodeName", node)]
+        pods = list(filter(_is_selected, pods))
+        if refused := [pod for pod in pods if not get_controller_ref(pod) and not is_finished(pod)]:
+            # kubectl then evicts nothing from this node. A trial shows what else would block it.
+            async with cluster.trial():
+                others = await _evict_all(cluster, node, [pod for pod in pods if pod not in refused])
+            blocked += [*(_describe_refusal(cluster, node, pod) for pod in refused), *others]
+        else:
+            blocked += await _evict_all(cluster, node, pods)
+            remaining = {item.pod for item in blocked}
+            evicted += (pod for pod in pods if get_pod_key(pod) not in remaining)
         progress(1)
+    displaced = [pod for pod in evicted if is_active(pod) and not is_tied_to_node(pod)]
+    for pod in filter(_has_local_storage, displaced):
+        experiment.note("kubectl drain requires --delete-emptydir-data for", get_pod_key(pod))
+    stranded = find_stranded_pods(cluster, displaced, nodes)
     warnings = experiment.list_warnings()
-    if local := [get_pod_key(pod) for pod in evicted if _has_local_storage(pod)]:
-        warnings.append(f"kubectl drain requires --delete-emptydir-data for {format_names(local)}")
     if not experiment.is_settled:
         warnings.append(UNSETTLED_MESSAGE)
-    stranded = find_stranded_pods(cluster, evicted, nodes)
     if stranded:
-        warnings += list_reasons(PlacementReporter(cluster, {}).list_placements())
+        warnings += explain_missing_pods(cluster)
     return DrainResult(nodes, list(map(get_pod_key, evicted)), blocked, stranded, warnings)
 
 
+def _is_selected(pod: JsonObject) -> bool:
+    """Return whether kubectl waits for a pod to leave. That includes finished and terminating pods."""
+    owner = get_controller_ref(pod) or {}
+    is_daemon_pod = (owner.get("apiVersion"), owner.get("kind")) == ("apps/v1", "DaemonSet")
+    return not is_mirror_pod(pod) and (is_finished(pod) or not is_daemon_pod)
+
+
 async def _evict_all(cluster: ClusterCopy, node: str, pods: Sequence[JsonObject]) -> list[BlockedPod]:
-    """Evict pods, and retry the denied ones for as long as others succeed. Return those that remain."""
-    blocked = [BlockedPod(get_pod_key(pod), node, "", _NO_CONTROLLER) for pod in pods if not get_controller_ref(pod)]
-    managed = [pod for pod in pods if get_controller_ref(pod)]
-    waiting = managed
-    while True:
-        denials = [(pod, denial) for pod in waiting if (denial := await _evict(cluster, node, pod))]
-        if len(denials) == len(waiting):
+    """Evict pods, and retry those that got a 429 for as long as others succeed. Return the pods that remain."""
+    denials: dict[str, tuple[JsonObject, ApiError]] = {}
+    waiting = [pod for pod in pods if not is_terminating(pod)]
+    while waiting:
+        has_progressed = False
+        for pod in waiting:
+            if error := await _evict(cluster, pod):
+                denials[get_pod_key(pod)] = pod, error
+            else:
+                denials.pop(get_pod_key(pod), None)
+                has_progressed = True
+        if not has_progressed:
             break
-        waiting = [pod for pod, _ in denials]
         await cluster.settle()
-    blocked += (denial for _, denial in denials)
-    for pod in managed:
+        waiting = [pod for pod, error in denials.values() if error.code == 429]
+    blocked = [_describe_denial(cluster, node, pod, error) for pod, error in denials.values()]
+    for pod in pods:
         stored = cluster.store.get_by_uid(pod["metadata"]["uid"])
         if stored is not None and stored.deleting:
-            finalizers = stored.get_object()["metadata"].get("finalizers")
-            reason = f"it has the finalizers {', '.join(finalizers)}" if finalizers else "its node is not Ready"
-            blocked.append(BlockedPod(stored.key, node, "", f"the pod would remain Terminating, because {reason}"))
+            blocked.append(BlockedPod(stored.key, node, "", _explain_terminating(cluster, stored.get_object())))
     return blocked
 
 
-async def _evict(cluster: ClusterCopy, node: str, pod: JsonObject) -> BlockedPod | None:
+async def _evict(cluster: ClusterCopy, pod: JsonObject) -> ApiError | None:
     namespace = pod["metadata"]["namespace"]
     eviction = {
         "apiVersion": "policy/v1",
@@ -123,15 +143,29 @@ async def _evict(cluster: ClusterCopy, node: str, pod: JsonObject) -> BlockedPod
     try:
         await cluster.client.create(PODS, namespace, eviction, subresource="eviction", name=get_name(pod))
     except ApiError as error:
-        if error.code == 404:
-            return None
-        causes = [cause["message"] for cause in (error.details or {}).get("causes") or ()]
-        message = "; ".join(causes) or error.message
-        budgets = _find_budgets(cluster, pod) if error.code == 429 or "PodDisruptionBudget" in message else ""
-        return BlockedPod(
-            get_pod_key(pod), node, budgets, f"PodDisruptionBudget {budgets}: {message}" if budgets else message
-        )
+        return None if error.code == 404 else error
     return None
+
+
+def _describe_refusal(cluster: ClusterCopy, node: str, pod: JsonObject) -> BlockedPod:
+    message = f"{_explain_terminating(cluster, pod)}; {_NO_CONTROLLER}" if is_terminating(pod) else _NO_CONTROLLER
+    return BlockedPod(get_pod_key(pod), node, "", message)
+
+
+def _describe_denial(cluster: ClusterCopy, node: str, pod: JsonObject, error: ApiError) -> BlockedPod:
+    message = "; ".join(cause["message"] for cause in (error.details or {}).get("causes") or ()) or error.message
+    budgets = _find_budgets(cluster, pod) if error.code == 429 or "PodDisruptionBudget" in message else ""
+    return BlockedPod(
+        get_pod_key(pod), node, budgets, f"PodDisruptionBudget {budgets}: {message}" if budgets else message
+    )
+
+
+def _explain_terminating(cluster: ClusterCopy, pod: JsonObject) -> str:
+    if not cluster.has_kubelet(pod["spec"]["nodeName"]):
+        return "the pod would remain Terminating, because its node is not Ready"
+    if finalizers := pod["metadata"].get("finalizers"):
+        return f"the pod would remain Terminating until a controller removes the finalizers {', '.join(finalizers)}"
+    return f"the pod would remain Terminating; it should have stopped by {pod['metadata']['deletionTimestamp']}"
 
 
 def _find_budgets(cluster: ClusterCopy, pod: JsonObject) -> str:

@@ -1,7 +1,7 @@
-"""Preview new standalone pods without starting a simulation, if nothing but admission and the scheduler affects them.
+"""Answer Kestrel's own question: on which nodes would it place this sequence of pods?
 
-This takes milliseconds instead of a second. It uses the API server's own plugins, and leaves everything unusual,
-including every error, to the simulation.
+The pods pass through the API server's admission plugins, but they are not started. Input that Kestrel does not model,
+and every error, is left to the copy of the cluster.
 """
 
 from __future__ import annotations
@@ -10,21 +10,18 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from itertools import count
 
-from kube32_controllers.common.util.pod_control import get_controller_ref
-
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.leniency import run_validation
-from kube32_sim.apimachinery.meta import get_annotations, get_nested
+from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.strategy import ObjectReader, WriteContext
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata
 from kube32_sim.apis.core.pod.state import is_terminating
-from kube32_sim.apis.sim.annotations import EXIT_CODE, READY_AFTER_SECONDS, RUN_SECONDS
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig, build_chain
 from kube32_sim.client.manifests import Manifest
-from kube32_sim.features.preview.questions.apply.board_warnings import collect_board_warnings
-from kube32_sim.features.preview.results import CandidatePod, Prediction, PreviewError
-from kube32_sim.features.preview.scheduling.placer import PodPlacer, place_all
+from kube32_sim.features.boards.hints import collect_hints
+from kube32_sim.features.preview.results import CandidatePod, Prediction, PreviewError, limit_results
+from kube32_sim.features.preview.scheduling.placer import create_placer
 from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, select_cluster_profile
 from kube32_sim.features.preview.source.decoding import POD, decode_strictly, select_pod_strategy, strip_server_fields
 from kube32_sim.features.preview.source.kinds import CLUSTER_SCOPED_KINDS, DYNAMIC_ADMISSION_KINDS, SCHEDULING_KINDS
@@ -32,13 +29,12 @@ from kube32_sim.features.preview.source.references import iter_references
 from kube32_sim.features.preview.source.server_options import INHERITED_OPTIONS
 from kube32_sim.features.preview.source.state import ClusterState, get_object_key
 from kube32_sim.kubelet.images import check_image_name
-from kube32_sim.kubelet.runtime import commands
 from kube32_sim.scheduler.cache import needs_scheduling
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
+from kube32_sim.scheduler.kestrel.translation.objects import Translator
 
 _KINDS_BY_RESOURCE = {group_resource: kind for kind, group_resource in SCHEDULING_KINDS.items()}
 _SIMULATED_ANNOTATIONS = ("helm.sh/hook", "argocd.argoproj.io/hook", "sim.kube32.io/")
-_SCRIPT_HANDLERS = ("startupProbe", "readinessProbe", "livenessProbe", "lifecycle.postStart")
 _SIMULATED_FIELDS = ("nodeName", "resourceClaims")
 
 
@@ -56,29 +52,23 @@ class _StateReader(ObjectReader):
         return [objects[key] for key in sorted(objects) if namespace in ("", key[0])]
 
 
-def are_standalone_pods(manifests: Sequence[Manifest], profile: str) -> bool:
-    """Return whether the manifests are one pod or, because Kestrel is defined on a sequence of pods, several for it."""
-    if len(manifests) != 1 and profile != KestrelAlgorithm.name:
-        return False
-    return bool(manifests) and all((manifest.api_version, manifest.kind) == ("v1", "Pod") for manifest in manifests)
+def is_kestrel_preview(manifests: Sequence[Manifest], profile: str) -> bool:
+    """Return whether the manifests are a sequence of pods for Kestrel."""
+    kinds = {(manifest.api_version, manifest.kind) for manifest in manifests}
+    return profile == KestrelAlgorithm.name and kinds == {("v1", "Pod")}
 
 
 def admit_pods(
-    manifests: Sequence[Manifest], state: ClusterState, profile: str, config: AdmissionConfig | None = None
+    manifests: Sequence[Manifest], state: ClusterState, config: AdmissionConfig | None = None
 ) -> list[CandidatePod] | None:
-    """Return the manifests' pods as the API server would store them, or None if they need a simulation.
-
-    `state.pods` need only include the pending pods and those whose names may collide with the new ones.
-    """
-    if not are_standalone_pods(manifests, profile):
-        return None
+    """Return the pods as the API server would store them, or None if they need the copy of the cluster."""
     if not state.server_options.keys().isdisjoint(INHERITED_OPTIONS):
         return None
     if any(state.objects.get(kind) for kind in (*DYNAMIC_ADMISSION_KINDS, "ContainerBehavior")):
         return None
     if any(needs_scheduling(pod, schedules_all_pods=True) or is_terminating(pod) for pod in state.pods):
         return None
-    lenient = select_cluster_profile(state, profile) == DEFAULT_PROFILE
+    lenient = select_cluster_profile(state, KestrelAlgorithm.name) == DEFAULT_PROFILE
     # ServiceAccount admission changes nothing that the scheduler reads.
     config = config or AdmissionConfig(board_annotations=lenient)
     config = replace(config, plugins=config.plugins - {"ServiceAccount"})
@@ -89,8 +79,7 @@ def admit_pods(
             pod = _admit(manifest, state, names, config, lenient=lenient)
         except (ApiError, PreviewError):
             return None
-        # Kestrel places a sequence of pods without running them.
-        if pod is None or (len(manifests) == 1 and may_fail_at_runtime(pod)):
+        if pod is None:
             return None
         names.add(get_object_key(pod))
         pods.append(CandidatePod(pod, source=manifest.display_name))
@@ -154,41 +143,25 @@ def _has_references(pod: JsonObject, state: ClusterState, *, lenient: bool) -> b
     return True
 
 
-def may_fail_at_runtime(pod: JsonObject) -> bool:
-    """Return whether an annotation or a script, rather than the defaults, may decide what a pod's containers do."""
-    if not get_annotations(pod).keys().isdisjoint((EXIT_CODE, RUN_SECONDS, READY_AFTER_SECONDS)):
-        return True
-    spec = pod["spec"]
-    for container in (*(spec.get("initContainers") or ()), *spec["containers"]):
-        if any(get_nested(container, f"{handler}.exec") for handler in _SCRIPT_HANDLERS):
-            return True
-        command = commands.find_command(container)
-        if command is not None and not commands.find_program_obstacle(container, command[0]):
-            return True
-    return False
-
-
 def place_pods(
-    placer: PodPlacer,
     pods: Sequence[CandidatePod],
     state: ClusterState,
     *,
     details: bool,
     limit: int = 0,
     progress: Callable[[int], object] = int,
-) -> Prediction | None:
-    """Place admitted pods. Return None if kube-scheduler would preempt, because controllers then react.
+    translator: Translator | None = None,
+) -> Prediction:
+    """Place admitted pods in order, and call `progress` with 1 after each.
 
-    The exception is a pod that names a controller, which a simulation would delete as one replica too many.
+    With `details`, each placement has the results of all nodes, or of the best `limit` nodes if that is not 0.
     """
-    scheduler = placer.scheduler
-    preempts = scheduler.is_upstream and scheduler.algorithm.decide(scheduler.get_spec(pods[0].obj)).victims
-    if preempts and get_controller_ref(pods[0].obj) is None:
-        return None
-    placements = place_all(placer, pods, details=details, limit=limit, progress=progress)
-    admission = scheduler.admission
-    warnings = [*state.warnings, *placer.warnings]
-    warnings += collect_board_warnings(state, placements, admission.get_node, admission.pods_on)
-    if preempts:
-        warnings.append(f"{pods[0].source}: the pod has an owner, so the reactions of controllers are not simulated")
-    return Prediction(placements, warnings=warnings, unstarted=placer.rejected)
+    placer = create_placer(KestrelAlgorithm.name, state, pods, translator)
+    placements = []
+    for pod in pods:
+        placements.append(limit_results(placer.place(pod, details=details), limit))
+        progress(1)
+    placements = placer.finalize(placements)
+    unplaced = [placement.pod.obj for placement in placements if not placement.node or placement.note]
+    hints = collect_hints(state.nodes, unplaced, state.server_profile)
+    return Prediction(placements, warnings=[*state.warnings, *placer.warnings, *hints])

@@ -1,29 +1,32 @@
-"""Find how many copies of the existing nodes let all pending pods run, by adding them to a simulation."""
+"""Answer `--nodes-needed`: add nodes like the existing ones to the copy until all pending pods run."""
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
-from itertools import count, islice
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from itertools import count, cycle, groupby, islice
 from typing import NamedTuple
 
-import orjson
 from kube32_controllers.common.util.unbinding import is_daemon_pod
 
-from kube32_sim.apimachinery.group_resources import CSI_NODES, DAEMONSETS, NODES, PODS, RESOURCE_SLICES
-from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name
-from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
+from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.preview.cluster_copy.new_nodes import NodeTemplate, add_nodes, list_node_templates
+from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import UNSETTLED_MESSAGE, ClusterCopy
-from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, list_reasons
+from kube32_sim.features.preview.questions.apply.containers import find_container_problems
+from kube32_sim.features.preview.questions.apply.placements import (
+    PlacementReporter,
+    describe_startup_problem,
+    list_reasons,
+)
 from kube32_sim.features.preview.questions.apply.prediction import predict
 from kube32_sim.features.preview.results import Placement, Prediction
-from kube32_sim.features.preview.scheduling.boards import copy_nodes_without_pods
-from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
+from kube32_sim.storage.objects import StoredObject
 
-MAX_NODES = 2048  # of one type
+MAX_NODES = 2048  # after which the search gives up
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,185 +40,194 @@ class NodeAddition:
 
 @dataclass(frozen=True, slots=True)
 class NodesNeeded:
-    """The nodes to add. `unplaced` lists the pods that would have no node even then."""
+    """The nodes to add.
+
+    Attributes:
+        unplaced: The pods that would not run even then.
+        unhelped: Those of them that stayed pending with further nodes of every type.
+        failures: The problems of the manifests other than pods without a node.
+    """
 
     additions: Sequence[NodeAddition]
     unplaced: Sequence[str]
+    unhelped: Sequence[str]
+    failures: Sequence[str]
     warnings: Sequence[str]
 
 
 class _Gain(NamedTuple):
-    """What new nodes achieve. A larger value is better."""
+    """What new nodes achieve, in pods other than their own. A larger value is better."""
 
-    all_fit: bool
-    scheduled: int
+    all_run: bool = False
+    running: int = 0
+    scheduled: int = 0
 
 
 async def count_needed_nodes(
     cluster: ClusterCopy, manifests: Sequence[Manifest], prediction: Prediction, progress: Callable[[int], object] = int
 ) -> NodesNeeded:
     """Add nodes until all pods fit, after `manifests` have been applied. `progress` gets 1 for each trial."""
-    counts: Counter[str] = Counter()
-    daemon_pods: Counter[str] = Counter()
+    new_nodes: dict[str, NodeTemplate] = {}
     warnings: list[str] = []
     # Without `ignored_failures`, this includes the pods that existing workloads cannot create.
     denied = [item for item in PlacementReporter(cluster, {}).list_placements() if _is_absent(cluster, item)]
     for _ in range(len(manifests) + 1):
-        # No node helps a pod that is not even created.
-        hopeless = [key for key in prediction.list_failing_pods() if key not in cluster.scheduler.cache.waiting]
-        additions = await _add_nodes(cluster, warnings, progress)
-        for addition in additions:
-            counts[addition.like] += addition.count
-            daemon_pods[addition.like] += addition.daemon_pods
-        if not additions or not prediction.is_interrupted:
+        pending = _list_pending(cluster)
+        added = await _NodeSearch(cluster, progress).run() if _has_movable_pod(pending) else {}
+        new_nodes |= added
+        experiment = cluster.start_experiment()
+        if added:
+            await add_nodes(cluster, added)
+        warnings += experiment.list_warnings()
+        if not added or not prediction.is_interrupted:
             break
         # A hook was waiting for a node, so the rest of the release is still to come.
         prediction = await predict(cluster, manifests)
         warnings += [*prediction.rejections, *prediction.warnings]
-    unplaced = [*_list_pending(cluster, daemon_pods=True), *hopeless, *(item.pod.key for item in denied)]
-    warnings += list_reasons(item for item in (*prediction.placements, *denied) if item.pod.key in unplaced)
+
+    reporter = PlacementReporter(cluster, {})
+    retried = filter(None, (cluster.store.get_by_uid(pod.uid) for pod in pending))
+    latest = [*map(reporter.describe_existing, retried), *reporter.list_placements()]
+    placements = {item.pod.key: item for item in (*denied, *prediction.placements, *latest)}
+    failing = {key: item for key, item in placements.items() if not item.node or item.note}
+    failures = list(
+        prediction.failures if new_nodes else replace(prediction, placements=(), unstarted=0).list_problems()
+    )
+    started = [item.pod.obj for item in latest if item.pod.key not in failing and not is_tied_to_node(item.pod.obj)]
+    for problem in await find_container_problems(cluster, started):
+        (failures if problem.is_fatal else warnings).append(str(problem))
+    if not experiment.is_settled:
+        failures.append(UNSETTLED_MESSAGE)
+    unhelped = [pod.key for pod in _list_pending(cluster) if _has_movable_pod([pod])]
+    if unhelped and len(new_nodes) >= MAX_NODES:
+        warnings.append(f"the search stopped at {len(new_nodes)} nodes")
+        unhelped = []
     return NodesNeeded(
-        additions=[NodeAddition(like, number, daemon_pods[like]) for like, number in counts.items()],
-        unplaced=list(dict.fromkeys(unplaced)),
-        warnings=[*prediction.failures, *warnings],
+        _summarize(cluster, new_nodes), list(failing), unhelped, failures, [*warnings, *list_reasons(failing.values())]
     )
 
 
-async def _add_nodes(
-    cluster: ClusterCopy, warnings: list[str], progress: Callable[[int], object]
-) -> list[NodeAddition]:
-    """Add the type of node that helps most, until all pods fit or no type helps. Add to `warnings`."""
-    additions = []
-    templates = list(_iter_node_types(cluster))
-    while templates and _list_pending(cluster, daemon_pods=False):
-        options = [(await _search(cluster, template, progress), template) for template in templates]
-        (gain, number), template = max(options, key=lambda option: (option[0][0], -option[0][1]))
-        if not gain.scheduled:
-            break
-        templates.remove(template)
-        experiment = cluster.start_experiment()
-        names = await _add_copies(cluster, template, number)
-        pods = (pod for name in names for pod in cluster.store.list_by_field(PODS, "spec.nodeName", name))
-        additions.append(NodeAddition(get_name(template), number, sum(is_daemon_pod(pod.get_object()) for pod in pods)))
-        warnings += experiment.list_warnings()
-        if not experiment.is_settled:
-            warnings.append(UNSETTLED_MESSAGE)
-    return additions
+def _summarize(cluster: ClusterCopy, new_nodes: Mapping[str, NodeTemplate]) -> list[NodeAddition]:
+    daemon_pods: Counter[str] = Counter()
+    for name, template in new_nodes.items():
+        pods = cluster.store.list_by_field(PODS, "spec.nodeName", name)
+        daemon_pods[template.name] += sum(is_daemon_pod(pod.get_object()) for pod in pods)
+    counts = Counter(template.name for template in new_nodes.values())
+    return [NodeAddition(like, number, daemon_pods[like]) for like, number in counts.items()]
 
 
 def _is_absent(cluster: ClusterCopy, placement: Placement) -> bool:
     return not placement.node and cluster.store.get(PODS, placement.pod.key) is None
 
 
-def _list_pending(cluster: ClusterCopy, *, daemon_pods: bool) -> list[str]:
-    pods = (cluster.store.get(PODS, key) for key in sorted(cluster.scheduler.cache.waiting))
-    return [pod.key for pod in pods if pod is not None and (daemon_pods or not is_daemon_pod(pod.get_object()))]
+def _list_pending(cluster: ClusterCopy) -> list[StoredObject]:
+    return list(filter(None, (cluster.store.get(PODS, key) for key in sorted(cluster.scheduler.cache.waiting))))
 
 
-async def _search(cluster: ClusterCopy, template: JsonObject, progress: Callable[[int], object]) -> tuple[_Gain, int]:
-    """Return the most that copies of a node achieve, and the smallest number of copies that achieves it."""
-
-    async def try_adding(number: int) -> _Gain:
-        async with cluster.trial() as experiment:
-            await _add_copies(cluster, template, number)
-            pods = (cluster.store.get_by_uid(uid) for uid in experiment.log.decisions)
-            scheduled = sum(pod is not None and not is_daemon_pod(pod.get_object()) for pod in pods)
-            gain = _Gain(not _list_pending(cluster, daemon_pods=False), scheduled)
-        progress(1)
-        return gain
-
-    too_few = 0
-    enough = 1
-    best = await try_adding(enough)
-    while best.scheduled and not best.all_fit and enough < MAX_NODES:
-        gain = await try_adding(2 * enough)
-        if gain <= best:
-            break
-        best = gain
-        too_few = enough
-        enough *= 2
-    while enough - too_few > 1:
-        middle = (too_few + enough) // 2
-        gain = await try_adding(middle)
-        if gain.all_fit or gain >= best:
-            enough = middle
-        else:
-            too_few = middle
-    return best, enough
+def _has_movable_pod(pods: Iterable[StoredObject]) -> bool:
+    return any(not is_tied_to_node(pod.get_object()) for pod in pods)
 
 
-def _iter_node_types(cluster: ClusterCopy) -> Iterator[JsonObject]:
-    """Yield an empty, healthy version of one node of each kind that the pending pods could tell apart."""
-    store = cluster.store
-    pending = (store.get(PODS, key) for key in cluster.scheduler.cache.waiting)
-    text = b"".join(
-        orjson.dumps(stored.get_object()["spec"]) for stored in (*pending, *store.list(DAEMONSETS)) if stored
-    )
-    if b"persistentVolumeClaim" in text:
-        text += ZONE_LABEL.encode()  # A volume may be tied to a zone.
-    devices: dict[str, Counter[str]] = defaultdict(Counter)  # the number of devices by node and driver
-    for stored in store.list(RESOURCE_SLICES) if b"resourceClaims" in text else ():
-        spec = stored.get_object()["spec"]
-        devices[spec.get("nodeName", "")][spec["driver"]] += len(spec.get("devices") or ())
-    seen = set()
-    for stored in store.list(NODES):
-        pods = [pod.get_object() for pod in store.list_by_field(PODS, "spec.nodeName", stored.name)]
-        node = _reset_node(copy_nodes_without_pods([stored.get_object()], pods)[0])
-        labels = {key: value for key, value in stored.labels.items() if key.encode() in text and key != HOSTNAME_LABEL}
-        identity = orjson.dumps(
-            [labels, node["spec"]["taints"], node["status"].get("allocatable"), devices[stored.name]],
-            option=orjson.OPT_SORT_KEYS,
-        )
-        if identity not in seen:
-            seen.add(identity)
-            yield node
+class _NodeSearch:
+    """The search for the fewest nodes of the smallest types. A trial adds all nodes of a candidate at once."""
+
+    def __init__(self, cluster: ClusterCopy, progress: Callable[[int], object]) -> None:
+        self._cluster = cluster
+        self._progress = progress
+        self._templates = {template.name: template for template in list_node_templates(cluster)}
+        self._gains: dict[frozenset[tuple[str, int]], _Gain] = {frozenset(): _Gain()}
+
+    async def run(self) -> dict[str, NodeTemplate]:
+        """Return the nodes that achieve the most, by name. Unless there are `MAX_NODES`, no further node helps."""
+        counts: Counter[str] = Counter()
+        while counts.total() < MAX_NODES and not (await self._try(counts)).all_run:
+            best = counts
+            for pool in self._iter_pools():
+                grown = await self._grow(counts, pool)
+                if await self._try(grown) > await self._try(best):
+                    best = grown
+                if (await self._try(best)).all_run:
+                    break
+            if best is counts:
+                break
+            counts = best
+        return self._name_nodes(await self._prune(counts))
+
+    def _iter_pools(self) -> Iterator[list[str]]:
+        """Yield the types to grow together: each one, those of one size, and finally all.
+
+        A spread constraint needs nodes in every zone at once, and each zone has types of its own.
+        """
+        for _, group in groupby(self._templates.values(), key=lambda template: template.size):
+            names = [template.name for template in group]
+            yield from ([name] for name in names)
+            yield names
+        yield list(self._templates)
+
+    async def _grow(self, counts: Counter[str], pool: Sequence[str]) -> Counter[str]:
+        """Add nodes of the pool's types in turn, for as long as that helps."""
+
+        def add(number: int) -> Counter[str]:
+            return counts + Counter(islice(cycle(pool), number))
+
+        enough = len(pool)
+        if await self._try(add(enough)) <= await self._try(counts):
+            return counts
+        while enough < MAX_NODES and not (gain := await self._try(add(enough))).all_run:
+            if await self._try(add(2 * enough)) <= gain:
+                break
+            enough *= 2
+        return await self._bisect(add, enough)
+
+    async def _prune(self, counts: Counter[str]) -> Counter[str]:
+        """Remove nodes, the largest first, until one fewer of any type achieves less."""
+        for name in reversed(self._templates):
+            if counts[name] and await self._try(counts - Counter([name])) >= await self._try(counts):
+                others = counts - Counter({name: counts[name]})
+                fewer = await self._bisect(partial(_with_count, others, name), counts[name] - 1)
+                return await self._prune(fewer)
+        return counts
+
+    async def _bisect(self, build: Callable[[int], Counter[str]], enough: int) -> Counter[str]:
+        """Return `build(number)` for the smallest number that achieves as much as `enough`."""
+        goal = await self._try(build(enough))
+        too_few = -1
+        while enough - too_few > 1:
+            middle = (too_few + enough + 1) // 2
+            if await self._try(build(middle)) >= goal:
+                enough = middle
+            else:
+                too_few = middle
+        return build(enough)
+
+    async def _try(self, counts: Counter[str]) -> _Gain:
+        key = frozenset(counts.items())
+        if key not in self._gains:
+            async with self._cluster.trial():
+                await add_nodes(self._cluster, self._name_nodes(counts))
+                self._gains[key] = self._measure()
+            self._progress(1)
+        return self._gains[key]
+
+    def _measure(self) -> _Gain:
+        log = self._cluster.experiment.log
+        bound = (stored.get_object() for stored in map(self._cluster.store.get_by_uid, log.decisions) if stored)
+        scheduled = [pod for pod in bound if pod["spec"].get("nodeName") and not is_tied_to_node(pod)]
+        running = sum(not describe_startup_problem(pod) for pod in scheduled)
+        pending = _list_pending(self._cluster)
+        # A node that is too small for its own DaemonSet pods does not count as a solution.
+        if running < len(scheduled) or _has_movable_pod(pending) or any(pod.uid in log.created for pod in pending):
+            return _Gain(running=running, scheduled=len(scheduled))
+        return _Gain(all_run=True)
+
+    def _name_nodes(self, counts: Counter[str]) -> dict[str, NodeTemplate]:
+        nodes: dict[str, NodeTemplate] = {}
+        for like, template in self._templates.items():
+            names = (f"{like}-new-{index}" for index in count(1))
+            unused = (name for name in names if self._cluster.store.get(NODES, name) is None)
+            nodes |= dict.fromkeys(islice(unused, counts[like]), template)
+        return nodes
 
 
-def _reset_node(node: JsonObject) -> JsonObject:
-    """Return a node without its identity, its health problems and its cordon."""
-    spec = node.get("spec") or {}
-    status = node.get("status") or {}
-    annotations = {key: value for key, value in get_annotations(node).items() if key == BOARD_DEFINITION}
-    taints = [taint for taint in spec.get("taints") or () if not taint["key"].startswith("node.kubernetes.io/")]
-    return {
-        "metadata": {"name": get_name(node), "labels": get_labels(node), "annotations": annotations},
-        "spec": {"taints": taints, "providerID": spec.get("providerID", "")},
-        "status": {
-            **{field: status[field] for field in ("capacity", "allocatable", "nodeInfo") if field in status},
-            "conditions": [{"type": "Ready", "status": "True"}],
-        },
-    }
-
-
-async def _add_copies(cluster: ClusterCopy, template: JsonObject, number: int) -> list[str]:
-    original = get_name(template)
-    candidates = (f"{original}-new-{index}" for index in count(1))
-    names = list(islice((name for name in candidates if cluster.store.get(NODES, name) is None), number))
-    csi_node = cluster.store.get(CSI_NODES, original)
-    slices = _list_slices(cluster, original)
-    nodes = []
-    for name in names:
-        labels = {key: name if value == original else value for key, value in get_labels(template).items()}
-        metadata = {**template["metadata"], "name": name, "labels": {**labels, HOSTNAME_LABEL: name}}
-        nodes.append({**template, "metadata": metadata})
-        if csi_node is not None:
-            await cluster.create_unchecked(CSI_NODES, {**csi_node.copy(), "metadata": {"name": name}})
-        for resource_slice in slices:
-            await cluster.create_unchecked(RESOURCE_SLICES, _copy_slice(resource_slice, name))
-    await cluster.add_nodes(nodes)
-    return names
-
-
-def _list_slices(cluster: ClusterCopy, node: str) -> list[JsonObject]:
-    slices = (stored.get_object() for stored in cluster.store.list(RESOURCE_SLICES))
-    return [item for item in slices if item["spec"].get("nodeName") == node]
-
-
-def _copy_slice(resource_slice: JsonObject, node: str) -> JsonObject:
-    """Return the ResourceSlice that the same driver would publish for a new node."""
-    spec = resource_slice["spec"]
-    pool = {**spec["pool"], "name": f"{node}-{spec['pool']['name']}"}
-    return {
-        "metadata": {"name": f"{node}-{get_name(resource_slice)}"},
-        "spec": {**spec, "nodeName": node, "pool": pool},
-    }
+def _with_count(counts: Counter[str], name: str, number: int) -> Counter[str]:
+    return counts + Counter({name: number})

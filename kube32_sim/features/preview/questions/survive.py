@@ -1,4 +1,4 @@
-"""Fail each node or zone in a simulation, and find the pods that do not run again elsewhere.
+"""Answer `--survive`: fail each node or zone in the copy, and find the pods that do not run again elsewhere.
 
 A failed node stops sending heartbeats. The controllers notice, taint it, evict its pods and replace them, and the node
 remains in the cluster throughout. DaemonSet pods and static pods are lost with their node.
@@ -21,9 +21,8 @@ from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import RETRY_PERIOD, UNSETTLED_MESSAGE, ClusterCopy
 from kube32_sim.features.preview.questions.apply.placements import (
-    PlacementReporter,
     describe_startup_problem,
-    list_reasons,
+    explain_missing_pods,
 )
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.state import ClusterState
@@ -33,6 +32,10 @@ from kube32_sim.storage.objects import StoredObject
 NODE = "node"
 DETECTION_PERIOD = 120.0  # seconds within which a silent node is tainted, even at the slowest eviction rate
 MAX_TOLERATION = 3600  # seconds; a pod that tolerates a failed node for longer counts as stranded
+_FENCING_WARNING = (
+    "these pods are replaced only after their failed node is deleted or tainted node.kubernetes.io/out-of-service, "
+    "which the preview assumes:"
+)
 _QUOTA_DELAY_WARNING = "a quota still counts the lost pods at first, which can delay their replacements by minutes"
 
 
@@ -108,36 +111,25 @@ async def analyze_failures(
 ) -> FailureAnalysis:
     """Fail each node or zone in turn. `progress` is called with the number of nodes after each failure."""
     domains, warnings = find_failure_domains(cluster.capture_state(), domain_type)
-    notes = _Notes()
-    failures = []
+    summary = cluster.start_experiment()
+    failures: list[DomainFailure] = []
     for domain, nodes in domains.items():
         pods = list_movable_pods(cluster, nodes)
-        stranded = await _fail_nodes(cluster, nodes, pods, notes) if pods else []
+        stranded = []
+        if pods:
+            async with cluster.trial(frozenset(nodes)) as experiment:
+                experiment.notes = summary.notes  # One warning names the subjects of all failures.
+                warnings += await _wait_for_recovery(cluster, nodes, pods)
+                stranded = find_stranded_pods(cluster, pods, nodes)
+                if stranded and not any(failure.stranded for failure in failures):  # One is enough to show the cause.
+                    warnings += explain_missing_pods(cluster)
+        for pod in pods if cluster.is_upstream else ():
+            if get_controller_ref(pod) is None and get_pod_key(pod) in stranded:
+                summary.note("pods without a controller are not recreated:", get_pod_key(pod))
         failures.append(DomainFailure(domain, nodes, len(pods), tuple(stranded)))
         progress(len(nodes))
-    warnings += notes.list_warnings()
+    warnings += summary.list_warnings()
     return FailureAnalysis(domain_type, tuple(failures), find_worst_failure(failures), warnings=tuple(warnings))
-
-
-class _Notes:
-    """The remarks of all failures."""
-
-    def __init__(self) -> None:
-        self.fenced: dict[str, None] = {}
-        self.standalone: dict[str, None] = {}
-        self.others: dict[str, None] = {}
-        self.reasons: list[str] = []
-
-    def list_warnings(self) -> list[str]:
-        warnings = [*self.others, *self.reasons]
-        if self.fenced:
-            warnings.append(
-                "these pods are replaced only after their failed node is deleted or tainted "
-                f"node.kubernetes.io/out-of-service, which the preview assumes: {format_names(self.fenced)}"
-            )
-        if self.standalone:
-            warnings.append(f"pods without a controller are not recreated: {format_names(self.standalone)}")
-        return warnings
 
 
 def list_movable_pods(cluster: ClusterCopy, nodes: Iterable[str]) -> list[JsonObject]:
@@ -145,36 +137,27 @@ def list_movable_pods(cluster: ClusterCopy, nodes: Iterable[str]) -> list[JsonOb
     return [pod for pod in pods if is_active(pod) and not is_tied_to_node(pod)]
 
 
-async def _fail_nodes(
-    cluster: ClusterCopy, nodes: Collection[str], pods: Sequence[JsonObject], notes: _Notes
-) -> list[str]:
+async def _wait_for_recovery(cluster: ClusterCopy, nodes: Collection[str], pods: Sequence[JsonObject]) -> list[str]:
+    """Let the controllers evict and replace the `pods` of the failed `nodes`, and return warnings."""
+    experiment = cluster.experiment
+    warnings = []
     tolerated = (item.get("tolerationSeconds") or 0 for pod in pods for item in pod["spec"].get("tolerations") or ())
     longest = min(max(tolerated, default=0), MAX_TOLERATION)
-    async with cluster.trial(frozenset(nodes)) as experiment:
-        await cluster.settle(DETECTION_PERIOD + longest, until=lambda: not list_movable_pods(cluster, nodes))
-        # Without a kubelet, an evicted pod terminates forever. Most controllers do not wait for it.
-        for pod in pods:
-            stored = cluster.store.get_by_uid(pod["metadata"]["uid"])
-            if stored is not None and stored.deleting and _waits_for_deletion(cluster, pod):
-                await cluster.store.delete(PODS, stored.key, lambda current: None)
-                if (get_controller_ref(pod) or {}).get("kind") not in (None, "ReplicaSet"):
-                    notes.fenced[stored.key] = None
-        if any("exceeded quota" in message for message in experiment.log.failed_creates.values()):
-            # A quota stops charging for a terminating pod when its grace period ends.
-            grace_periods = (pod["spec"].get("terminationGracePeriodSeconds", 30) for pod in pods)
-            await cluster.settle(min(max(grace_periods), MAX_TOLERATION) + RETRY_PERIOD)
-            notes.others[_QUOTA_DELAY_WARNING] = None
-        await cluster.settle()
-        stranded = find_stranded_pods(cluster, pods, nodes)
-        if stranded and not notes.reasons:  # One failure is enough to show the cause.
-            notes.reasons = list_reasons(PlacementReporter(cluster, {}).list_placements())
-        notes.others |= dict.fromkeys(experiment.list_warnings())
-        if not experiment.is_settled:
-            notes.others[UNSETTLED_MESSAGE] = None
-    for pod in pods if cluster.is_upstream else ():
-        if get_controller_ref(pod) is None and get_pod_key(pod) in stranded:
-            notes.standalone[get_pod_key(pod)] = None
-    return stranded
+    await cluster.settle(DETECTION_PERIOD + longest, until=lambda: not list_movable_pods(cluster, nodes))
+    # Without a kubelet, an evicted pod terminates forever. Most controllers do not wait for it.
+    for pod in pods:
+        stored = cluster.store.get_by_uid(pod["metadata"]["uid"])
+        if stored is not None and stored.deleting and _waits_for_deletion(cluster, pod):
+            await cluster.store.delete(PODS, stored.key, lambda current: None)
+            if (get_controller_ref(pod) or {}).get("kind") not in (None, "ReplicaSet"):
+                experiment.note(_FENCING_WARNING, stored.key)
+    if experiment.log.denied_by_quota:
+        # A quota stops charging for a terminating pod when its grace period ends.
+        grace_periods = (pod["spec"].get("terminationGracePeriodSeconds", 30) for pod in pods)
+        await cluster.settle(min(max(grace_periods), MAX_TOLERATION) + RETRY_PERIOD)
+        warnings.append(_QUOTA_DELAY_WARNING)
+    await cluster.settle()
+    return warnings if experiment.is_settled else [*warnings, UNSETTLED_MESSAGE]
 
 
 def _waits_for_deletion(cluster: ClusterCopy, pod: JsonObject) -> bool:
@@ -185,13 +168,17 @@ def _waits_for_deletion(cluster: ClusterCopy, pod: JsonObject) -> bool:
     owner = cluster.store.get_by_uid(reference["uid"])
     return (
         owner is None
+        or cluster.has_absent_controller(pod)
         or reference["kind"] == "StatefulSet"
         or owner.get_object()["spec"].get("podReplacementPolicy") == "Failed"
     )
 
 
 def find_stranded_pods(cluster: ClusterCopy, displaced: Sequence[JsonObject], nodes: Collection[str]) -> list[str]:
-    """Return the pods that left `nodes`, or were preempted, in the current experiment and that nothing replaces."""
+    """Return the pods that left `nodes`, or were preempted, in the current experiment and that nothing replaces.
+
+    Doubts about the replacements are noted in the experiment.
+    """
     store = cluster.store
     log = cluster.experiment.log
 
@@ -201,6 +188,13 @@ def find_stranded_pods(cluster: ClusterCopy, displaced: Sequence[JsonObject], no
         return not describe_startup_problem(stored.get_object())
 
     running = [record for uid, record in log.created.items() if is_running_elsewhere(store.get_by_uid(uid))]
+    for record in log.created.values():
+        is_back = not record.is_deleted and record.latest.get_field_value("spec.nodeName") in nodes
+        if is_back and not is_tied_to_node(record.admitted):
+            cluster.experiment.note("replacements would return to the same nodes for", record.workload[1])
+    for pod in displaced:
+        if pod["status"]["phase"] == "Running" and describe_startup_problem(pod):
+            cluster.experiment.note("assuming that a replacement becomes ready, unlike", get_pod_key(pod))
     same_names = {record.latest.key for record in running}
     lost = {pod["metadata"]["uid"]: pod for pod in displaced}
     lost |= {uid: pod for uid, pod in log.deleted.items() if uid in log.preemptors and uid not in log.created}

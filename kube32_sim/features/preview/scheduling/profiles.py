@@ -1,9 +1,9 @@
-"""Validate a cluster state for a scheduling algorithm and load it into a simulation."""
+"""Validate a cluster state for a scheduling algorithm and load it into a `DryRunScheduler`."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from kube32_sim.apimachinery.leniency import UNKNOWN_SUFFIX_MSG
@@ -41,6 +41,8 @@ from kube32_sim.scheduler.kestrel.translation.unsupported import FieldProblem
 from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
 from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 
+PROFILES = (KestrelAlgorithm.name, Kube32Algorithm.name, KubernetesAlgorithm.name)
+DEFAULT_PROFILE = Kube32Algorithm.name
 _VOLUME_PATTERN = re.compile(r"spec\.volumes\[(\d+)\]")
 
 
@@ -55,19 +57,6 @@ class TranslatedPod:
     volume_paths: Sequence[str] = ()
 
 
-@dataclass(frozen=True, slots=True)
-class PreviewProfile:
-    """Preview settings for a scheduling algorithm.
-
-    Attributes:
-        load: Builds a simulation from the state and the pods that will be placed.
-        models_boards: Follow kube32's node reports and kubelet admission instead of upstream's behavior.
-    """
-
-    load: Callable[[ClusterState, Sequence[CandidatePod], Translator], DryRunScheduler]
-    models_boards: bool
-
-
 def create_dry_run(
     state: ClusterState, profile: str, candidates: Sequence[CandidatePod], translator: Translator | None = None
 ) -> DryRunScheduler:
@@ -76,24 +65,14 @@ def create_dry_run(
     Raises:
         PreviewError: The scheduling algorithm does not support a node or pod. The message has one line per problem.
     """
-    return PROFILES[profile].load(state, candidates, translator or Translator())
-
-
-def _load_kube32(state: ClusterState, candidates: Sequence[CandidatePod], translator: Translator) -> DryRunScheduler:
-    return _load_cache(Kube32Algorithm(), state, collect_kube32_warnings(state.nodes))
-
-
-def _load_kubernetes(
-    state: ClusterState, candidates: Sequence[CandidatePod], translator: Translator
-) -> DryRunScheduler:
-    algorithm = create_algorithm(KubernetesAlgorithm.name, state.scheduler_config)
-    pods = [_with_priority(pod, state) for pod in state.pods]
-    return _load_cache(algorithm, replace(state, pods=pods), ())
+    if profile == KestrelAlgorithm.name:
+        return _load_kestrel(state, candidates, translator or Translator())
+    warnings = collect_kube32_warnings(state.nodes) if profile == DEFAULT_PROFILE else ()
+    return _load_cache(create_algorithm(profile, state.scheduler_config), state, warnings)
 
 
 def _load_cache(algorithm: SchedulingAlgorithm, state: ClusterState, warnings: Iterable[str]) -> DryRunScheduler:
     """Load the state as the live scheduler does."""
-    state = release_pods(state, state.replaced)
     cache = algorithm.cache
     for kind in algorithm.model.related_kinds.values():
         for obj in state.objects.get(kind, ()):
@@ -116,7 +95,7 @@ def _load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod], trans
     if unreadable := [text for text in state.warnings if text.endswith(UNKNOWN_SUFFIX_MSG) and " (Node " in text]:
         raise PreviewError("\n".join(unreadable))
     if not translator.releases_pods:
-        state = release_pods(state, [*state.pods, *state.replaced])
+        state = release_pods(state, state.pods)
     translated_nodes = [translator.translate_node(node) for node in state.nodes]
     new = [_translate_candidate(pod, translator) for pod in candidates]
     bound_objects = (
@@ -155,14 +134,6 @@ def _load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod], trans
     return DryRunScheduler(algorithm, admit_all, dict.fromkeys(warnings), lambda: existing, limits)
 
 
-PROFILES = {
-    KestrelAlgorithm.name: PreviewProfile(_load_kestrel, models_boards=False),
-    Kube32Algorithm.name: PreviewProfile(_load_kube32, models_boards=True),
-    KubernetesAlgorithm.name: PreviewProfile(_load_kubernetes, models_boards=False),
-}
-DEFAULT_PROFILE = Kube32Algorithm.name
-
-
 def select_cluster_profile(state: ClusterState, profile: str) -> str:
     """Return the `serve --profile` whose API rules and controllers a preview with this scheduler uses.
 
@@ -171,7 +142,7 @@ def select_cluster_profile(state: ClusterState, profile: str) -> str:
     """
     if profile == state.server_scheduler:
         return state.server_profile
-    return Kube32Algorithm.name if PROFILES[profile].models_boards else KubernetesAlgorithm.name
+    return profile if profile == Kube32Algorithm.name else KubernetesAlgorithm.name
 
 
 def detect_profile(nodes: Sequence[JsonObject]) -> tuple[str, str]:

@@ -1,66 +1,33 @@
-"""Build preview state from the server's store, decoding only the objects that a request needs."""
+"""Read the state from the store of the server that received a SchedulingPreview."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import contextmanager
-from itertools import islice
-from typing import overload
+from collections.abc import Callable, Iterable, Sequence
 
 from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.client import BLOBS
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.scheduling.boards import (
-    KubeletAdmission,
     copy_nodes_without_pods,
 )
-from kube32_sim.features.preview.scheduling.dry_run import DryRunScheduler
-from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, collect_kube32_warnings
-from kube32_sim.features.preview.source.kinds import CLUSTER_WIDE_KINDS
 from kube32_sim.features.preview.source.reading import (
     ListRequest,
     StateBuilder,
     iter_cluster_wide_lists,
     plan_extra_lists,
 )
-from kube32_sim.features.preview.source.references import find_pod_spec, iter_references
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel.models import Node
-from kube32_sim.scheduler.cache import SchedulerCache
-from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.scheduler.kestrel.translation.objects import PodTranslation, Translator, translate_node, translate_pod
 from kube32_sim.scheduler.kestrel.translation.unsupported import FieldProblem
-from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
 MayList = Callable[[ResourceType, str], bool]
 """Returns whether the caller may see a kind that only some previews read, such as Secrets, in a namespace."""
-
-
-class StoredObjects(Sequence[JsonObject]):
-    """A sequence of a resource's stored objects in key order, decoded on access."""
-
-    def __init__(self, store: Store, group_resource: GroupResource) -> None:
-        self._store = store
-        self._group_resource = group_resource
-
-    @overload
-    def __getitem__(self, index: int) -> JsonObject: ...
-    @overload
-    def __getitem__(self, index: slice) -> Sequence[JsonObject]: ...
-    def __getitem__(self, index: int | slice) -> JsonObject | Sequence[JsonObject]:
-        selected = self._store.list(self._group_resource)[index]
-        return [stored.get_object() for stored in selected] if isinstance(selected, Sequence) else selected.get_object()
-
-    def __len__(self) -> int:
-        return self._store.count(self._group_resource)
-
-    def __iter__(self) -> Iterator[JsonObject]:
-        return (stored.get_object() for stored in self._store.list(self._group_resource))
 
 
 class CapturedState:
@@ -80,7 +47,7 @@ class CapturedState:
             if resource_type := registry.table.get_by_path(resource.group, resource.version, resource.plural):
                 self._capture(registry, resource_type, "")
                 if request.kind.endswith("AdmissionPolicy"):
-                    policies += StoredObjects(store, resource_type.group_resource)
+                    policies += (stored.get_object() for stored in store.list(resource_type.group_resource))
         if blobs:
             self._capture(registry, registry.table.get_by_group_resource(BLOBS.group_resource), "")
         for request in plan_extra_lists(manifests, policies):
@@ -109,48 +76,6 @@ class CapturedState:
         if translations is not None:
             return builder.build(translations.nodes, translations.pods)
         return builder.build([stored.copy() for stored in self.nodes], [stored.copy() for stored in self.pods])
-
-
-def read_related_state(
-    registry: Registry, manifest: Manifest, cache: SchedulerCache, may_list: MayList
-) -> ClusterState:
-    """Return the state that `direct.admit_pods` needs for one pod. Objects are decoded on access."""
-    store = registry.store
-    key = f"{manifest.namespace}/{manifest.name}"
-    if manifest.obj["metadata"].get("name"):
-        related = [store.get(PODS, key)]
-    else:
-        related = [stored for stored in store.list(PODS, manifest.namespace) if stored.key.startswith(key)]
-    related += (store.get(PODS, pending) for pending in islice(cache.waiting, 1))
-    objects: dict[str, Sequence[JsonObject]] = {
-        kind: StoredObjects(store, resource.group_resource)
-        for kind, resource in CLUSTER_WIDE_KINDS.items()
-        if registry.table.serves(resource.group_resource)
-    }
-    for reference in iter_references(find_pod_spec(manifest.obj)):
-        if reference.kind in ("ConfigMap", "Secret"):
-            resource_type = registry.table.get_by_group_resource(("", f"{reference.kind.lower()}s"))
-            source = store.get(resource_type.group_resource, f"{manifest.namespace}/{reference.name}")
-            if source is not None and may_list(resource_type, manifest.namespace):
-                objects[reference.kind] = [*objects.get(reference.kind, ()), source.get_object()]
-    pods = [stored.get_object() for stored in related if stored is not None]
-    return ClusterState(StoredObjects(store, NODES), pods, objects=objects, is_complete=True)
-
-
-@contextmanager
-def simulate_live(algorithm: SchedulingAlgorithm, store: Store, state: ClusterState) -> Iterator[DryRunScheduler]:
-    """Yield a simulation that runs on the live scheduler cache, and roll back all changes on exit."""
-
-    def get_node(name: str) -> JsonObject | None:
-        stored = store.get(NODES, name)
-        return None if stored is None else stored.get_object()
-
-    def iter_pods_on_node(name: str) -> Iterator[JsonObject]:
-        return (stored.get_object() for stored in store.list_by_field(PODS, "spec.nodeName", name))
-
-    warnings = collect_kube32_warnings(state.nodes) if algorithm.name == DEFAULT_PROFILE else ()
-    with algorithm.cache.transaction():
-        yield DryRunScheduler(algorithm, KubeletAdmission(get_node, iter_pods_on_node), warnings)
 
 
 class TranslationCache(Translator):

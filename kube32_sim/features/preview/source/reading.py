@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
 import orjson
@@ -16,12 +17,19 @@ from kube32_sim.apimachinery.meta import get_labels, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names
 from kube32_sim.apis import sim
-from kube32_sim.apis.core.node_state import reports_free_resources
+from kube32_sim.apis.core.node_state import get_node_type_name, reports_free_resources
+from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.client import BLOBS, CLOCKS, NODES, PODS, Resource, UnreachableError
 from kube32_sim.client.manifests import Manifest, decode_manifests, parse_manifests
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.decoding import RESOURCE_TYPES, decode_existing, describe_unknown_kind
-from kube32_sim.features.preview.source.kinds import CLUSTER_WIDE_KINDS, CRD_KIND, get_kind_key, is_custom_group
+from kube32_sim.features.preview.source.kinds import (
+    CLUSTER_WIDE_KINDS,
+    CRD_KIND,
+    WORKLOAD_KINDS,
+    get_kind_key,
+    is_custom_group,
+)
 from kube32_sim.features.preview.source.references import find_pod_spec, iter_references
 from kube32_sim.features.preview.source.server_options import read_options
 from kube32_sim.features.preview.source.state import ClusterState
@@ -69,6 +77,28 @@ def plan_extra_lists(manifests: Sequence[Manifest], policies: Iterable[JsonObjec
     for policy in policies:
         if parameters := policy.get("spec", {}).get("paramKind"):
             requests.append(ListRequest(parameters.get("apiVersion", ""), parameters.get("kind", ""), ""))
+    return _complete_lists(requests)
+
+
+def _plan_replacement_lists(
+    pods: Iterable[JsonObject], objects: Mapping[str, Sequence[JsonObject]]
+) -> list[ListRequest]:
+    """Return what decides whether existing pods can be evicted and replaced.
+
+    These are the custom resources that own pods, whose replicas budgets count, and the ConfigMaps and Secrets, which
+    may have been deleted since the running pods read them.
+    """
+    owners = (owner for pod in pods for owner in pod["metadata"].get("ownerReferences") or ())
+    requests = [ListRequest(owner["apiVersion"], owner["kind"], "") for owner in owners if owner.get("controller")]
+    for kind in WORKLOAD_KINDS:
+        for workload in objects.get(kind, ()):
+            requests += (
+                ListRequest(item.api_version, item.kind, "") for item in iter_references(find_pod_spec(workload))
+            )
+    return _complete_lists(requests)
+
+
+def _complete_lists(requests: list[ListRequest]) -> list[ListRequest]:
     if any(is_custom_group(request.api_version.rpartition("/")[0]) for request in requests):
         requests.append(ListRequest("apiextensions.k8s.io/v1", CRD_KIND, ""))
     covered = {"Pod", "Node", *CLUSTER_WIDE_KINDS}
@@ -107,8 +137,13 @@ def iter_cluster_wide_lists() -> Iterator[tuple[ListRequest, Resource]]:
         yield ListRequest(api_version, kind, ""), resource
 
 
-async def read_cluster(access: Access, manifests: Sequence[Manifest] = ()) -> ClusterState:
-    """Read what previewing `manifests` needs from an API server. Nodes and pods have the same resourceVersion."""
+async def read_cluster(
+    access: Access, manifests: Sequence[Manifest] = (), *, displaces_pods: bool = False
+) -> ClusterState:
+    """Read what previewing `manifests` needs from an API server. Nodes and pods have the same resourceVersion.
+
+    `displaces_pods` means that the question takes nodes away, so that any existing pod may have to be replaced.
+    """
     from kube32_sim.client.http import HttpClient  # slow to import, and a file does not need it
 
     builder = StateBuilder()
@@ -117,7 +152,8 @@ async def read_cluster(access: Access, manifests: Sequence[Manifest] = ()) -> Cl
             nodes = await client.list(NODES)
             pods = await client.list(PODS, at=nodes.resource_version)
             await asyncio.gather(*(_list_if_allowed(client, builder, *entry) for entry in iter_cluster_wide_lists()))
-            for request in plan_extra_lists(manifests, builder.list_policies()):
+            requests = _plan_replacement_lists(pods.items, builder.objects) if displaces_pods else []
+            for request in (*requests, *plan_extra_lists(manifests, builder.list_policies())):
                 await _discover_and_list(client, builder, request)
             clock: JsonObject = {"metadata": {}}
             with suppress(ApiError):  # Only a simulator has a Clock.
@@ -161,7 +197,8 @@ async def _discover_and_list(client: HttpClient, builder: StateBuilder, request:
     for entry in discovery.get("resources") or ():
         if entry["kind"] == request.kind and "/" not in entry["name"] and "list" in entry.get("verbs", ()):
             scoped = request if entry.get("namespaced") else request._replace(namespace="")
-            if (get_kind_key(request.api_version, request.kind), scoped.namespace) not in builder.listed:
+            kind = get_kind_key(request.api_version, request.kind)
+            if builder.listed.isdisjoint({(kind, ""), (kind, scoped.namespace)}):
                 await _list_if_allowed(client, builder, scoped, Resource(group, version, entry["name"]))
 
 
@@ -255,6 +292,22 @@ def assume_pod_limits(state: ClusterState) -> ClusterState:
             names.append(node["metadata"]["name"])
     warning = f"no status.allocatable.pods on {format_noun_and_names('node', names)}: assuming 110 pods"
     return replace(state, nodes=nodes, warnings=[*state.warnings, warning]) if names else state
+
+
+def add_board_types(state: ClusterState, board_file: Path) -> ClusterState:
+    """Add a file's board types to the state, and apply them to the nodes that are labeled with their names."""
+    from kube32_sim.kubelet.node_types import load_node_types  # slow to import
+
+    defined = {name: board for name, board in load_node_types(board_file).items() if board.definition}
+
+    def annotate(node: JsonObject) -> JsonObject:
+        board = defined.get(get_node_type_name(node))
+        if board is None:
+            return node
+        annotations = {**(node["metadata"].get("annotations") or {}), BOARD_DEFINITION: board.definition}
+        return {**node, "metadata": {**node["metadata"], "annotations": annotations}}
+
+    return replace(state, nodes=[*map(annotate, state.nodes)], board_types=[*defined.values()])
 
 
 class _FileCollector(StateBuilder):

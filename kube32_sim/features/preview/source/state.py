@@ -18,7 +18,6 @@ class ClusterState:
     """The API objects that a preview starts from.
 
     Attributes:
-        replaced: Pods that were removed from `pods`, but that the reports of boards still include.
         board_types: The user-defined types from `--board-file`.
         objects: The other objects, by the key that `kinds.get_kind_key` returns.
         listed: The (kind key, namespace) pairs of which every object is present. "" means all namespaces.
@@ -30,7 +29,6 @@ class ClusterState:
     nodes: Sequence[JsonObject]
     pods: Sequence[JsonObject]
     warnings: Sequence[str] = ()
-    replaced: Sequence[JsonObject] = ()
     board_types: Sequence[NodeType] = ()
     objects: Mapping[str, Sequence[JsonObject]] = field(default_factory=dict)
     listed: Collection[tuple[str, str]] = ()

@@ -147,19 +147,6 @@ def translate_pod(pod: JsonObject) -> PodTranslation:
     )
 
 
-class CachingTranslator(Translator):
-    """Translator that caches pods by object identity. The pods must not be mutated."""
-
-    def __init__(self) -> None:
-        self._cache: dict[int, tuple[JsonObject, PodTranslation]] = {}
-
-    def translate_pod(self, obj: JsonObject) -> PodTranslation:
-        cached = self._cache.get(id(obj))
-        if cached is None:
-            cached = self._cache[id(obj)] = obj, translate_pod(obj)
-        return cached[1]
-
-
 def validate_new_pod(pod: JsonObject, translation: PodTranslation) -> tuple[FieldProblem, ...]:
     """Return all problems that prevent Kestrel from scheduling a new pod."""
     return (*check_creation_fields(pod["spec"]), *translation.accounting_problems, *translation.placement_problems)

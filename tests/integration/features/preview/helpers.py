@@ -30,6 +30,16 @@ def web(replicas, **spec):
     return with_kind("Deployment", objects.deployment("web", replicas, template=objects.pod_template("web", **spec)))
 
 
+def budget(**spec):
+    selector = {"matchLabels": {"app": "web"}}
+    return {
+        "apiVersion": "policy/v1",
+        "kind": "PodDisruptionBudget",
+        "metadata": {"name": "web"},
+        "spec": {"selector": selector, **spec},
+    }
+
+
 def autoscaler(minimum, maximum):
     target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}
     spec = {"scaleTargetRef": target, "minReplicas": minimum, "maxReplicas": maximum}

@@ -54,8 +54,8 @@ def allocatable(state: ClusterState) -> JsonObject:
 def test_releasing_running_pods_restores_board_allocatable() -> None:
     running = pod("a", "b0", memory="40Ki", gpio_5="1", gpio_6="1")
     starting = pod("b", "b0", phase="Pending", memory="40Ki")
-    state = ClusterState([board("b0", memory="248Ki", gpio="32")], [], replaced=[running, starting])
-    released = allocatable(release_pods(state, state.replaced))
+    state = ClusterState([board("b0", memory="248Ki", gpio="32")], [])
+    released = allocatable(release_pods(state, [running, starting]))
     assert released["memory"] == str(288 * 1024), "the second pod is not in the report"
     assert released["esp32.io/gpio"] == "34"
     assert allocatable(state)["memory"] == "248Ki", "the input state must not change"
@@ -64,21 +64,21 @@ def test_releasing_running_pods_restores_board_allocatable() -> None:
 def test_remaining_pods_are_not_counted_twice_after_release() -> None:
     """The adjusted report includes all running pods, even those written after the real report."""
     remaining, replaced = pod("a", "b0", 9, memory="40Ki"), pod("b", "b0", 8, memory="40Ki")
-    state = ClusterState([board("b0", memory="208Ki")], [remaining], replaced=[replaced])
-    placer = create_placer("kube32", state)
+    state = ClusterState([board("b0", memory="208Ki")], [remaining])
+    placer = create_placer("kube32", release_pods(state, [replaced]))
     assert placer.place(CandidatePod(new_pod("c", memory="248Ki")), details=False).node == "b0"
 
 
 def test_both_profiles_count_existing_pods_once() -> None:
     state = ClusterState([board("b0", memory="248Ki")], [pod("a", "b0", memory="40Ki")])
-    assert allocatable(release_pods(state, state.replaced))["memory"] == "248Ki"
-    assert allocatable(release_pods(state, [*state.pods, *state.replaced]))["memory"] == str(288 * 1024)
+    assert allocatable(release_pods(state, []))["memory"] == "248Ki"
+    assert allocatable(release_pods(state, state.pods))["memory"] == str(288 * 1024)
     candidates = [CandidatePod(pod("new", memory="248Ki")), CandidatePod(pod("more", memory="1"))]
     for placer in (
         create_placer("kube32", state),
         create_placer("kestrel", state, candidates),
     ):
-        assert [placer.place(candidate, details=False).node for candidate in candidates] == ["b0", ""], placer.profile
+        assert [placer.place(candidate, details=False).node for candidate in candidates] == ["b0", ""]
 
 
 def test_release_does_not_change_allocatable_of_ordinary_node() -> None:
@@ -87,7 +87,7 @@ def test_release_does_not_change_allocatable_of_ordinary_node() -> None:
         "status": {"allocatable": {"memory": "100Mi", "cpu": "1"}, "capacity": {"memory": "100Mi", "cpu": "1"}},
     }
     state = ClusterState([node], [pod("a", "vm", memory="40Mi")])
-    assert allocatable(release_pods(state, [*state.pods, *state.replaced]))["memory"] == "100Mi"
+    assert allocatable(release_pods(state, state.pods))["memory"] == "100Mi"
 
 
 @pytest.mark.parametrize(
@@ -146,7 +146,7 @@ def test_replaced_pod_does_not_raise_capacity_of_ordinary_node() -> None:
             "conditions": [{"type": "Ready", "status": "True"}],
         },
     }
-    placer = create_placer("kube32", ClusterState([node], [], replaced=[pod("a", "vm", memory="40Mi")]))
+    placer = create_placer("kube32", release_pods(ClusterState([node], []), [pod("a", "vm", memory="40Mi")]))
     assert placer.place(CandidatePod(pod("b", memory="120Mi")), details=False).node == ""
 
 

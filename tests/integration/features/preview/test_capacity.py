@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.features.preview.questions.explain.explanation import would_run
 from kube32_sim.features.preview.questions.how_many.capacity import (
     MAX_PODS,
     CapacityEstimate,
@@ -33,7 +32,7 @@ def place_until_full(state: ClusterState, pods: list[CandidatePod], profile: str
     placer, results = create_placer(profile, state, pods), list[bool]()
     while (not results or results[-1]) and len(results) < limit:
         pod = numbered(pods[len(results) % len(pods)], len(results))
-        results.append(would_run(placer.place(pod, details=False)))
+        results.append(placer.place(pod, details=False).would_run)
     return results
 
 
@@ -71,7 +70,7 @@ def test_capacity_of_mixed_workloads_counts_complete_rounds(profile: str) -> Non
         assert estimate.rounds == place_until_full(state, one_round, profile).count(True) // 3, seed
         placer = create_placer(profile, state, [workload.pod for workload in mix])
         for workload, fits in zip(mix, estimate.fits, strict=True):
-            placed = [would_run(placer.place(numbered(workload.pod, number), details=False)) for number in range(fits)]
+            placed = [placer.place(numbered(workload.pod, number), details=False).would_run for number in range(fits)]
             assert all(placed)
             if fits < workload.count:
                 # The placer would still count a pod that the kubelet rejects.

@@ -63,8 +63,9 @@ def preview(*arguments: str) -> int:
 
 
 def preview_json(capsys: pytest.CaptureFixture[str], *arguments: str) -> JsonObject:
-    assert preview(*arguments, "-o", "json") == 0
+    code = preview(*arguments, "-o", "json")
     result: JsonObject = json.loads(capsys.readouterr().out)
+    assert code == (0 if result["status"].get("fits", True) else 1)
     assert result["apiVersion"] == "sim.kube32.io/v1alpha1"
     return result
 
@@ -106,7 +107,7 @@ def test_explain_reports_maximum_request_for_pod_that_fits(capsys: pytest.Captur
 @pytest.mark.usefixtures("files")
 @pytest.mark.parametrize("profile", ["kube32", "kestrel"])
 def test_explain_suggests_change_for_pending_cluster_pod(profile: str, capsys: pytest.CaptureFixture[str]) -> None:
-    assert preview("--explain", "big", "--profile", profile) == 0
+    assert preview("--explain", "big", "--profile", profile) == 1
     first, _, heading, change, *_ = capsys.readouterr().out.splitlines()
     assert first == "default/big does not fit: 0/2 nodes are available: 2 Insufficient memory."
     assert heading.split() == ["CHANGE", "FROM", "TO", "FITS", "ON"]
@@ -121,7 +122,7 @@ def test_explain_suggests_two_changes_when_no_single_change_helps(
     status = preview_json(capsys, "-f", "huge.yaml", "--explain", "huge")["status"]
     assert status["changes"] == []
     assert [(change["kind"], change["to"]) for change in status["pair"]] == [("request", "100Ki"), ("selector", None)]
-    assert preview("-f", "huge.yaml", "--explain", "huge") == 0
+    assert preview("-f", "huge.yaml", "--explain", "huge") == 1
     assert "No single change helps. The pod fits with both of these changes:" in capsys.readouterr().out
 
 
@@ -155,7 +156,7 @@ def test_explain_suggests_fixes_for_cordoned_and_unready_node(files: Path, capsy
 
 def test_explain_reports_when_no_change_helps(files: Path, capsys: pytest.CaptureFixture[str]) -> None:
     write(files / "lost.yaml", pod("lost", "900Ki", nodeSelector={"board": "p4", "color": "red"}))
-    assert preview("-f", "lost.yaml", "--explain", "lost") == 0
+    assert preview("-f", "lost.yaml", "--explain", "lost") == 1
     assert capsys.readouterr().out.endswith("No single change helps, and no pair of changes was found.\n")
 
 
@@ -191,7 +192,7 @@ def test_explain_and_how_many_work_against_running_server(tmp_path: Path, capsys
         http = server.http()
         http.post("/api/v1/namespaces/default/pods", pod("big", "300Ki"))
         connection = ("--kubeconfig", str(server.kubeconfig))
-        assert main.run(["preview", "--explain", "pod/big", *connection]) == 0
+        assert main.run(["preview", "--explain", "pod/big", *connection]) == 1
         change = capsys.readouterr().out.splitlines()[3]
         assert change.split()[:6] == ["request", "76Ki", "less", "memory", "300Ki", "224Ki"]
         assert (
@@ -235,7 +236,7 @@ def test_how_many_option_reports_each_workload(profile: str, capsys: pytest.Capt
 
 @pytest.mark.usefixtures("files")
 def test_wide_output_includes_per_node_tables(capsys: pytest.CaptureFixture[str]) -> None:
-    assert preview("-f", "web.yaml", "-f", "db.yaml", "--how-many", "--survive", "node", "-o", "wide") == 0
+    assert preview("-f", "web.yaml", "-f", "db.yaml", "--how-many", "--survive", "node", "-o", "wide") == 1
     out = capsys.readouterr().out
     assert "NODE   DEPLOYMENT/WEB   DEPLOYMENT/DB   MEMORY%\n" in out
     assert "REASON                NODES\nInsufficient memory   2\n" in out
@@ -258,8 +259,8 @@ def test_how_many_option_reports_unlimited_capacity(files: Path, capsys: pytest.
 @pytest.mark.parametrize("output", ["table", "wide"])
 def test_zone_names_are_escaped_for_terminal(output: str, files: Path, capsys: pytest.CaptureFixture[str]) -> None:
     write(files / "nodes.yaml", node("a", "z\x1b[2J"), node("b", "z\x1b[2J"))
-    assert preview("-f", "db.yaml", "--survive", "zone", "-o", output) == 0
-    assert preview("-f", "db.yaml", "--how-many", "--survive", "zone", "-o", output) == 0
+    assert preview("-f", "db.yaml", "--survive", "zone", "-o", output) == 1
+    assert preview("-f", "db.yaml", "--how-many", "--survive", "zone", "-o", output) == 1
     out = capsys.readouterr().out
     assert "\\x1b[2J" in out
     assert "\x1b" not in out
@@ -283,7 +284,7 @@ def test_survive_option_reports_whether_pods_fit_after_failure(capsys: pytest.Ca
     assert capsys.readouterr().out.startswith(
         "The cluster survives the loss of any node: all pods fit on the other nodes.\n"
     )
-    assert preview("-f", "web.yaml", "--survive", "zone") == 0
+    assert preview("-f", "web.yaml", "--survive", "zone") == 1
     out = capsys.readouterr().out
     assert out.startswith(
         "Pods that do not fit even without a failure: default/web-3.\n2 of 2 zone failures would leave pods pending"

@@ -87,3 +87,16 @@ def test_unchanged_pod_that_is_not_ready_is_warned_about(preview_files):
     status = {"phase": "Running", "conditions": [{"type": "Ready", "status": "False"}]}
     err = preview_files([*MACHINES, {**named_pod("p", nodeName="a"), "status": status}], [named_pod("p")])[2]
     assert "Pod/p keeps pods that are not ready" in err
+
+
+def test_container_that_keeps_exiting_with_0_fails(preview_files):
+    pod = named_pod("p", containers=[objects.container(command=["sleep", "1"])])
+    code, _, err = preview_files(MACHINES, [pod])
+    assert (code, "would exit with code 0 and keep restarting" in err) == (1, True)
+
+
+@pytest.mark.parametrize("policy", ["Always", "Never"])
+def test_init_container_that_never_ends_fails(preview_files, policy):
+    waiting = objects.container(name="wait", command=["sleep", "infinity"])
+    code, _, err = preview_files(MACHINES, [named_pod("p", initContainers=[waiting], restartPolicy=policy)])
+    assert (code, 'init container "wait" would still be running' in err) == (1, True)

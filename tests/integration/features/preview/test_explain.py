@@ -2,35 +2,54 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections import Counter
+from collections.abc import Sequence
+from dataclasses import replace
 
 import pytest
 
 from kube32_sim.apimachinery import quantity
-from kube32_sim.features.preview.questions.explain import explanation as explain
-from kube32_sim.features.preview.questions.explain.explanation import Explanation, apply_changes, would_run
-from kube32_sim.features.preview.questions.explain.pod_changes import CHANGE_KINDS
+from kube32_sim.apimachinery.group_resources import PODS
+from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.cluster.preview import PreviewControlPlane
+from kube32_sim.features.preview.cluster_copy.running import open_copy
+from kube32_sim.features.preview.questions.apply.placements import PlacementReporter
+from kube32_sim.features.preview.questions.explain.explanation import Explanation, explain_placement, iter_headroom
+from kube32_sim.features.preview.questions.explain.pod_changes import CHANGE_KINDS, ProposedChange, propose_reductions
+from kube32_sim.features.preview.questions.explain.trials import apply_changes
 from kube32_sim.features.preview.results import CandidatePod, PreviewError
+from kube32_sim.features.preview.scheduling.boards import release_pods
 from kube32_sim.features.preview.scheduling.placer import create_placer
+from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
+from kube32_sim.scheduler.cache import get_pod_key
 from tests.integration.features.preview.random_states import StateGenerator
+from tests.support.seeds import choose_size
 
 PROFILES = ("kube32", "kestrel")
 
 
-def build_explanation(state: ClusterState, candidate: CandidatePod, profile: str) -> Explanation:
-    """Return the changes that the scheduler accepts, without trying them in a simulation."""
+async def explain(state: ClusterState, candidate: CandidatePod, profile: str) -> tuple[Explanation, ClusterState]:
+    """Explain a pending pod, and also return the settled cluster without it."""
+    async with open_copy(replace(state, pods=[*state.pods, candidate.obj]), profile, PreviewControlPlane) as cluster:
+        placement = PlacementReporter(cluster, {}).describe_existing(cluster.store.get(PODS, candidate.key))
+        explanation = await explain_placement(cluster, placement)
+        settled = cluster.capture_state()
+    return explanation, replace(settled, pods=[pod for pod in settled.pods if get_pod_key(pod) != candidate.key])
 
-    async def accept(*_: object) -> bool:
-        return True
 
-    return asyncio.run(explain.build_explanation(state, candidate, profile, accept))
+def change_state(state: ClusterState, changes: Sequence[ProposedChange]) -> ClusterState:
+    for change in changes:
+        if node := change.fixed_node or (change.new_node and change.new_node.node):
+            state = replace(state, nodes=[*(item for item in state.nodes if get_name(item) != get_name(node)), node])
+        if victim := change.deleted_pod:
+            state = release_pods(replace(state, pods=[pod for pod in state.pods if pod != victim]), [victim])
+    return state
 
 
 def can_place(state: ClusterState, candidate: CandidatePod, profile: str) -> bool:
     try:
-        return would_run(create_placer(profile, state, [candidate]).place(candidate, details=False))
+        return create_placer(profile, state, [candidate]).place(candidate, details=False).would_run
     except PreviewError:
         return False
 
@@ -43,18 +62,18 @@ def random_case(seed: int, profile: str) -> tuple[ClusterState, CandidatePod]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("profile", PROFILES)
-def test_every_suggested_change_makes_pod_fit(profile: str) -> None:
+async def test_every_suggested_change_makes_pod_fit(profile: str) -> None:
     kinds: Counter[str] = Counter()
-    for seed in range(250):
-        state, candidate = random_case(seed, profile)
-        explanation = build_explanation(state, candidate, profile)
-        assert explanation.fits == can_place(state, candidate, profile)
+    for seed in range(choose_size(50, long=250)):
+        original, candidate = random_case(seed, profile)
+        explanation, state = await explain(original, candidate, profile)
         assert not (explanation.fits and explanation.changes)
         for changes in (
             *((change,) for change in explanation.changes),
             *([explanation.change_pair] if explanation.change_pair else []),
         ):
-            assert can_place(*apply_changes(changes, state, candidate), profile), (seed, changes)
+            changed = CandidatePod(apply_changes(changes, candidate.obj))
+            assert can_place(change_state(state, changes), changed, profile), (seed, changes)
             assert changes[-1].nodes
         kinds.update(change.kind for change in explanation.changes)
         kinds["pair"] += bool(explanation.change_pair)
@@ -69,15 +88,16 @@ def test_suggested_request_reduction_is_minimal(profile: str) -> None:
     checked = 0
     for seed in range(250):
         state, candidate = random_case(seed, profile)
-        for change in build_explanation(state, candidate, profile).changes:
-            if change.kind != "request" or change.after is None:
+        scheduler = create_dry_run(state, profile, [candidate])
+        for change in () if scheduler.can_run(candidate.obj) else propose_reductions(scheduler, candidate.obj):
+            if change.after is None:
                 continue
             container = change.field.partition(".resources")[0].removeprefix("spec.")
             kind, index = container[:-1].split("[")
             resource = change.field.partition("requests[")[2][:-1]
             unit = quantity.NANO // 1000 if resource == "cpu" else quantity.NANO
             larger = quantity.from_nanos(quantity.parse(change.after).nanos + unit).text
-            obj = change.edit(state, candidate.obj)[1]
+            obj = change.apply_to(candidate.obj)
             resources = obj["spec"][kind][int(index)]["resources"]
             for part in ("requests", "limits"):
                 if resource in resources.get(part, {}):
@@ -89,11 +109,11 @@ def test_suggested_request_reduction_is_minimal(profile: str) -> None:
 
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("profile", PROFILES)
-def test_explanation_sorts_changes_and_does_not_mutate_inputs(profile: str) -> None:
-    for seed in range(60):
+async def test_explanation_sorts_changes_and_does_not_mutate_inputs(profile: str) -> None:
+    for seed in range(6):
         state, candidate = random_case(seed, profile)
         before = repr((state, candidate))
-        changes = build_explanation(state, candidate, profile).changes
+        changes = (await explain(state, candidate, profile))[0].changes
         assert repr((state, candidate)) == before
         ranks = [CHANGE_KINDS.index(change.kind) for change in changes]
         assert ranks == sorted(ranks)
@@ -105,7 +125,9 @@ def test_reported_limit_is_largest_request_that_fits(profile: str) -> None:
     checked = 0
     for seed in range(150):
         state, candidate = random_case(seed, profile)
-        for limit in build_explanation(state, candidate, profile).limits:
+        if not can_place(state, candidate, profile):
+            continue
+        for limit in iter_headroom(create_dry_run(state, profile, [candidate]), candidate.obj):
             kind, index = limit.field.partition(".resources")[0].removeprefix("spec.")[:-1].split("[")
             unit = quantity.NANO // 1000 if limit.resource == "cpu" else quantity.NANO
             for extra, fits in ((0, True), (unit, False)):

@@ -397,9 +397,9 @@ def test_pods_with_duplicate_names_are_all_counted():
     assert {victim.pod for victim in place_pods(state, duplicate, urgent)[1][-1].victims} == {"default/web-0"}
 
 
-def test_new_placer_has_profile_name_and_no_warnings():
+def test_new_placer_has_no_warnings():
     placer = create_placer("kestrel", ClusterState([], []), [])
-    assert (placer.profile, list(placer.warnings)) == ("kestrel", [])
+    assert not placer.warnings
 
 
 def test_anti_affinity_shorthand_separates_pods():

@@ -7,7 +7,6 @@ from dataclasses import replace
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.features.preview.questions.explain.explanation import would_run
 from kube32_sim.features.preview.questions.how_many.capacity import CapacityPlanner
 from kube32_sim.features.preview.questions.how_many.failure_search import (
     NodeFailureAnalyzer,
@@ -44,7 +43,7 @@ def find_stranded(state: ClusterState, new: list[JsonObject], lost: tuple[str, .
         spec = {name: value for name, value in pod["spec"].items() if name != "nodeName"}
         candidate = CandidatePod({**pod, "spec": {**spec, "preemptionPolicy": "Never"}})
         placement = create_placer(profile, remaining, [candidate]).place(candidate, details=False)
-        if not would_run(placement):
+        if not placement.would_run:
             result.append(format_namespaced_name(pod))
             continue
         bound = {**pod, "spec": {**pod["spec"], "nodeName": placement.node}, "status": {"phase": "Pending"}}
@@ -62,7 +61,7 @@ def place_until_full(state: ClusterState, pod: CandidatePod, profile: str) -> li
             "metadata": {**pod.obj["metadata"], "name": f"new-{len(result)}", "uid": f"new-{len(result)}"},
         }
         placement = placer.place(CandidatePod(obj), details=False)
-        if not would_run(placement):
+        if not placement.would_run:
             return result
         result.append({**obj, "spec": {**obj["spec"], "nodeName": placement.node}, "status": {"phase": "Pending"}})
 

@@ -89,7 +89,7 @@ def test_preview_of_a_file_subtracts_running_pods(
     code = main.run(["preview", "-f", manifest, "--nodes", nodes, "--profile", profile, *options])
     out = capsys.readouterr().out
     assert expected in out
-    assert code == ("<none>" in out and not options)
+    assert code == (("<none>" in out and not options) or "does not fit" in out or "would leave pods" in out)
 
 
 @pytest.mark.sample(2)

@@ -6,22 +6,21 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.cli import main
-from tests.integration.features.preview.helpers import HOSTNAME, WEB, autoscaler, machine, named_pod, requesting, web
+from tests.integration.features.preview.helpers import (
+    HOSTNAME,
+    WEB,
+    autoscaler,
+    budget,
+    machine,
+    named_pod,
+    requesting,
+    web,
+)
 from tests.support import objects
 
 MACHINES = [machine("a"), machine("b")]
 AGENT = {**web(1, containers=requesting("1")), "kind": "DaemonSet", "metadata": {"name": "agent"}}
 del AGENT["spec"]["replicas"]
-
-
-def budget(**spec):
-    selector = {"matchLabels": {"app": "web"}}
-    return {
-        "apiVersion": "policy/v1",
-        "kind": "PodDisruptionBudget",
-        "metadata": {"name": "web"},
-        "spec": {"selector": selector, **spec},
-    }
 
 
 def quota(**hard):
@@ -43,7 +42,7 @@ def quota(**hard):
 )
 def test_survive_fails_nodes_as_they_really_fail(preview_files, app, survives):
     code, status, _ = preview_files(MACHINES, [app], "--survive", "node")
-    assert (status["survival"]["survives"], code) == (survives, 0)
+    assert (status["survival"]["survives"], code) == (survives, 0 if survives else 1)
 
 
 @pytest.mark.parametrize("workload", [objects.pod_manifest(), web(1)])
@@ -203,3 +202,58 @@ def test_stranded_pod_gets_a_reason(preview_files, question):
 def test_nodes_needed_names_the_missing_pods_of_an_existing_workload(preview_files):
     _, status, err = preview_files([*MACHINES, quota(pods="1"), web(2)], [], "--nodes-needed")
     assert (status["nodesNeeded"]["fits"], "exceeded quota" in err) == (False, True)
+
+
+def sized(name, cpu, zone="a"):
+    node = machine(name)
+    node["metadata"]["labels"]["topology.kubernetes.io/zone"] = zone
+    amounts = {"cpu": cpu, "memory": f"{cpu}Gi", "pods": "10"}
+    return {**node, "status": {**node["status"], "capacity": amounts, "allocatable": amounts}}
+
+
+@pytest.mark.parametrize(("cpu", "like"), [("2", "small"), ("3", "big")])
+def test_nodes_needed_prefers_the_smallest_node_that_works(preview_files, cpu, like):
+    existing = [sized("big", "4"), sized("small", "2")]
+    code, status, _ = preview_files(existing, [web(5, containers=requesting(cpu))], "--nodes-needed")
+    assert (code, [item["like"] for item in status["nodesNeeded"]["nodes"]]) == (0, [like])
+
+
+@pytest.mark.parametrize(
+    ("manifests", "is_shown"),
+    [([web(1, containers=requesting("5"))], True), ([web(1, schedulerName="volcano")], False)],
+)
+def test_nodes_needed_rules_out_more_nodes_only_after_trying_them(preview_files, manifests, is_shown):
+    code, out, _ = preview_files(MACHINES, manifests, "--nodes-needed", output="table")
+    assert (code, "would not help" in out, "default/web-0" in out) == (1, is_shown, True)
+
+
+def test_nodes_needed_notices_pods_that_do_not_start_on_the_new_nodes(preview_files):
+    resident = named_pod("resident", nodeName="a", containers=requesting("3"))
+    pod = named_pod("p", containers=requesting("3", command=["sh", "-c", "exit 1"]))
+    code, _, err = preview_files([machine("a"), resident], [pod], "--nodes-needed")
+    assert (code, "keep restarting" in err) == (1, True)
+
+
+def test_explain_suggests_a_node_like_the_existing_ones(preview_files):
+    existing = [sized("big", "64"), named_pod("resident", nodeName="big", containers=requesting("60"))]
+    code, status, _ = preview_files(existing, [named_pod("p", containers=requesting("50"))], "--explain", "p")
+    assert (code, status["changes"][-1]["text"]) == (1, "add one node like big")
+
+
+def test_drain_evicts_nothing_from_a_node_with_a_bare_pod(preview_files):
+    manifests = [named_pod("bare", nodeName="a"), web(4), budget(minAvailable=4)]
+    drain = preview_files(MACHINES, manifests, "--drain", "a")[1]["drain"]
+    assert {item["podDisruptionBudget"] for item in drain["blocked"]} == {None, "default/web"}
+    assert preview_files(MACHINES, manifests[:2], "--drain", "a")[1]["drain"]["evicted"] == []
+
+
+def test_drain_waits_for_a_long_grace_period(preview_files):
+    lingering = [objects.container(lifecycle={"preStop": {"sleep": {"seconds": 1500}}})]
+    assert (
+        preview_files(MACHINES, [web(2, containers=lingering, terminationGracePeriodSeconds=1800)], "--drain", "a")[0]
+        == 0
+    )
+
+
+def test_how_many_exits_with_1_if_no_pod_fits(preview_files):
+    assert preview_files(MACHINES, [web(1, containers=requesting("5"))], "--how-many")[0] == 1

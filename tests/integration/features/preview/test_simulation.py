@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-from unittest.mock import Mock
 
 import pytest
 
@@ -10,7 +9,6 @@ from kube32_sim import Cluster
 from kube32_sim.cli import main
 from kube32_sim.client import DEPLOYMENTS, JOBS, Resource
 from kube32_sim.cluster.preview import PreviewControlPlane
-from kube32_sim.features.preview import resource
 from kube32_sim.features.preview.cluster_copy import running as simulator
 from kube32_sim.features.preview.questions.apply.manifests import LAST_APPLIED
 from kube32_sim.features.preview.questions.apply.prediction import predict
@@ -133,7 +131,7 @@ def test_pod_that_its_kubelet_rejects_is_not_replaced_forever(preview_files):
 
 
 def test_simulation_that_does_not_settle_says_so(preview_files, monkeypatch):
-    monkeypatch.setattr(simulator, "SETTLE_LIMIT", 100.0)
+    monkeypatch.setattr(simulator, "SETTLE_LIMIT", 25.0)
     crashing = web(1)
     crashing["spec"]["template"]["metadata"]["annotations"] = {"sim.kube32.io/run-seconds": "5"}
     code, _, err = preview_files(MACHINES, [crashing])
@@ -196,10 +194,10 @@ def test_node_under_pressure_keeps_its_taint(preview_files):
 
 
 @pytest.mark.parametrize(("pods", "is_delayed"), [("5", True), ("20", False)])
-def test_rollout_that_waits_for_its_quota_is_warned_about(preview_files, pods, is_delayed):
+def test_rollout_that_a_quota_stalls_fails(preview_files, pods, is_delayed):
     quota = objects.manifest("ResourceQuota", "q", spec={"hard": {"pods": pods}})
     code, _, err = preview_files([*MACHINES, quota, web(5)], [web(5, containers=requesting("500m"))])
-    assert (code, "Deployment/web exceeds a quota until other pods are gone" in err) == (0, is_delayed)
+    assert (code, "Deployment/web exceeds a quota until other pods are gone" in err) == (int(is_delayed), is_delayed)
 
 
 def test_rollout_whose_old_pods_compete_for_the_quota_fails(preview_files):
@@ -266,14 +264,7 @@ def test_pod_with_an_invalid_image_name_does_not_start(preview_files):
     assert "InvalidImageName" in preview_files(MACHINES, [pod])[1]["placements"][0]["note"]
 
 
-@pytest.mark.parametrize(("key", "is_simulated"), [("present", False), ("absent", True)])
-async def test_pod_whose_references_exist_needs_no_simulation(monkeypatch, key, is_simulated):
-    opened = Mock(wraps=simulator.open_copy)
-    monkeypatch.setattr(resource, "open_copy", opened)
-    variable = {"name": "V", "valueFrom": {"configMapKeyRef": {"name": "settings", "key": key}}}
-    async with Cluster(profile="kubernetes", nodes=1, clock="virtual") as cluster:
-        settings = {"metadata": {"name": "settings"}, "data": {"present": "1"}}
-        await cluster.client.create(Resource("", "v1", "configmaps"), "default", settings)
-        await cluster.advance(5)
-        status = await preview(cluster, pods=[named_pod("p", containers=[objects.container(env=[variable])])])
-    assert (opened.called, "note" in status["placements"][0]) == (is_simulated, is_simulated)
+def test_quota_that_a_manifest_raises_only_delays_the_waiting_pods(preview_files):
+    low, high = (objects.manifest("ResourceQuota", "q", spec={"hard": {"pods": pods}}) for pods in ("1", "9"))
+    code, _, err = preview_files([*MACHINES, low, web(3)], [high])
+    assert (code, "exceeds a quota" in err) == (0, True)

@@ -1,6 +1,7 @@
 """Run the containers of new pods in a trial, and report those that fail.
 
-The main simulation runs no scripts and keeps tasks running, so it cannot see a container that starts and then fails.
+Outside of this trial, the copy runs no scripts and keeps tasks running, so it cannot see a container that starts
+and then fails.
 """
 
 from __future__ import annotations
@@ -8,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from kube32_sim.apimachinery.group_resources import CONTAINER_BEHAVIORS, PODS
+from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
@@ -17,7 +18,6 @@ from kube32_sim.apis.sim.annotations import is_job_or_hook_pod
 from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload
 from kube32_sim.features.preview.cluster_copy.running import MAX_RESTARTS, STARTUP_PERIOD, ClusterCopy
 from kube32_sim.features.preview.questions.apply.placements import describe_startup_problem
-from kube32_sim.features.preview.questions.kestrel import may_fail_at_runtime
 from kube32_sim.scheduler.cache import get_pod_key
 
 
@@ -35,11 +35,9 @@ class ContainerProblem(NamedTuple):
 async def find_container_problems(cluster: ClusterCopy, pods: Iterable[JsonObject]) -> list[ContainerProblem]:
     """Start one bound pod of each workload again, with its scripts, and watch it for `STARTUP_PERIOD`."""
     store = cluster.store
-    has_behaviors = bool(store.count(CONTAINER_BEHAVIORS))
     samples: dict[Workload, str] = {}
     for pod in pods:
-        is_hook = find_workload(store, pod) in cluster.hooks  # It must not even sleep for long.
-        if (has_behaviors or is_hook or may_fail_at_runtime(pod)) and store.get(PODS, get_pod_key(pod)) is not None:
+        if store.get(PODS, get_pod_key(pod)) is not None:
             samples.setdefault(find_workload(store, pod), get_pod_key(pod))
     if not samples:
         return []
@@ -51,21 +49,18 @@ async def find_container_problems(cluster: ClusterCopy, pods: Iterable[JsonObjec
             stored = store.get(PODS, key)
             assert stored is not None  # No controller runs in this trial.
             warning = experiment.log.pod_warnings.get(stored.uid, "")
-            pod = stored.get_object()
-            problems += _iter_problems(workload, pod, warning)
-            # Other pods run until they are stopped, unless a script says otherwise.
-            if workload in cluster.hooks and is_job_or_hook_pod(pod["metadata"]) and is_ready(pod):
-                text = f"the hook would still be running after {format_duration(STARTUP_PERIOD)}"
-                problems.append(ContainerProblem(workload, text, is_fatal=True))
+            problems += _iter_problems(workload, stored.get_object(), warning, is_hook=workload in cluster.hooks)
     return problems
 
 
-def _iter_problems(workload: Workload, pod: JsonObject, warning: str) -> Iterator[ContainerProblem]:
+def _iter_problems(workload: Workload, pod: JsonObject, warning: str, *, is_hook: bool) -> Iterator[ContainerProblem]:
     status = pod["status"]
     # The deadline may suit the real program, which the simulated container does not run.
     if status.get("phase") == "Succeeded" or status.get("reason") == "DeadlineExceeded":
         return
-    is_task = pod["spec"].get("restartPolicy", "Always") != "Always"
+    # Neither kubectl nor Helm waits for the result of a task that is not a hook.
+    is_awaited = is_hook or pod["spec"].get("restartPolicy", "Always") == "Always"
+    period = format_duration(STARTUP_PERIOD)
     has_exited = False
     for container in (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())):
         ended = get_nested(container, "state.terminated") or get_nested(container, "lastState.terminated")
@@ -76,9 +71,22 @@ def _iter_problems(workload: Workload, pod: JsonObject, warning: str) -> Iterato
         text = f'container "{container["name"]}" would exit with code {ended["exitCode"]}'
         if restarts:
             text += " and restart" if restarts < MAX_RESTARTS else " and keep restarting"
-        is_crash_loop = restarts >= MAX_RESTARTS and bool(ended["exitCode"])
-        yield ContainerProblem(workload, text, is_fatal=is_crash_loop or status.get("phase") == "Failed")
-    if not has_exited and not is_ready(pod) and not (is_task and status.get("phase") == "Running"):
-        yield ContainerProblem(
-            workload, f"a pod would not start: {describe_startup_problem(pod, warning)}", is_fatal=True
-        )
+        has_failed = restarts >= MAX_RESTARTS or status.get("phase") == "Failed"
+        yield ContainerProblem(workload, text, is_fatal=has_failed and is_awaited)
+    if name := _find_running_init_container(pod):
+        text = f'a pod would not start: init container "{name}" would still be running after {period}'
+        yield ContainerProblem(workload, text, is_fatal=True)
+    elif not has_exited and (problem := describe_startup_problem(pod, warning)):
+        yield ContainerProblem(workload, f"a pod would not start: {problem}", is_fatal=True)
+    # The runtime treats any other pod as a server, whose containers run until they are stopped.
+    elif is_hook and is_job_or_hook_pod(pod["metadata"]) and is_ready(pod):
+        yield ContainerProblem(workload, f"the hook would still be running after {period}", is_fatal=True)
+
+
+def _find_running_init_container(pod: JsonObject) -> str:
+    """Return the name of a running init container that is not a sidecar, or ""."""
+    sidecars = {
+        item["name"] for item in pod["spec"].get("initContainers") or () if item.get("restartPolicy") == "Always"
+    }
+    statuses = pod["status"].get("initContainerStatuses", ())
+    return next((item["name"] for item in statuses if "running" in item["state"] and item["name"] not in sidecars), "")

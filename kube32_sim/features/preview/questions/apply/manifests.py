@@ -1,4 +1,4 @@
-"""Apply manifests to a simulation as `kubectl apply` does, and arrange hooks as Helm and Argo CD do."""
+"""Apply manifests to the copy of a cluster as `kubectl apply` does, and arrange hooks as Helm and Argo CD do."""
 
 from __future__ import annotations
 
@@ -30,8 +30,6 @@ HELM_HOOK = "helm.sh/hook"
 ARGO_HOOK = "argocd.argoproj.io/hook"
 _HELM_RELEASE = "meta.helm.sh/release-name"
 _WEIGHT_ANNOTATIONS = ("helm.sh/hook-weight", "argocd.argoproj.io/sync-wave")
-# A controller prepares these for the objects that follow, before kubectl can send its next request.
-_PREPARED_KINDS = ("Namespace", "ResourceQuota", CRD_KIND)
 _POD_FIELDS = frozenset(("containers", "image", "replicas", "resources", "podTemplate"))
 
 
@@ -116,7 +114,13 @@ class Applier:
             await self._cluster.settle()
 
     async def apply(self, manifests: Iterable[Manifest]) -> None:
+        unprepared: set[str] = set()
         for manifest in manifests:
+            # Real controllers prepare a new namespace, quota or CRD before kubectl can send its next request. They
+            # run here only when it matters, because they also create the pods of the workloads applied so far.
+            if manifest.namespace in unprepared or (CRD_KIND in unprepared and is_custom_group(manifest.group)):
+                await self._cluster.catch_up()
+                unprepared.clear()
             self.warnings += [f"{manifest.source}: {text}" for text in manifest.warnings]
             try:
                 await self._apply(manifest)
@@ -124,8 +128,11 @@ class Applier:
                 self.rejections += str(error).split("\n")
             except ApiError as error:
                 self.rejections += [f"{manifest.display_name}: {text}" for text in _describe_error(error)]
-            if manifest.kind in _PREPARED_KINDS:
-                await self._cluster.catch_up()
+            scopes = {"Namespace": manifest.name, "ResourceQuota": manifest.namespace, CRD_KIND: CRD_KIND}
+            if manifest.kind in scopes:
+                unprepared.add(scopes[manifest.kind])
+        if unprepared:
+            await self._cluster.catch_up()
 
     async def _apply(self, manifest: Manifest) -> None:
         resource_type = self.find_type(manifest)

@@ -1,4 +1,4 @@
-"""Convert the record of a settled simulation into placements."""
+"""Convert the change log of a settled copy into placements."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from kube32_sim.features.preview.cluster_copy.change_log import (
 )
 from kube32_sim.features.preview.cluster_copy.running import MAX_FAILED_PODS, ClusterCopy
 from kube32_sim.features.preview.results import CandidatePod, Placement, Victim
-from kube32_sim.features.preview.scheduling.placer import get_skip_reason
+from kube32_sim.features.preview.scheduling.node_results import get_skip_reason
 from kube32_sim.features.preview.source.decoding import RESOURCE_TYPES
 from kube32_sim.scheduler.cache import get_pod_key, get_scheduled_condition
 from kube32_sim.storage.objects import StoredObject
@@ -57,7 +57,7 @@ class PlacementReporter:
         """Return a placement for each pod that needed a node, followed by those that could not be created."""
         log = self._log
         replacements = set(log.replacements.values())
-        placements = [self._describe(pod.get_object(), pod) for pod in self._iter_previously_pending()]
+        placements = list(map(self.describe_existing, self._iter_previously_pending()))
         for uid, record in log.created.items():
             has_failed = get_nested(record.latest.get_object(), "status.reason") is not None
             is_transient = record.is_deleted and uid not in log.preemptors and not has_failed
@@ -70,6 +70,10 @@ class PlacementReporter:
         if stranded:
             self.warnings.append(f"preempted pods would get no new node: {format_names(stranded)}")
         return placements
+
+    def describe_existing(self, pod: StoredObject) -> Placement:
+        """Return the placement of a pod that was pending when the cluster was copied."""
+        return self._describe(pod.get_object(), pod)
 
     def _iter_previously_pending(self) -> Iterator[StoredObject]:
         """Yield the existing pods of the applied workloads that had no node."""
@@ -126,6 +130,10 @@ class PlacementReporter:
         scheduler = self._cluster.scheduler
         info = scheduler.cache.waiting.get(key)
         if info is None:
+            if gates := [gate["name"] for gate in pod["spec"].get("schedulingGates") or ()]:
+                self.warnings.append(f"no simulated controller removes the scheduling gates {', '.join(gates)}")
+            elif is_active(pod):
+                self.warnings.append(f"the scheduler {pod['spec'].get('schedulerName')} is not simulated")
             return SchedulingRecord("", None, get_skip_reason(pod, scheduler.cache.model))
         message = scheduler.algorithm.schedule(info).message or get_scheduled_condition(pod).get("message", "")
         return self._log.evaluate(
@@ -197,6 +205,12 @@ class PlacementReporter:
         for name in islice(names, max(0, min(missing, self._cluster.max_pods))):
             pod = {"metadata": {**metadata, "name": name}, "spec": template["spec"]}
             yield Placement(self._build_candidate(pod, workload), "", None, _POD_NAME.sub(name, message, count=1))
+
+
+def explain_missing_pods(cluster: ClusterCopy) -> list[str]:
+    """Return warnings that say why new pods of the current experiment do not run."""
+    reporter = PlacementReporter(cluster, {})
+    return [*list_reasons(reporter.list_placements()), *reporter.warnings]
 
 
 def list_reasons(placements: Iterable[Placement]) -> list[str]:

@@ -1,4 +1,4 @@
-"""Apply manifests to a simulation, let it settle and report the difference."""
+"""Apply manifests to the copy of a cluster, let it settle and report the difference."""
 
 from __future__ import annotations
 
@@ -15,13 +15,14 @@ from kube32_sim.apimachinery.util.offload import offload
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.preview.cluster_copy.change_log import Workload, list_workload_pods
 from kube32_sim.features.preview.cluster_copy.loading import remove_deadline
 from kube32_sim.features.preview.cluster_copy.running import UNSETTLED_MESSAGE, ClusterCopy
-from kube32_sim.features.preview.questions.apply.board_warnings import collect_board_warnings
-from kube32_sim.features.preview.questions.apply.containers import ContainerProblem, find_container_problems
+from kube32_sim.features.preview.questions.apply.containers import find_container_problems
 from kube32_sim.features.preview.questions.apply.manifests import Applier, Release, list_hook_events, plan_release
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, describe_startup_problem
+from kube32_sim.features.preview.questions.board_overhead import collect_overhead_warnings
 from kube32_sim.features.preview.results import Placement, Prediction, PreviewError, WorkloadOutcome
 from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, collect_kube32_warnings, create_dry_run
 from kube32_sim.features.preview.source.kinds import CRD_KIND, WORKLOAD_KINDS, get_kind_key
@@ -31,7 +32,7 @@ from kube32_sim.storage.objects import StoredObject
 
 _UPSTREAM_ONLY_KINDS = ("StatefulSet", "ReplicaSet", "ReplicationController", "HorizontalPodAutoscaler")
 _CRON_JOB_WARNING = "CronJobs are skipped; to preview one, create a Job manifest from its spec.jobTemplate"
-_QUOTA_DELAY_WARNING = (
+_QUOTA_DELAY_MESSAGE = (
     "exceeds a quota until other pods are gone; a real controller retries with a growing delay, so the rollout may "
     "stall for many minutes and miss its deadline; raise the quota or lower maxSurge"
 )
@@ -82,7 +83,7 @@ def check_manifests(manifests: Sequence[Manifest], nodes: int, max_pods: int) ->
 async def predict(
     cluster: ClusterCopy, manifests: Sequence[Manifest], *, details: bool = False, limit: int = 0, scripts: bool = True
 ) -> Prediction:
-    """Apply manifests to a simulation, which keeps the result, and describe what happened.
+    """Apply manifests to the copy, which keeps the result, and describe what happened.
 
     With `details`, each placement has the results of all nodes, or of the best `limit` nodes if that is not 0.
     With `scripts`, the containers of one new pod of each workload are run to see whether they fail.
@@ -121,10 +122,17 @@ async def predict(
     failures += _iter_missing_controllers(cluster, workloads.values())
     outcomes = [_summarize_update(cluster, item, placements) for item in accepted]
     warnings += _iter_unready_warnings(outcomes)
+    for workload in experiment.log.delayed_by_quota if cluster.is_upstream else ():
+        # A simulated controller retries within a minute, whereas a real one doubles its delay up to 1,000 seconds.
+        is_rollout = any(item.deleted for item in outcomes if (item.namespace, item.name) == workload)
+        is_stalled = is_rollout and workload in experiment.log.denied_by_quota
+        (failures if is_stalled else warnings).append(f"{workload[1]} {_QUOTA_DELAY_MESSAGE}")
     if cluster.is_upstream and not any(outcome.stuck for outcome in outcomes):
         failures += _iter_rollout_races(cluster)
     if scripts:
-        for problem in await _check_containers(cluster, placements):
+        started = (item.pod for item in placements if item.node and not item.note)
+        pods = [pod.obj for pod in started if pod.workload not in cluster.hooks]
+        for problem in await find_container_problems(cluster, pods):
             (failures if problem.is_fatal else warnings).append(str(problem))
     return Prediction(
         placements,
@@ -147,14 +155,6 @@ def _iter_controller_errors(
             yield f"the {controller} controller would keep failing on {key}: {message}"
 
 
-async def _check_containers(cluster: ClusterCopy, placements: Iterable[Placement]) -> list[ContainerProblem]:
-    started = [item.pod for item in placements if item.node and not item.note]
-    problems = await find_container_problems(cluster, (pod.obj for pod in started if pod.workload not in cluster.hooks))
-    # Neither kubectl nor Helm waits for a task that is not a hook.
-    tasks = {pod.workload for pod in started if pod.obj["spec"].get("restartPolicy", "Always") != "Always"}
-    return [problem._replace(is_fatal=False) if problem.workload in tasks else problem for problem in problems]
-
-
 def _collect_board_warnings(cluster: ClusterCopy, placements: Sequence[Placement]) -> list[str]:
     store = cluster.store
 
@@ -164,7 +164,10 @@ def _collect_board_warnings(cluster: ClusterCopy, placements: Sequence[Placement
     def get_node(name: str) -> JsonObject | None:
         return cluster.registry.lookup.get(NODES, "", name)
 
-    return collect_board_warnings(cluster.state, placements, get_node, pods_on)
+    stuck = [item.pod.obj for item in placements if not item.node or item.note]
+    started = [(item.node, item.pod.obj) for item in placements if item.node and not item.note]
+    hints = collect_hints(cluster.state.nodes, stuck, cluster.state.server_profile)
+    return [*hints, *collect_overhead_warnings(started, get_node, pods_on)]
 
 
 def _identify(obj: JsonObject) -> Workload:
@@ -350,9 +353,6 @@ def _iter_manifest_warnings(
     for record in cluster.experiment.log.created.values():
         if record.is_outdated:
             yield f"{record.workload[1]} scales up with its old template before the rollout starts"
-    # A simulated controller retries within a minute, whereas a real one doubles its delay up to 1,000 seconds.
-    for _, name in cluster.experiment.log.delayed_by_quota if cluster.is_upstream else ():
-        yield f"{name} {_QUOTA_DELAY_WARNING}"
     owners = (item.pod.owner for item in placements if item.pod.workload not in cluster.hooks)
     kinds = list(dict.fromkeys(owner.partition("/")[0] for owner in owners if owner))
     if len(kinds) > 1:

@@ -2,24 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterator
 from dataclasses import replace
 from itertools import islice
-from pathlib import Path
 
 from kube32_controllers.common.util.pod_control import get_controller_ref
 
 from kube32_sim.apimachinery.meta import get_labels
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import get_node_type_name, reports_free_resources
-from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
+from kube32_sim.features.preview.cluster_copy.new_nodes import NodeTemplate, list_node_templates
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
-from kube32_sim.features.preview.questions.explain.pod_changes import Edit, ProposedChange, propose_pod_changes
+from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.questions.explain.pod_changes import ProposedChange, propose_pod_changes
 from kube32_sim.features.preview.scheduling.boards import KubeletAdmission
 from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler
-from kube32_sim.features.preview.scheduling.profiles import PROFILES
+from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel.filters import evaluate_node, find_static_rejection_reason
+from kube32_sim.kubelet.node_object import build_node
+from kube32_sim.kubelet.node_types import detect_node_type, load_board_types, load_machine_types
 from kube32_sim.scheduler.cache import ZONE_LABEL
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kestrel.translation.objects import UNSCHEDULABLE
@@ -56,11 +58,9 @@ def _propose_fixes_for_node(obj: JsonObject) -> Iterator[tuple[ProposedChange, J
     if spec.get("unschedulable") or any(taint.get("key") == UNSCHEDULABLE.key for taint in taints):
         remaining = [taint for taint in taints if taint.get("key") != UNSCHEDULABLE.key]
         fixed = {**obj, "spec": {**spec, "unschedulable": False, "taints": remaining}}
-        edit = _build_node_replacement(name, fixed)
+        text = f"uncordon node {name}"
         yield (
-            ProposedChange(
-                "uncordon", f"node/{name}", "spec.unschedulable", True, False, f"uncordon node {name}", edit
-            ),
+            ProposedChange("uncordon", f"node/{name}", "spec.unschedulable", True, False, text, fixed_node=fixed),
             fixed,
         )
     status = obj.get("status") or {}
@@ -73,16 +73,8 @@ def _propose_fixes_for_node(obj: JsonObject) -> Iterator[tuple[ProposedChange, J
         fixed = {**obj, "spec": {**spec, "taints": remaining}, "status": {**status, "conditions": conditions}}
         before = ready[0] if ready else None
         field = "status.conditions[Ready]"
-        edit = _build_node_replacement(name, fixed)
-        yield ProposedChange("ready", f"node/{name}", field, before, "True", f"make node {name} Ready", edit), fixed
-
-
-def _build_node_replacement(name: str, fixed: JsonObject) -> Edit:
-    def edit(state: ClusterState, pod: JsonObject) -> tuple[ClusterState, JsonObject]:
-        nodes = [fixed if node["metadata"]["name"] == name else node for node in state.nodes]
-        return replace(state, nodes=nodes), pod
-
-    return edit
+        text = f"make node {name} Ready"
+        yield ProposedChange("ready", f"node/{name}", field, before, "True", text, fixed_node=fixed), fixed
 
 
 def propose_paired_fixes(
@@ -140,13 +132,8 @@ def _build_deletion(victim: JsonObject) -> ProposedChange:
     owner = get_controller_ref(victim)
     node = victim["spec"]["nodeName"]
     hint = f" (scale down {_describe_scalable_owner(victim, owner)})" if owner and owner.get("kind") != "Job" else ""
-
-    def edit(state: ClusterState, pod: JsonObject) -> tuple[ClusterState, JsonObject]:
-        remaining = [other for other in state.pods if format_namespaced_name(other) != name]
-        return replace(state, pods=remaining, replaced=[*state.replaced, victim]), pod
-
     text = f"delete pod {name} on {node}{hint}"
-    return ProposedChange("delete", f"pod/{name}", "", victim["metadata"]["name"], None, text, edit)
+    return ProposedChange("delete", f"pod/{name}", "", victim["metadata"]["name"], None, text, deleted_pod=victim)
 
 
 def _describe_scalable_owner(pod: JsonObject, owner: JsonObject) -> str:
@@ -157,80 +144,54 @@ def _describe_scalable_owner(pod: JsonObject, owner: JsonObject) -> str:
     return f"{owner.get('kind')} {name}"
 
 
-def add_board_types(state: ClusterState, board_file: Path) -> ClusterState:
-    """Add a file's board types to the state, and apply them to the nodes that are labeled with their names."""
-    from kube32_sim.kubelet.node_types import load_node_types
-
-    defined = {name: board for name, board in load_node_types(board_file).items() if board.definition}
-
-    def annotate(node: JsonObject) -> JsonObject:
-        board = defined.get(get_node_type_name(node))
-        if board is None:
-            return node
-        annotations = {**(node["metadata"].get("annotations") or {}), BOARD_DEFINITION: board.definition}
-        return {**node, "metadata": {**node["metadata"], "annotations": annotations}}
-
-    return replace(state, nodes=[*map(annotate, state.nodes)], board_types=[*defined.values()])
-
-
 def propose_node_additions(
-    state: ClusterState, scheduler: DryRunScheduler, pod: JsonObject
+    cluster: ClusterCopy, scheduler: DryRunScheduler, pod: JsonObject
 ) -> Iterator[ProposedChange]:
-    """Yield changes that each add one node on which the pod fits, starting with the smallest node type.
+    """Yield changes that each add one node with room for the pod, smallest first.
 
-    The kube32 profile considers only boards.
+    Machines like the existing ones come before the built-in types. Boards are added by type, in each zone.
     """
-    from kube32_sim.kubelet.node_object import build_node
-    from kube32_sim.kubelet.node_types import detect_node_type, load_board_types, load_machine_types
+    taken = scheduler.table.nodes
+    for template in list_node_templates(cluster):
+        if not reports_free_resources(template.node) and _has_room(scheduler, pod, template.node):
+            kind = get_node_type_name(template.node)
+            text = " ".join(filter(None, ("add one", kind, "node like", template.name)))
+            target = f"node/{_generate_unique_name(f'{template.name}-new', taken)}"
+            yield ProposedChange("board", target, "", None, kind or template.name, text, new_node=template)
 
-    models_boards = PROFILES[scheduler.algorithm.name].models_boards
+    state = cluster.state
     boards = {} if scheduler.is_upstream and not any(map(reports_free_resources, state.nodes)) else load_board_types()
-    node_types = {**boards, **({} if models_boards else load_machine_types())}
+    node_types = {**boards, **({} if cluster.profile == DEFAULT_PROFILE else load_machine_types())}
     known = (*map(detect_node_type, state.nodes), *state.board_types)
     node_types |= {board.name: replace(board, control_plane=False) for board in known if board and board.definition}
-    for node_type in sorted(node_types.values(), key=lambda item: _get_size_sort_key(item.compute_allocatable())):
-        name = _generate_unique_name(f"{node_type.name}-new", scheduler.table.nodes)
-        node = build_node(name, node_type, node_type.compute_allocatable(), 0.0)
-        for zone in _list_candidate_zones(state):
-            added = _with_zone(node, zone)
-            fits = not isinstance(
-                evaluate_node(scheduler.policy, scheduler.get_request(pod), scheduler.cache.model.read_node(added)),
-                str,
-            )
-            if fits and not (
-                models_boards
-                and KubeletAdmission.from_state(ClusterState([added], ())).find_rejection_reason(pod, name)
-            ):
-                yield _build_node_addition(added, node_type.name, zone)
+    zones = sorted({get_labels(node).get(ZONE_LABEL, "") for node in state.nodes} - {""})[:_MAX_ZONES]
+    built = {
+        kind: NodeTemplate(
+            build_node(_generate_unique_name(f"{kind}-new", taken), item, item.compute_allocatable(), 0.0)
+        )
+        for kind, item in node_types.items()
+    }
+    for kind, template in sorted(built.items(), key=lambda item: item[1].size):
+        for zone in zones or [""]:
+            labels = {**get_labels(template.node), **({ZONE_LABEL: zone} if zone else {})}
+            node = {"spec": {}, **template.node, "metadata": {**template.node["metadata"], "labels": labels}}
+            if _has_room(scheduler, pod, node):
+                noun = "board" if "kube32.io/board" in labels else "node"
+                text = f"add one {kind} {noun}" + (f" in zone {zone}" if zone else "")
+                yield ProposedChange(
+                    "board", f"node/{template.name}", "", None, kind, text, new_node=NodeTemplate(node)
+                )
 
 
-def _get_size_sort_key(amounts: dict[str, int]) -> tuple[int, ...]:
-    return tuple(amounts.get(name, 0) for name in ("memory", "esp32.io/psram", "cpu", "esp32.io/gpio"))
+def _has_room(scheduler: DryRunScheduler, pod: JsonObject, node: JsonObject) -> bool:
+    """Return whether a pod passes the basic filters and the admission of an empty node, which saves hopeless trials."""
+    result = evaluate_node(scheduler.policy, scheduler.get_request(pod), scheduler.cache.model.read_node(node))
+    admission = KubeletAdmission.from_state(ClusterState([node], ()))
+    return not isinstance(result, str) and not admission.find_rejection_reason(pod, node["metadata"]["name"])
 
 
-def _generate_unique_name(name: str, taken: Iterable[str]) -> str:
-    names = set(taken)
+def _generate_unique_name(name: str, taken: Container[str]) -> str:
     number = 1
-    while (unused := name if number == 1 else f"{name}-{number}") in names:
+    while (unused := name if number == 1 else f"{name}-{number}") in taken:
         number += 1
     return unused
-
-
-def _list_candidate_zones(state: ClusterState) -> list[str]:
-    """Return the zones to try for a new node, or `[""]` if the cluster has none."""
-    labels = (node["metadata"].get("labels") or {} for node in state.nodes)
-    return sorted({node_labels[ZONE_LABEL] for node_labels in labels if ZONE_LABEL in node_labels})[:_MAX_ZONES] or [""]
-
-
-def _with_zone(node: JsonObject, zone: str) -> JsonObject:
-    labels = {**node["metadata"]["labels"], **({ZONE_LABEL: zone} if zone else {})}
-    return {**node, "metadata": {**node["metadata"], "labels": labels}}
-
-
-def _build_node_addition(node: JsonObject, kind: str, zone: str) -> ProposedChange:
-    def edit(state: ClusterState, pod: JsonObject) -> tuple[ClusterState, JsonObject]:
-        return replace(state, nodes=[*state.nodes, node]), pod
-
-    noun = "board" if "kube32.io/board" in node["metadata"]["labels"] else "node"
-    text = f"add one {kind} {noun}" + (f" in zone {zone}" if zone else "")
-    return ProposedChange("board", f"node/{node['metadata']['name']}", "", None, kind, text, edit)

@@ -5,21 +5,19 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from dataclasses import field as dataclass_field
 from functools import partial
 from typing import Any
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import DEFAULT_MEMORY, get_container_requests_or_limits
+from kube32_sim.features.preview.cluster_copy.new_nodes import NodeTemplate
 from kube32_sim.features.preview.scheduling.dry_run import DryRunScheduler
-from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel.filters import find_untolerated_taint
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kestrel.translation.resources import NANOS_PER_UNIT
 from kube32_sim.scheduler.kestrel.translation.unsupported import REQUIRED, find_pinned_node
 
-Edit = Callable[[ClusterState, JsonObject], tuple[ClusterState, JsonObject]]
 BYTE_RESOURCES = frozenset(("memory", "ephemeral-storage", "esp32.io/psram", "esp.io/psram"))
 CHANGE_KINDS = (
     "request",
@@ -49,7 +47,8 @@ class ProposedChange:
         field: The field path, or "" if the whole object is added or deleted.
         before, after: JSON values, or None if absent.
         text: A description for the user.
-        edit: Returns the changed state and pod without modifying its arguments.
+        edit: Returns the changed pod without modifying its argument. None if the pod stays as it is.
+        fixed_node, deleted_pod, new_node: The change to the cluster, if any.
         reduction: The fraction of a request that is removed, from 0 to 1.
         nodes: The nodes on which the pod then fits.
         victims: `namespace/name` of the pods that would be preempted after the change.
@@ -61,8 +60,11 @@ class ProposedChange:
     before: Any
     after: Any
     text: str
-    edit: Edit = dataclass_field(repr=False, compare=False)
+    edit: Callable[[JsonObject], JsonObject] | None = None
     reduction: float = 0.0
+    fixed_node: JsonObject | None = None
+    deleted_pod: JsonObject | None = None
+    new_node: NodeTemplate | None = None
     nodes: tuple[str, ...] = ()
     victims: tuple[str, ...] = ()
 
@@ -71,22 +73,18 @@ class ProposedChange:
         """A key that sorts by kind, then by smallest reduction, then by most nodes."""
         return CHANGE_KINDS.index(self.kind), self.reduction, -len(self.nodes), self.text
 
-
-def wrap_pod_edit(edit: Callable[[JsonObject], JsonObject]) -> Edit:
-    return lambda state, pod: (state, edit(pod))
+    def apply_to(self, pod: JsonObject) -> JsonObject:
+        return pod if self.edit is None else self.edit(pod)
 
 
 def propose_pod_changes(scheduler: DryRunScheduler, pod: JsonObject) -> Iterator[ProposedChange]:
-    """Yield the single changes to a pod that let it run in the simulation."""
+    """Yield the single changes to a pod that let the scheduler place it."""
     yield from propose_reductions(scheduler, pod)
     for change in propose_relaxations(scheduler, pod):
-        if scheduler.can_run(change.edit(_NO_STATE, pod)[1]):
+        if scheduler.can_run(change.apply_to(pod)):
             yield change
     if scheduler.policy.preemption:
         yield from _propose_priority(scheduler, pod)
-
-
-_NO_STATE = ClusterState((), ())  # placeholder; pod edits ignore the state
 
 
 @dataclass(frozen=True, slots=True)
@@ -219,7 +217,7 @@ def _build_reduction(pod: JsonObject, request: ContainerRequest, amount: int) ->
         request.text,
         None if removed else request.format_amount(amount),
         text,
-        wrap_pod_edit(partial(request.with_amount, amount=amount)),
+        partial(request.with_amount, amount=amount),
         (request.amount - amount) / request.amount,
     )
 
@@ -244,7 +242,7 @@ def propose_relaxations(scheduler: DryRunScheduler, pod: JsonObject) -> Iterator
     target = f"pod/{format_namespaced_name(pod)}"
     spec = pod["spec"]
     for key, value in sorted((spec.get("nodeSelector") or {}).items()):
-        edit = wrap_pod_edit(partial(_copy_without_selector, key=key))
+        edit = partial(_copy_without_selector, key=key)
         yield ProposedChange(
             "selector", target, f"spec.nodeSelector[{key}]", value, None, f"remove selector {key}={value}", edit
         )
@@ -262,9 +260,7 @@ def _propose_spread_and_port_changes(target: str, pod: JsonObject) -> Iterator[P
     containers = pod["spec"]["containers"]
     for index, constraint in enumerate(constraints):
         if constraint.get("whenUnsatisfiable") == "DoNotSchedule":
-            edit = wrap_pod_edit(
-                partial(_with_spec, topologySpreadConstraints=constraints[:index] + constraints[index + 1 :])
-            )
+            edit = partial(_with_spec, topologySpreadConstraints=constraints[:index] + constraints[index + 1 :])
             text = f"remove the spread constraint on {constraint.get('topologyKey')}"
             yield ProposedChange(
                 "affinity", target, f"spec.topologySpreadConstraints[{index}]", constraint, None, text, edit
@@ -272,7 +268,7 @@ def _propose_spread_and_port_changes(target: str, pod: JsonObject) -> Iterator[P
     for index, container in enumerate(containers):
         if ports := [port["hostPort"] for port in container.get("ports") or () if port.get("hostPort")]:
             changed = [{**other, "ports": []} if other is container else other for other in containers]
-            edit = wrap_pod_edit(partial(_with_spec, containers=changed))
+            edit = partial(_with_spec, containers=changed)
             text = f"remove host port {', '.join(map(str, ports))}"
             yield ProposedChange("port", target, f"spec.containers[{index}].ports", ports, None, text, edit)
 
@@ -292,7 +288,7 @@ def _propose_affinity_removals(target: str, pod: JsonObject) -> Iterator[Propose
     affinity = pod["spec"].get("affinity") or {}
     for kind, label in (("podAffinity", "affinity"), ("podAntiAffinity", "anti-affinity")):
         for index, term in enumerate((affinity.get(kind) or {}).get(REQUIRED) or ()):
-            edit = wrap_pod_edit(partial(_copy_without_term, kind=kind, index=index))
+            edit = partial(_copy_without_term, kind=kind, index=index)
             text = f"remove the {label} term for {_format_selector(term)} on {term.get('topologyKey', '')}"
             yield ProposedChange(
                 "affinity", target, f"spec.affinity.{kind}.{REQUIRED}[{index}]", term, None, text, edit
@@ -301,7 +297,7 @@ def _propose_affinity_removals(target: str, pod: JsonObject) -> Iterator[Propose
         node = find_pinned_node(pod["spec"])
         text = f"remove the affinity to node {node}" if node else "remove the node affinity"
         rest = {kind: value for kind, value in affinity.items() if kind != "nodeAffinity"}
-        edit = wrap_pod_edit(partial(_with_spec, affinity=rest or None))
+        edit = partial(_with_spec, affinity=rest or None)
         field = "spec.affinity.nodeAffinity"
         yield ProposedChange("affinity", target, field, affinity["nodeAffinity"], None, text, edit)
 
@@ -329,7 +325,7 @@ def _propose_tolerations(scheduler: DryRunScheduler, target: str, pod: JsonObjec
         if taint.value:
             toleration |= {"operator": "Equal", "value": taint.value}
         label = f"{taint.key}={taint.value}" if taint.value else taint.key
-        edit = wrap_pod_edit(partial(_with_spec, tolerations=[*existing, toleration]))
+        edit = partial(_with_spec, tolerations=[*existing, toleration])
         text = f"tolerate {label}:{taint.effect}"
         yield ProposedChange("toleration", target, f"spec.tolerations[{len(existing)}]", None, toleration, text, edit)
 
@@ -339,12 +335,12 @@ def _propose_unblocking_changes(target: str, pod: JsonObject) -> Iterator[Propos
     spec = pod["spec"]
     if spec.get("schedulingGates"):
         gates = spec["schedulingGates"]
-        edit = wrap_pod_edit(partial(_with_spec, schedulingGates=None))
+        edit = partial(_with_spec, schedulingGates=None)
         yield ProposedChange(
             "scheduling", target, "spec.schedulingGates", gates, None, "remove the scheduling gates", edit
         )
     if spec.get("nodeName"):
-        edit = wrap_pod_edit(partial(_with_spec, nodeName=None))
+        edit = partial(_with_spec, nodeName=None)
         yield ProposedChange(
             "scheduling", target, "spec.nodeName", spec["nodeName"], None, "remove spec.nodeName", edit
         )
@@ -363,7 +359,7 @@ def _propose_priority(scheduler: DryRunScheduler, pod: JsonObject) -> Iterator[P
     if index == len(priorities):
         return
     value = priorities[index]
-    edit = wrap_pod_edit(partial(_with_spec, priority=value))
+    edit = partial(_with_spec, priority=value)
     target = f"pod/{format_namespaced_name(pod)}"
     before = spec.priority
     yield ProposedChange("priority", target, "spec.priority", before, value, f"raise the priority to {value}", edit)

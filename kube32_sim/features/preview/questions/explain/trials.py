@@ -1,7 +1,8 @@
-"""Try the changes that `--explain` is about to suggest in the simulation."""
+"""Try the changes that `--explain` is about to suggest in the copy of the cluster."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import suppress
 
 import orjson
@@ -17,61 +18,70 @@ from kube32_sim.apis.core.quota_usage import compute_scoped_usage
 from kube32_sim.client import PODS as POD_RESOURCE
 from kube32_sim.client import PRIORITY_CLASSES, REPLICA_SETS, Resource
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
+from kube32_sim.features.preview.cluster_copy.new_nodes import add_nodes
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
-from kube32_sim.features.preview.questions.apply.placements import describe_startup_problem
+from kube32_sim.features.preview.questions.apply.placements import PlacementReporter
+from kube32_sim.features.preview.questions.explain.pod_changes import ProposedChange
+from kube32_sim.features.preview.results import Placement
 from kube32_sim.features.preview.source.decoding import RESOURCE_TYPES
-from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.scheduler.cache import get_pod_key
 
 
-class SuggestionTrials:
-    """Trials of changes to `pod`, which is pending in the simulation, or to `state`, which is all the rest."""
+def apply_changes(changes: Sequence[ProposedChange], pod: JsonObject) -> JsonObject:
+    """Return the pod with those of the changes that concern it."""
+    for change in changes:
+        pod = change.apply_to(pod)
+    return pod
 
-    def __init__(self, cluster: ClusterCopy, state: ClusterState, pod: JsonObject) -> None:
+
+class SuggestionTrials:
+    """Trials of changes to `pod`, which does not run in the copy, or to the rest of the copy."""
+
+    def __init__(self, cluster: ClusterCopy, pod: JsonObject) -> None:
         self._cluster = cluster
         self._pod = pod
-        self._nodes = {get_name(node): node for node in state.nodes}
 
-    async def confirm(self, state: ClusterState, pod: JsonObject) -> bool:
-        """Return whether the changed pod runs in the changed state without leaving another new pod pending."""
+    async def run(self, changes: Sequence[ProposedChange]) -> Placement | None:
+        """Return the pod's placement after the changes, or None if it does not run or another new pod is pending."""
         cluster = self._cluster
         down_nodes = set(cluster.loaded.down_nodes)
-        async with cluster.trial() as experiment:
+        async with cluster.trial():
             with suppress(ApiError):  # The pod stays pending or is gone.
-                await self._make_changes(state, pod)
+                await self._make_changes(changes)
             await cluster.settle()
-            stored = cluster.store.get(PODS, get_pod_key(pod))
-            result = {} if stored is None else stored.get_object()
-            runs = bool(result and result["spec"].get("nodeName")) and not describe_startup_problem(result)
-            log = experiment.log
-            # The workload may go on to create more pods like this one, and victims are reported with the suggestion.
-            own = find_workload(cluster.store, pod)
-            has_side_effects = any(
-                record.latest.key in cluster.scheduler.cache.waiting
-                for uid, record in log.created.items()
-                if record.workload != own and (uid not in log.replacements.values() or is_tied_to_node(record.admitted))
-            )
-            # A StatefulSet scales down by its last pod, and brings back any other.
-            has_side_effects |= any(cluster.store.get(PODS, get_pod_key(victim)) for victim in state.replaced)
+            stored = cluster.store.get(PODS, get_pod_key(self._pod))
+            placement = stored and PlacementReporter(cluster, {}).describe_existing(stored)
+            has_side_effects = self._has_side_effects(changes)
         cluster.loaded.down_nodes |= down_nodes
-        return runs and not has_side_effects
+        return placement if placement and placement.would_run and not has_side_effects else None
 
-    async def _make_changes(self, state: ClusterState, pod: JsonObject) -> None:
+    def _has_side_effects(self, changes: Sequence[ProposedChange]) -> bool:
         cluster = self._cluster
-        if pod is not self._pod:
-            await self._replace_pod(pod)
-        for victim in state.replaced:
-            await self._delete_for_good(victim)
-        added = []
-        for node in state.nodes:
-            if get_name(node) not in self._nodes:
-                added.append({"spec": {}, **node})
-            elif node is not self._nodes[get_name(node)]:
+        log = cluster.experiment.log
+        # A StatefulSet scales down by its last pod, and brings back any other.
+        if any(change.deleted_pod and cluster.store.get(PODS, get_pod_key(change.deleted_pod)) for change in changes):
+            return True
+        # The workload may go on to create more pods like this one, and victims are reported with the suggestion.
+        own = find_workload(cluster.store, self._pod)
+        return any(
+            record.latest.key in cluster.scheduler.cache.waiting
+            for uid, record in log.created.items()
+            if record.workload != own and (uid not in log.replacements.values() or is_tied_to_node(record.admitted))
+        )
+
+    async def _make_changes(self, changes: Sequence[ProposedChange]) -> None:
+        cluster = self._cluster
+        if any(change.edit for change in changes):
+            await self._replace_pod(apply_changes(changes, self._pod))
+        for change in changes:
+            if change.deleted_pod:
+                await self._delete_for_good(change.deleted_pod)
+            if node := change.fixed_node:
                 cluster.loaded.down_nodes.discard(get_name(node))
                 await cluster.put(NODES, get_name(node), {**node, "metadata": dict(node["metadata"])})
-        if added:
-            await cluster.add_nodes(added)
+            if change.new_node:
+                await add_nodes(cluster, {change.target.removeprefix("node/"): change.new_node})
 
     async def _replace_pod(self, pod: JsonObject) -> None:
         """Pass the changed pod through admission. Its controller does not run in between, and so does not notice."""

@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.quantity import QuantityError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names
-from kube32_sim.features.preview.questions.apply.board_warnings import collect_overhead_warnings
+from kube32_sim.features.preview.questions.board_overhead import collect_overhead_warnings
 from kube32_sim.features.preview.results import CandidatePod
 from kube32_sim.features.preview.scheduling.dry_run import (
     BoundPod,

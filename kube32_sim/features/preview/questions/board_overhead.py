@@ -1,4 +1,4 @@
-"""Warn about previewed pods that are too large for any board, or that fit only without the runtime's overhead."""
+"""Warn about previewed pods that fit on a board only without the runtime's overhead."""
 
 from __future__ import annotations
 
@@ -7,25 +7,10 @@ from collections.abc import Callable, Iterable, Sequence
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod.state import is_active, is_pending_or_waiting
-from kube32_sim.features.boards.hints import collect_hints
-from kube32_sim.features.preview.results import Placement
 from kube32_sim.features.preview.scheduling.boards import find_node_type
-from kube32_sim.features.preview.source.state import ClusterState, get_object_key
+from kube32_sim.features.preview.source.state import get_object_key
 from kube32_sim.kubelet.admission import RUNTIME_OVERHEAD, BoardLedger
 from kube32_sim.kubelet.node_types import KIB
-
-
-def collect_board_warnings(
-    state: ClusterState,
-    placements: Sequence[Placement],
-    get_node: Callable[[str], JsonObject | None],
-    pods_on: Callable[[str], Iterable[JsonObject]],
-) -> list[str]:
-    """Return the warnings for placements. `pods_on` lists a node's pods, with or without the placed ones."""
-    stuck = [placement.pod.obj for placement in placements if not placement.node or placement.note]
-    started = [(placement.node, placement.pod.obj) for placement in placements if placement.node and not placement.note]
-    hints = collect_hints(state.nodes, stuck, state.server_profile)
-    return [*hints, *collect_overhead_warnings(started, get_node, pods_on)]
 
 
 def collect_overhead_warnings(

@@ -1,0 +1,155 @@
+"""Find what the real cluster has and its copy lacks, so that the copy can stand in for it or warn about it."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+
+from kube32_controllers.common.job.pods import TRACKING_FINALIZER
+from kube32_controllers.common.util.pod_control import get_controller_ref, resolve_int_or_percent
+
+from kube32_sim.apimachinery.meta import get_conditions, get_labels, get_nested
+from kube32_sim.apimachinery.selectors import compile_label_selector
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apimachinery.util.clock import format_rfc3339
+from kube32_sim.apimachinery.util.terminal import format_names
+from kube32_sim.apis.core.pod.state import is_active, is_finished
+from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.preview.cluster_copy.injection import Sample
+from kube32_sim.features.preview.cluster_copy.owners import Objects
+from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
+from kube32_sim.features.preview.source.kinds import WORKLOAD_KINDS, is_custom_group
+from kube32_sim.features.preview.source.state import get_object_key
+from kube32_sim.scheduler.cache import get_pod_key
+
+STUCK_AFTER = 300.0  # seconds past its grace period, after which a pod is no longer expected to stop
+
+
+@dataclass(slots=True)
+class LoadedState:
+    """What the running copy must know about the loaded objects.
+
+    Attributes:
+        active: The keys of the objects that controllers still have to act on, by resource.
+        indexed_pods: The keys of the pods for which `is_indexed_pod` is true.
+        frozen_pods: The node of each pod, by UID, that keeps its status until it is deleted or leaves that node.
+        down_nodes: Names of the nodes that are not Ready, and therefore get no kubelet.
+        unhealthy_nodes: These nodes and those under pressure. Their taints must stay, whatever a kubelet reports.
+        unknown_owners: UIDs of owners that were not loaded.
+        unmanaged_pods: The keys of the unfinished pods whose controller is a custom resource or was not loaded.
+        paused_workloads: The controller, namespace and name of each workload whose pods would be deleted, because
+            it was not loaded or because a manifest adds a pod to it.
+        stuck_pods: UIDs of the pods that were still terminating long after their grace period.
+        working_gates: The readiness gates that a controller has set on some pod.
+        samples: A running pod of each workload, which shows what webhooks do to its template.
+    """
+
+    active: dict[GroupResource, dict[str, None]] = field(default_factory=lambda: defaultdict(dict))
+    indexed_pods: dict[str, None] = field(default_factory=dict)
+    frozen_pods: dict[str, str] = field(default_factory=dict)
+    down_nodes: set[str] = field(default_factory=set)
+    unhealthy_nodes: set[str] = field(default_factory=set)
+    unknown_owners: set[str] = field(default_factory=set)
+    unmanaged_pods: set[str] = field(default_factory=set)
+    paused_workloads: set[tuple[str, str, str]] = field(default_factory=set)
+    stuck_pods: set[str] = field(default_factory=set)
+    working_gates: set[str] = field(default_factory=set)
+    samples: dict[tuple[str, str], Sample] = field(default_factory=dict)
+    warnings: list[str] = field(default_factory=list)
+
+
+def inspect_owners(objects: Objects, manifests: Sequence[Manifest], result: LoadedState) -> None:
+    """Find the owners that are absent from the copy, and make up for them."""
+    everything = [obj["metadata"] for by_key in objects.values() for obj in by_key.values()]
+    result.unknown_owners = {item["uid"] for metadata in everything for item in metadata.get("ownerReferences") or ()}
+    result.unknown_owners -= {metadata["uid"] for metadata in everything}
+    orphans = []
+    for (namespace, name), pod in objects["Pod"].items():
+        if (owner := get_controller_ref(pod)) is None:
+            continue
+        is_unknown = owner["uid"] in result.unknown_owners
+        if (is_unknown or is_custom_group(owner.get("apiVersion", "").rpartition("/")[0])) and not is_finished(pod):
+            result.unmanaged_pods.add(f"{namespace}/{name}")
+        if is_unknown:
+            result.paused_workloads.add((owner["kind"].lower(), namespace, owner["name"]))
+            # The real Job controller would remove its finalizer when the pod stops.
+            if TRACKING_FINALIZER in (finalizers := pod["metadata"].get("finalizers") or ()):
+                pod["metadata"]["finalizers"] = [item for item in finalizers if item != TRACKING_FINALIZER]
+        replica_set = objects["ReplicaSet"].get((namespace, owner["name"]))
+        parent = replica_set and get_controller_ref(replica_set)
+        if is_unknown or (parent and parent["uid"] in result.unknown_owners):
+            orphans.append(pod)
+    # A manifest would add `maxUnavailable` to a converted budget again, which validation rejects.
+    updated = {(item.namespace, item.name) for item in manifests if item.kind == "PodDisruptionBudget"}
+    for key, budget in objects["PodDisruptionBudget"].items() if orphans else ():
+        if key not in updated and (text := _convert_to_min_available(budget, objects["Pod"].values(), orphans)):
+            result.warnings.append(text)
+
+
+def _convert_to_min_available(budget: JsonObject, pods: Iterable[JsonObject], orphans: Sequence[JsonObject]) -> str:
+    """If a budget needs the owner of one of `orphans`, make it require a fixed number of pods instead, in place.
+
+    `maxUnavailable` and percentages need the owners' replica counts, and would otherwise block every eviction.
+    Return a warning, or "" if the budget's status shows what the real controller computed.
+    """
+    spec = budget.get("spec") or {}
+    status = budget.get("status") or {}
+    namespace, name = get_object_key(budget)
+    selector = compile_label_selector(spec.get("selector"))
+
+    def is_selected(pod: JsonObject) -> bool:
+        return pod["metadata"]["namespace"] == namespace and selector.matches(get_labels(pod))
+
+    needs_owners = "maxUnavailable" in spec or isinstance(spec.get("minAvailable"), str)
+    if not needs_owners or not any(map(is_selected, orphans)):
+        return ""
+    for condition in get_conditions(budget):
+        if condition.get("reason") == "SyncFailed":
+            return f"PodDisruptionBudget {namespace}/{name} allows no eviction: {condition.get('message')}"
+    expected = status.get("expectedPods") or sum(is_selected(pod) and is_active(pod) for pod in pods)
+    if "maxUnavailable" in spec:
+        required = max(0, expected - resolve_int_or_percent(spec["maxUnavailable"], expected, up=True))
+    else:
+        required = resolve_int_or_percent(spec["minAvailable"], expected, up=True)
+    budget["spec"] = {key: value for key, value in spec.items() if key != "maxUnavailable"} | {"minAvailable": required}
+    if status.get("expectedPods"):
+        return ""
+    return f"PodDisruptionBudget {namespace}/{name}: the owner of its pods was not read; assuming {expected} replicas"
+
+
+def inspect_pods(objects: Objects, now: float, result: LoadedState) -> None:
+    """Learn from the pods' status what the kubelets and controllers that are absent from the copy do."""
+    overdue = format_rfc3339(now - STUCK_AFTER)
+    stuck = []
+    on_down_nodes = []
+    for pod in objects["Pod"].values():
+        metadata = pod["metadata"]
+        if gates := {gate.get("conditionType") for gate in pod["spec"].get("readinessGates") or ()}:
+            result.working_gates |= gates & {item["type"] for item in get_conditions(pod) if item["status"] == "True"}
+        if pod["spec"].get("nodeName") in result.down_nodes:
+            if is_active(pod) and not is_tied_to_node(pod):
+                on_down_nodes.append(get_pod_key(pod))
+        # A grace period of 0 means that the kubelet is done, and that only finalizers remain.
+        elif metadata.get("deletionGracePeriodSeconds") and metadata.get("deletionTimestamp", overdue) < overdue:
+            result.stuck_pods.add(metadata["uid"])
+            stuck.append(get_pod_key(pod))
+    if stuck:
+        result.warnings.append(f"assuming that pods that are long overdue stay Terminating: {format_names(stuck)}")
+    if on_down_nodes:
+        names = format_names(on_down_nodes)
+        result.warnings.append(f"pods on nodes that are not Ready may soon need room on the others: {names}")
+
+
+def pause_named_controllers(objects: Objects, manifests: Sequence[Manifest], result: LoadedState) -> None:
+    """Let a new pod that names a controller count as one more replica, which that controller would delete."""
+    for manifest in manifests:
+        references = manifest.obj["metadata"].get("ownerReferences")
+        is_new_pod = manifest.kind == "Pod" and (manifest.namespace, manifest.name) not in objects["Pod"]
+        for owner in references if is_new_pod and isinstance(references, list) else ():
+            if get_nested(owner, "controller") and get_nested(owner, "kind") in WORKLOAD_KINDS:
+                result.unknown_owners.add(str(owner.get("uid")))
+                result.paused_workloads.add((owner["kind"].lower(), manifest.namespace, str(owner.get("name"))))
+                result.warnings.append(
+                    f"{manifest.display_name}: the reactions of its controller {owner.get('name')} are not simulated"
+                )

@@ -1,0 +1,168 @@
+"""Add nodes to the copy that are like existing ones, with everything that such a node brings along."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+import orjson
+
+from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.group_resources import (
+    CSI_NODES,
+    DAEMONSETS,
+    NODES,
+    PODS,
+    RESOURCE_SLICES,
+    STORAGE_CLASSES,
+    VOLUMES,
+)
+from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name, get_nested
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_active
+from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
+from kube32_sim.features.preview.cluster_copy.pod_roles import is_mirror_pod, is_tied_to_node
+from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.scheduling.boards import copy_nodes_without_pods
+from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
+from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
+
+_STORAGE_CAPACITIES = SCHEDULING_KINDS["CSIStorageCapacity"]
+_CONTROL_PLANE_LABEL = "node-role.kubernetes.io/control-plane"
+# These taints describe the health or the life cycle of one machine, not the kind of node.
+_TRANSIENT_TAINTS = (
+    "node.kubernetes.io/",
+    "node.cloudprovider.kubernetes.io/",
+    "ToBeDeletedByClusterAutoscaler",
+    "DeletionCandidateOfClusterAutoscaler",
+    "karpenter.sh/disrupt",
+)
+
+
+@dataclass(frozen=True, slots=True)
+class NodeTemplate:
+    """An empty, healthy node.
+
+    Attributes:
+        pods: The pods that every such node runs, but that no simulated controller creates, such as static pods.
+        slices: The node's ResourceSlices.
+    """
+
+    node: JsonObject
+    pods: Sequence[JsonObject] = ()
+    slices: Sequence[JsonObject] = ()
+
+    @property
+    def name(self) -> str:
+        return get_name(self.node)
+
+    @property
+    def size(self) -> tuple[int, ...]:
+        """A key that sorts small nodes first, and control planes, which are rarely what a user adds, last."""
+        allocatable = self.node["status"].get("allocatable") or {}
+        amounts = (quantity.parse(allocatable.get(name, "0")).nanos for name in ("memory", "esp32.io/psram", "cpu"))
+        return _CONTROL_PLANE_LABEL in get_labels(self.node), *amounts, len(allocatable), len(self.slices)
+
+
+def list_node_templates(cluster: ClusterCopy) -> list[NodeTemplate]:
+    """Return one template for each kind of node that the pending pods could tell apart, smallest first."""
+    store = cluster.store
+    pending = (store.get(PODS, key) for key in cluster.scheduler.cache.waiting)
+    selecting = (*pending, *store.list(DAEMONSETS), *store.list(VOLUMES), *store.list(STORAGE_CLASSES))
+    affinities = [pod["spec"]["affinity"] for pod in cluster.state.pods if "affinity" in pod["spec"]]
+    config = cluster.state.scheduler_config
+    # A label matters only if its key occurs in something that selects nodes.
+    selectors = b"".join(stored.raw for stored in selecting if stored) + orjson.dumps(affinities)
+    selectors += f"{ZONE_LABEL} {config.json if config else ''}".encode()
+    templates: dict[bytes, NodeTemplate] = {}
+    for template in _iter_templates(cluster):
+        node = template.node
+        labels = {key: value for key, value in get_labels(node).items() if key.encode() in selectors}
+        identity = [
+            _rename_labels(labels, template.name, ""),
+            node["spec"]["taints"],
+            node["status"].get("allocatable"),
+            [(item["spec"]["driver"], len(item["spec"].get("devices") or ())) for item in template.slices],
+            [container.get("resources") for pod in template.pods for container in pod["spec"]["containers"]],
+            template.size[0],
+        ]
+        templates.setdefault(orjson.dumps(identity, option=orjson.OPT_SORT_KEYS), template)
+    return sorted(templates.values(), key=lambda template: template.size)
+
+
+def _iter_templates(cluster: ClusterCopy) -> Iterator[NodeTemplate]:
+    store = cluster.store
+    slices: dict[str, list[JsonObject]] = {}
+    for stored in store.list(RESOURCE_SLICES):
+        slices.setdefault(stored.get_object()["spec"].get("nodeName", ""), []).append(stored.get_object())
+    for stored in store.list(NODES):
+        pods = [pod.get_object() for pod in store.list_by_field(PODS, "spec.nodeName", stored.name)]
+        unmanaged = [pod for pod in pods if is_mirror_pod(pod) or cluster.has_absent_controller(pod)]
+        yield NodeTemplate(
+            _reset_node(copy_nodes_without_pods([stored.get_object()], pods)[0]),
+            [pod for pod in unmanaged if is_tied_to_node(pod) and is_active(pod)],
+            slices.get(stored.name, ()),
+        )
+
+
+def _reset_node(node: JsonObject) -> JsonObject:
+    """Return a node without its identity, its health problems and its cordon."""
+    spec = node.get("spec") or {}
+    status = node.get("status") or {}
+    annotations = {key: value for key, value in get_annotations(node).items() if key == BOARD_DEFINITION}
+    taints = [taint for taint in spec.get("taints") or () if not taint["key"].startswith(_TRANSIENT_TAINTS)]
+    return {
+        "metadata": {"name": get_name(node), "labels": get_labels(node), "annotations": annotations},
+        "spec": {"taints": taints, "providerID": spec.get("providerID", "")},
+        "status": {
+            **{field: status[field] for field in ("capacity", "allocatable", "nodeInfo") if field in status},
+            "conditions": [{"type": "Ready", "status": "True"}],
+        },
+    }
+
+
+def _rename_labels(labels: Mapping[str, str], old: str, new: str) -> dict[str, str]:
+    """Return labels for the node `new`. Some CSI drivers have their own label for the name of a node."""
+    named = [
+        key for key, value in labels.items() if value == old and key.lower().endswith(("hostname", "node", "nodename"))
+    ]
+    return {**labels, **dict.fromkeys((*named, HOSTNAME_LABEL), new)}
+
+
+async def add_nodes(cluster: ClusterCopy, templates: Mapping[str, NodeTemplate]) -> None:
+    """Add a node for each name, and settle. Their DaemonSet pods are scheduled before other pending pods."""
+    cluster.scheduler.only_daemon_pods = True
+    for name, template in templates.items():
+        await _add_drivers(cluster, template, name)
+        node = template.node
+        labels = _rename_labels(get_labels(node), template.name, name)
+        await cluster.create_unchecked(
+            NODES, {**node, "metadata": {**node["metadata"], "name": name, "labels": labels}}
+        )
+        for pod in template.pods:
+            await cluster.add_running_pod(pod, f"{get_name(pod).removesuffix(f'-{template.name}')}-{name}", name)
+            cluster.experiment.note("assuming that each new node runs a pod like", get_name(pod))
+    await cluster.settle()
+    cluster.scheduler.only_daemon_pods = False
+    await cluster.settle()
+
+
+async def _add_drivers(cluster: ClusterCopy, template: NodeTemplate, node: str) -> None:
+    """Create the objects that the template's storage and device drivers would publish for a new node."""
+    if csi_node := cluster.store.get(CSI_NODES, template.name):
+        await cluster.create_unchecked(CSI_NODES, {**csi_node.copy(), "metadata": {"name": node}})
+    for stored in cluster.store.list(_STORAGE_CAPACITIES):
+        capacity = stored.get_object()
+        topology = get_nested(capacity, "nodeTopology.matchLabels") or {}
+        if template.name in topology.values():
+            metadata = {"name": f"{node}-{stored.name}", "namespace": stored.namespace}
+            selector = {"matchLabels": _rename_labels(topology, template.name, node)}
+            await cluster.create_unchecked(
+                _STORAGE_CAPACITIES, {**capacity, "metadata": metadata, "nodeTopology": selector}
+            )
+    for item in template.slices:
+        pool = {**item["spec"]["pool"], "name": f"{node}-{item['spec']['pool']['name']}"}
+        spec = {**item["spec"], "nodeName": node, "pool": pool}
+        await cluster.create_unchecked(
+            RESOURCE_SLICES, {"metadata": {"name": f"{node}-{get_name(item)}"}, "spec": spec}
+        )

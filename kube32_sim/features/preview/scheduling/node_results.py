@@ -1,0 +1,142 @@
+"""Describe the filter result and score of each node for a pod."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from functools import lru_cache
+
+from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.features.preview.results import NodeResult
+from kube32_sim.kestrel.filters import (
+    REASON_NODE_SELECTOR,
+    REASON_TAINT,
+    compute_free_percentages,
+    find_untolerated_taint,
+)
+from kube32_sim.kestrel.models import Node, PodSpec, Request
+from kube32_sim.scheduler.cache import ResourceModel, needs_scheduling
+from kube32_sim.scheduler.interface import SchedulingAlgorithm
+from kube32_sim.scheduler.kestrel.translation.resources import NANOS_PER_UNIT
+from kube32_sim.scheduler.kube32.model import PSRAM
+from kube32_sim.scheduler.policy_algorithm import PolicyAlgorithm
+
+
+class NodeEvaluator:
+    """Evaluator that computes each node's filter result and score for a pod.
+
+    Results are reused for identical nodes and for consecutive pods with identical requests.
+    """
+
+    def __init__(self, algorithm: SchedulingAlgorithm) -> None:
+        self._algorithm = algorithm
+        self._model = algorithm.model
+        self._scored = [self._model.resources[index] for index in self._model.policy.scored_indexes]
+        self._request: Request | None = None
+        self._position = 0
+        self._results: dict[str, NodeResult] = {}
+
+    def evaluate(self, spec: PodSpec) -> tuple[NodeResult, ...]:
+        """Return the results of all nodes, sorted by name."""
+        algorithm = self._algorithm
+        table = self._algorithm.cache.table
+        request = spec.request
+        # Reuse requires that a node's result depends on no other node.
+        reusable = (
+            isinstance(algorithm, PolicyAlgorithm)
+            and algorithm.build_affinity_filter(spec) is None
+            and not request.node_name
+        )
+        changed = table.list_changed_since(self._position) if reusable and request == self._request else None
+        if changed is None:
+            changed = sorted(table.nodes)
+            self._results = dict.fromkeys(changed, NodeResult(""))
+        groups: dict[Hashable, list[Node]] = {}
+        for name in changed:
+            node = table.nodes[name]
+            labels = tuple(node.labels.get(key) for key, _ in request.selector) if request.selector else ()
+            key = (
+                (node.unschedulable_reason, node.capacity, node.allocatable, node.free, node.taints, labels)
+                if reusable
+                else name
+            )
+            groups.setdefault(key, []).append(node)
+        scores, rejected = algorithm.evaluate(spec, [group[0] for group in groups.values()])
+        for group in groups.values():
+            node = group[0]
+            reason = rejected.get(node.name, "")
+            score = scores.get(node.name)
+            detail = self._describe_rejection(reason, request, node) if reason else ""
+            free = () if reason else self._compute_percentages(request, node)
+            for node in group:
+                self._results[node.name] = NodeResult(node.name, reason, score, free, detail)
+        self._request = request if reusable else None
+        self._position = table.position
+        return tuple(self._results.values())
+
+    def _compute_percentages(self, request: Request, node: Node) -> tuple[tuple[str, int], ...]:
+        first, second = compute_free_percentages(self._model.policy, request, node)
+        return (self._scored[0], first), (self._scored[1], second)
+
+    def _describe_rejection(self, reason: str, request: Request, node: Node) -> str:
+        """Name the taint, the labels or all insufficient resources behind a rejection."""
+        if reason == REASON_TAINT:
+            taint = find_untolerated_taint(node.taints, request.tolerations)
+            return f"{taint.key}={taint.value}:{taint.effect}" if taint is not None else ""
+        if reason == REASON_NODE_SELECTOR:
+            return ", ".join(f"{key}={value}" for key, value in request.selector if node.labels.get(key) != value)
+        shortages = []
+        for index, required, message in request.checks:
+            if required > node.free[index]:
+                amounts = (required, node.free[index], node.capacity[index])
+                requested, free, capacity = (_format_amount(self._model.resources[index], value) for value in amounts)
+                text = f"{requested} requested, {free} free of {capacity}"
+                shortages.append(text if message == reason else f"{message}: {text}")
+        return "; ".join(shortages)
+
+
+class PluginEvaluator(NodeEvaluator):
+    """A `NodeEvaluator` for the kubernetes profile that also reports each scheduler plugin's score."""
+
+    def evaluate(self, spec: PodSpec) -> tuple[NodeResult, ...]:
+        nodes = self._algorithm.cache.table.nodes
+        rejected = self._algorithm.run_filters(spec, nodes.values())
+        scores = self._algorithm.compute_plugin_scores(spec)
+        results = []
+        for name, node in sorted(nodes.items()):
+            if reason := rejected.get(name):
+                results.append(NodeResult(name, reason, detail=self._describe_rejection(reason, spec.request, node)))
+                continue
+            plugins = {plugin: by_node[name] for plugin, by_node in scores.items()}
+            free = self._compute_percentages(spec.request, node)
+            results.append(NodeResult(name, "", sum(plugins.values()), free, plugins=tuple(plugins.items())))
+        return tuple(results)
+
+    def _describe_rejection(self, reason: str, request: Request, node: Node) -> str:
+        if "taint" in reason or "selector" in reason:
+            return super()._describe_rejection(
+                REASON_TAINT if "taint" in reason else REASON_NODE_SELECTOR, request, node
+            )
+        return "; ".join(
+            "{} {} requested, {} free of {}".format(resource, *(_format_amount(resource, value) for value in amounts))
+            for resource, *amounts in zip(self._model.resources, request.amounts, node.free, node.capacity, strict=True)
+            if f"Insufficient {resource}" in reason
+        )
+
+
+@lru_cache(maxsize=4096)
+def _format_amount(resource: str, amount: int) -> str:
+    suffixes = quantity.BINARY_SI if resource in ("memory", PSRAM) else quantity.DECIMAL_SI
+    return quantity.from_nanos(amount * NANOS_PER_UNIT.get(resource, quantity.NANO), suffixes).text
+
+
+def get_skip_reason(pod: JsonObject, model: ResourceModel) -> str:
+    """Return the reason why the scheduler would skip a pod, or "" if it would schedule the pod."""
+    if needs_scheduling(pod, model.schedules_all_pods, model.scheduler_names):
+        return ""
+    spec = pod["spec"]
+    if spec.get("nodeName"):
+        return "spec.nodeName is set: the pod bypasses the scheduler"
+    if spec.get("schedulingGates"):
+        return "Scheduling is blocked due to non-empty scheduling gates"
+    return f"the pod uses scheduler {spec.get('schedulerName', '')!r} (spec.schedulerName)"

@@ -1,0 +1,168 @@
+"""Test how the copy of a cluster makes up for what only the real cluster has."""
+
+import json
+
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.cli import main
+from tests.integration.features.preview.helpers import budget, machine, named_pod, nodes_of, requesting, web
+from tests.support import objects
+
+MACHINES = [machine("a"), machine("b")]
+READY = {"type": "Ready", "status": "True"}
+NOW = "2026-03-01T12:00:00Z"
+INJECTOR = {
+    "apiVersion": "admissionregistration.k8s.io/v1",
+    "kind": "MutatingWebhookConfiguration",
+    "metadata": {"name": "mesh"},
+    "webhooks": [
+        {
+            "name": "inject.example.com",
+            "admissionReviewVersions": ["v1"],
+            "sideEffects": "None",
+            "clientConfig": {"url": "https://injector.example.com"},
+            "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}],
+        }
+    ],
+}
+SWITCHED_OFF = {
+    **INJECTOR,
+    "webhooks": [{**INJECTOR["webhooks"][0], "objectSelector": {"matchLabels": {"mesh": "on"}}}],
+}
+
+
+def owned_pod(name, node, kind="Broker", api_version="example.com/v1", conditions=(READY,), **spec):
+    pod = named_pod(name, nodeName=node, **spec)
+    owner = {"apiVersion": api_version, "kind": kind, "name": "web", "uid": "owner", "controller": True}
+    pod["metadata"] |= {"labels": {"app": "web"}, "ownerReferences": [owner], "creationTimestamp": NOW}
+    return {**pod, "status": {"phase": "Running", "conditions": list(conditions)}}
+
+
+def replicas(template, *nodes, **fields):
+    """Build a ReplicaSet with this pod spec, and a running pod on each node that has `fields` in addition."""
+    replica_set = {**web(len(nodes), **template), "kind": "ReplicaSet"}
+    pods = [owned_pod(f"old-{n}", node, "ReplicaSet", "apps/v1", **(template | fields)) for n, node in enumerate(nodes)]
+    return [replica_set, *pods]
+
+
+def drain(preview_files, *existing):
+    code, status, err = preview_files([*MACHINES, *existing], [], "--drain", "a")
+    return code, status["drain"], err
+
+
+@pytest.mark.parametrize(
+    ("status", "code", "warning"),
+    [
+        ({}, 0, "assuming 2 replicas"),
+        ({"expectedPods": 2}, 0, "replaced by Broker/web"),
+        ({"expectedPods": 3}, 1, ""),
+        ({"conditions": [{**READY, "reason": "SyncFailed", "message": "no scale"}]}, 1, "allows no eviction: no scale"),
+    ],
+)
+def test_budget_works_without_the_owner_of_its_pods(preview_files, status, code, warning):
+    pods = [owned_pod("mq-0", "a"), owned_pod("mq-1", "b")]
+    actual, _, err = drain(preview_files, *pods, {**budget(maxUnavailable=1), "status": status})
+    assert (actual, warning in err) == (code, True)
+
+
+def test_replacement_of_a_custom_owner_has_what_the_running_pod_needs(preview_files):
+    volumes = [{"name": "config", "configMap": {"name": "not-exported"}}]
+    mounting = [objects.container(volumeMounts=[{"name": "config", "mountPath": "/config"}])]
+    assert drain(preview_files, owned_pod("mq-0", "a", volumes=volumes, containers=mounting))[0] == 0
+
+
+@pytest.mark.parametrize(("deadline", "code"), [("2026-03-01T12:00:20Z", 0), ("2026-02-20T00:00:00Z", 1)])
+def test_pod_that_is_long_overdue_stays_terminating(preview_files, deadline, code):
+    pod = owned_pod("mq-0", "a")
+    pod["metadata"] |= {"deletionTimestamp": deadline, "deletionGracePeriodSeconds": 30}
+    actual, result, _ = drain(preview_files, pod)
+    assert (actual, len(result["blocked"])) == (code, code)
+
+
+@pytest.mark.parametrize(
+    ("phase", "finalizer", "code"),
+    [
+        ("Running", "batch.kubernetes.io/job-tracking", 0),
+        ("Succeeded", "example.com/logs", 1),
+        ("Succeeded", "", 0),
+    ],
+)
+def test_drain_waits_for_finalizers_that_no_controller_removes(preview_files, phase, finalizer, code):
+    pod = owned_pod("task", "a", "Job", "batch/v1", restartPolicy="Never")
+    pod["metadata"]["finalizers"] = [finalizer] if finalizer else []
+    pod["status"]["phase"] = phase
+    actual, result, _ = drain(preview_files, pod)
+    assert (actual, result["evicted"]) == (code, [] if code else ["default/task"])
+
+
+@pytest.mark.parametrize(("webhooks", "code"), [([INJECTOR], 1), ([], 1), ([SWITCHED_OFF], 0)])
+@pytest.mark.parametrize(
+    "injected",
+    [
+        {"initContainers": requesting("2", name="proxy", restartPolicy="Always")},
+        {"containers": requesting("3")},
+        {"nodeSelector": {"kubernetes.io/hostname": "a"}},
+    ],
+    ids=["sidecar", "requests", "selector"],
+)
+def test_replacement_gets_what_a_matching_or_unknown_webhook_added(preview_files, injected, webhooks, code):
+    resident = named_pod("resident", nodeName="b", containers=requesting("2"))
+    existing = replicas({"containers": requesting("1")}, "a", **injected)
+    assert drain(preview_files, *existing, resident, *webhooks)[0] == code
+
+
+def test_new_template_gets_the_sidecar_but_keeps_its_own_requests(preview_files):
+    sidecar = requesting("1", name="proxy", restartPolicy="Always")
+    existing = replicas({"containers": requesting("500m")}, "a", initContainers=sidecar, containers=requesting("100m"))
+    larger = {**web(3, containers=requesting("2")), "kind": "ReplicaSet"}
+    assert nodes_of(preview_files([*MACHINES, INJECTOR, *existing], [larger])[1]) == ["b", None]
+
+
+@pytest.mark.parametrize(("value", "code"), [("True", 0), ("False", 1)])
+def test_readiness_gate_is_set_if_it_is_on_a_running_pod(preview_files, value, code):
+    gated = {"readinessGates": [{"conditionType": "example.com/registered"}]}
+    conditions = (READY, {"type": "example.com/registered", "status": value})
+    actual, _, err = drain(preview_files, *replicas(gated, "a", "a", conditions=conditions), budget(minAvailable=1))
+    assert (actual, "readiness gate" in err) == (code, True)
+
+
+@pytest.mark.parametrize(
+    ("template", "running", "warning"),
+    [
+        ({"schedulerName": "volcano"}, {}, "the scheduler volcano is not simulated"),
+        ({"schedulingGates": [{"name": "queue"}]}, {"schedulingGates": []}, "removes the scheduling gates queue"),
+        ({}, {"conditions": [{**READY, "status": "False"}]}, "becomes ready, unlike default/old-0"),
+        ({"nodeName": "a"}, {}, "would return to the same nodes"),
+    ],
+)
+def test_doubt_about_a_replacement_is_named(preview_files, template, running, warning):
+    replica_set = {**web(1, **template), "kind": "ReplicaSet"}
+    spec = {name: value for name, value in (template | running).items() if name != "nodeName"}
+    assert warning in drain(preview_files, replica_set, owned_pod("old-0", "a", "ReplicaSet", "apps/v1", **spec))[2]
+
+
+def test_pods_on_a_node_that_is_not_ready_are_named(preview_files):
+    down = machine("c")
+    down["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
+    err = preview_files([*MACHINES, down, owned_pod("mq-0", "c")], [named_pod("p")])[2]
+    assert "may soon need room on the others: default/mq-0" in err
+
+
+def test_new_node_runs_the_pod_of_a_daemon_set_that_was_not_exported(preview_files):
+    retiring = machine("a", taints=[{"key": "ToBeDeletedByClusterAutoscaler", "effect": "NoSchedule"}])
+    agent = owned_pod("agent", "a", "DaemonSet", "apps/v1", containers=requesting("1"))
+    app = web(2, containers=requesting("2"))
+    needed = preview_files([retiring, agent], [app], "--nodes-needed")[1]["nodesNeeded"]
+    assert needed["nodes"] == [{"like": "a", "count": 2, "daemonSetPods": 2}]
+
+
+def test_replacement_does_not_start_without_a_secret_that_was_deleted(capsys):
+    with Cluster(profile="kubernetes", clock="virtual") as cluster:
+        cluster.apply(objects.manifest("Secret", "password"))
+        cluster.apply(web(2, containers=[objects.container(envFrom=[{"secretRef": {"name": "password"}}])]))
+        cluster.advance(5)
+        cluster.delete("secret/password")
+        code = main.run(["preview", "--server", cluster.url, "--drain", "linux-0", "-o", "json"])
+    out, err = capsys.readouterr()
+    assert (code, len(json.loads(out)["status"]["drain"]["stranded"]), '"password" not found' in err) == (1, 1, True)

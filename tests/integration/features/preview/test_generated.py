@@ -1,0 +1,271 @@
+"""Compare previews of generated clusters with what the simulator then really does.
+
+An answer may be too optimistic only if a warning names the assumption, and too pessimistic in under 2% of the cases.
+"""
+
+import asyncio
+import json
+import random
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, asynccontextmanager
+
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.apis.core.pod.state import is_active, is_ready
+from kube32_sim.apis.sim.annotations import RUNS_AS
+from kube32_sim.cli import main
+from kube32_sim.client import PODS, Resource
+from tests.integration.features.preview.helpers import HOSTNAME, budget, machine, named_pod, requesting, web
+from tests.support import objects
+from tests.support.kubectl import Kubectl
+from tests.support.seeds import choose_size, seeds
+
+ZONE = "topology.kubernetes.io/zone"
+BATCH_SIZE = 10  # drains that run at once, because kubectl spends its time waiting
+SETTLE_SECONDS = 120
+
+
+def build_workload(rng, name, replicas):
+    labels = {"app": name}
+    selector = {"matchLabels": labels}
+    spec = {"containers": requesting(rng.choice(("200m", "500m", "1", "1500m")))}
+    constraint = rng.choice(("", "", "", "apart", "spread", "zone"))
+    if constraint == "apart":
+        terms = [{"topologyKey": HOSTNAME, "labelSelector": selector}]
+        spec["affinity"] = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}
+    elif constraint == "spread":
+        spread = {"maxSkew": 1, "topologyKey": ZONE, "whenUnsatisfiable": "DoNotSchedule", "labelSelector": selector}
+        spec["topologySpreadConstraints"] = [spread]
+    elif constraint == "zone":
+        spec["nodeSelector"] = {ZONE: "z0"}
+    template = {"metadata": {"labels": labels}, "spec": spec}
+    return {
+        "apiVersion": "apps/v1",
+        "kind": rng.choice(("Deployment", "Deployment", "StatefulSet")),
+        "metadata": {"name": name},
+        "spec": {"replicas": replicas, "selector": selector, "template": template},
+    }
+
+
+def build_agent():
+    agent = {**web(1, containers=requesting("600m")), "kind": "DaemonSet", "metadata": {"name": "agent"}}
+    del agent["spec"]["replicas"]
+    return agent
+
+
+def run_preview(capsys, cluster, *options):
+    code = main.run(["preview", "--server", cluster.url, "-o", "json", *options])
+    out, err = capsys.readouterr()
+    return code, json.loads(out)["status"], err
+
+
+def check_tally(outcomes, wrong):
+    print(dict(outcomes))
+    assert not outcomes["optimistic"], wrong
+    assert outcomes["pessimistic"] < 0.02 * outcomes.total(), wrong
+    assert outcomes["yes"]
+
+
+def populate_for_drain(cluster, rng):
+    for number, node in enumerate(cluster.list("nodes")):
+        cluster.patch(f"node/{node['metadata']['name']}", {"metadata": {"labels": {ZONE: f"z{number % 2}"}}})
+    if rng.random() < 0.5:
+        cluster.apply(build_agent())
+    for name in ("one", "two")[: rng.randint(1, 2)]:
+        workload = build_workload(rng, name, rng.randint(2, 4))
+        template = workload["spec"]["template"]
+        if rng.random() < 0.08:
+            template["metadata"]["finalizers"] = ["example.com/cleanup"]
+        if rng.random() < 0.1:
+            template["spec"]["readinessGates"] = [{"conditionType": "example.com/never"}]
+        if workload["kind"] == "StatefulSet" and rng.random() < 0.3:
+            workload["spec"]["volumeClaimTemplates"] = [objects.claim_manifest("data")]
+        cluster.apply(workload)
+        for number in range(rng.choices((0, 1, 2), (8, 11, 1))[0]):
+            limit = rng.choice(
+                ({"maxUnavailable": 1}, {"maxUnavailable": 1}, {"minAvailable": "50%"}, {"minAvailable": 2})
+            )
+            limit["unhealthyPodEvictionPolicy"] = rng.choice(("IfHealthyBudget", "AlwaysAllow"))
+            cluster.apply(
+                {**budget(selector={"matchLabels": {"app": name}}, **limit), "metadata": {"name": f"{name}-{number}"}}
+            )
+    extra = rng.choice(("", "", "", "", "bare", "finished", "finished", "terminating", "quota"))
+    if extra == "bare":
+        cluster.apply(named_pod("bare", nodeName="linux-0"))
+    elif extra == "finished":
+        done = [objects.container(command=["true"])]
+        cluster.apply(named_pod("done", nodeName="linux-0", restartPolicy="Never", containers=done))
+    cluster.advance(SETTLE_SECONDS)
+    pods = cluster.list("pods", fields="spec.nodeName=linux-0")
+    if extra == "terminating" and pods:
+        reference = f"pod/{rng.choice(pods)['metadata']['name']}"
+        cluster.patch(reference, {"metadata": {"finalizers": ["example.com/cleanup"]}})
+        cluster.delete(reference)
+    elif extra == "quota":
+        cluster.apply(objects.manifest("ResourceQuota", "q", spec={"hard": {"pods": str(rng.randint(2, 8))}}))
+    cluster.advance(SETTLE_SECONDS)
+
+
+def count_ready_pods(cluster):
+    pods = (pod for pod in cluster.list("pods") if is_active(pod) and is_ready(pod))
+    return Counter(pod["metadata"].get("labels", {}).get("app") for pod in pods)
+
+
+def drain_with_kubectl(cluster, home):
+    """Return whether the drain finishes, and whether all workloads then have as many ready pods as before."""
+    before = count_ready_pods(cluster)
+    timeout = 15 + 5 * len(cluster.list("pods", fields="spec.nodeName=linux-0"))  # kubectl retries every 5 seconds.
+    options = ("--ignore-daemonsets", "--delete-emptydir-data", f"--timeout={timeout}s")
+    finishes = Kubectl(cluster.kubeconfig, home).run("drain", "linux-0", *options).returncode == 0
+    cluster.advance(SETTLE_SECONDS)
+    return finishes, count_ready_pods(cluster) >= before
+
+
+@pytest.mark.slow
+def test_drain_agrees_with_kubectl(tmp_path, capsys):
+    outcomes = Counter()
+    wrong = []
+    for first in range(0, choose_size(BATCH_SIZE, long=100), BATCH_SIZE):
+        with ExitStack() as stack:
+            clusters = []
+            previews = []
+            for seed in range(first, first + BATCH_SIZE):
+                rng = random.Random(seed)
+                cluster = Cluster(profile="kubernetes", nodes=rng.randint(2, 4), clock="ticking", clock_speed=10)
+                clusters.append(stack.enter_context(cluster))
+                populate_for_drain(clusters[-1], rng)
+                previews.append(run_preview(capsys, clusters[-1], "--drain", "linux-0"))
+            with ThreadPoolExecutor(BATCH_SIZE) as pool:
+                results = list(pool.map(drain_with_kubectl, clusters, [tmp_path] * BATCH_SIZE))
+        for seed, ((code, status, err), (finishes, recovers)) in enumerate(zip(previews, results, strict=True), first):
+            # A pod that was not ready before is reported as stranded, although the drain loses no ready pod.
+            promised = (status["drain"]["completes"], not code or (not status["drain"]["blocked"] and "gates" in err))
+            actual = (finishes, finishes and recovers)
+            if promised == actual:
+                outcomes["yes" if all(actual) else "no"] += 1
+            else:
+                outcomes["optimistic" if promised > actual else "pessimistic"] += 1
+                wrong.append((seed, actual, status, err))
+    check_tally(outcomes, wrong)
+    assert outcomes["no"]
+
+
+def build_node(name, cpu, zone, has_static_pod):
+    """Build a node, followed by its mirror pod if it has one."""
+    node = machine(name)
+    node["metadata"]["labels"][ZONE] = zone
+    node["status"]["capacity"] = node["status"]["allocatable"] = {"cpu": cpu, "memory": f"{cpu}Gi", "pods": "10"}
+    node["metadata"]["annotations"] = {RUNS_AS: json.dumps(node["status"]["allocatable"])}  # It gets a kubelet.
+    proxy = named_pod(f"proxy-{name}", nodeName=name, containers=requesting("300m"))
+    proxy["metadata"]["annotations"] = {"kubernetes.io/config.mirror": "hash"}
+    return [node, proxy] if has_static_pod else [node]
+
+
+async def create(cluster, obj):
+    resource = Resource("apps" if obj["apiVersion"] == "apps/v1" else "", "v1", f"{obj['kind'].lower()}s")
+    await cluster.client.create(resource, "" if obj["kind"] == "Node" else "default", obj)
+
+
+@asynccontextmanager
+async def running_cluster(nodes, existing):
+    """Yield a settled cluster with these nodes, by name."""
+    async with Cluster(profile="kubernetes", nodes=0, clock="virtual") as cluster:
+        await cluster.advance(1)
+        for obj in (*(obj for name, shape in nodes.items() for obj in build_node(name, *shape)), *existing):
+            await create(cluster, obj)
+        await cluster.advance(10)
+        yield cluster
+
+
+async def runs_with(nodes, added, existing, workload):
+    """Return whether all pods run if the nodes `added`, a count by the name of the original, are there in advance."""
+    copies = {f"{like}-new-{number + 1}": nodes[like] for like in added for number in range(added[like])}
+    async with running_cluster(nodes | copies, existing) as cluster:
+        await create(cluster, workload)
+        await cluster.advance(60)
+        pods = (await cluster.client.list(PODS, "default")).items
+    return (
+        sum(is_ready(pod) and pod["metadata"]["name"].startswith("app-") for pod in pods)
+        == workload["spec"]["replicas"]
+    )
+
+
+@pytest.mark.slow
+async def test_nodes_needed_agrees_with_adding_that_many_nodes_and_one_fewer(tmp_path, capsys):
+    outcomes = Counter()
+    wrong = []
+    for seed in range(choose_size(12, long=100)):
+        rng = random.Random(seed)
+        has_static_pods = rng.random() < 0.4
+        nodes = {f"n{n}": (rng.choice("2224"), f"z{n % 3}", has_static_pods) for n in range(rng.randint(1, 4))}
+        existing = [build_agent()] if rng.random() < 0.5 else []
+        workload = build_workload(rng, "app", rng.randint(3, 12))
+        (tmp_path / "app.json").write_text(json.dumps(workload))
+        async with running_cluster(nodes, existing) as cluster:
+            options = ("-f", str(tmp_path / "app.json"), "--nodes-needed")
+            _, status, err = await asyncio.to_thread(run_preview, capsys, cluster, *options)
+        added = Counter({item["like"]: item["count"] for item in status["nodesNeeded"]["nodes"]})
+        if not status["nodesNeeded"]["fits"]:
+            plenty = Counter(dict.fromkeys(nodes, workload["spec"]["replicas"]))
+            outcome = "pessimistic" if await runs_with(nodes, plenty, existing, workload) else "no"
+        elif not await runs_with(nodes, added, existing, workload):
+            outcome = "optimistic"
+        elif True in [await runs_with(nodes, added - Counter([like]), existing, workload) for like in added]:
+            outcome = "pessimistic"
+        else:
+            outcome = "yes"
+        outcomes[outcome] += 1
+        if outcome not in ("yes", "no"):
+            wrong.append((seed, outcome, nodes, status, err))
+    check_tally(outcomes, wrong)
+
+
+POD_SPECS = (
+    {},
+    {"containers": requesting("3")},
+    {"containers": requesting("3"), "serviceAccountName": "absent"},
+    {"securityContext": {"sysctls": [{"name": "kernel.msgmax", "value": "1"}]}},
+    {"containers": [objects.container(command=["sleep", "1"])]},
+    {"containers": [objects.container(image="Not An Image")]},
+    {"containers": [objects.container(envFrom=[{"configMapRef": {"name": "settings"}}])]},
+    {"containers": [objects.container(securityContext={"runAsNonRoot": True, "runAsUser": 0})]},
+    {"initContainers": [objects.container(name="wait", command=["sleep", "infinity"])]},
+    {"nodeSelector": {"kubernetes.io/os": "windows"}},
+    {"readinessGates": [{"conditionType": "example.com/never"}]},
+    {"runtimeClassName": "absent"},
+)
+UNRELATED = (
+    objects.config_map_manifest("unrelated"),
+    {**objects.manifest("ConfigMap", ""), "metadata": {"name": "settings", "namespace": "kube-public"}},
+    objects.manifest("Namespace", "unrelated"),
+    objects.manifest("Secret", "unrelated"),
+    objects.manifest("ServiceAccount", "unrelated"),
+    objects.with_kind("Service", objects.service("unrelated", {"app": "unrelated"})),
+    {
+        **objects.manifest("ResourceQuota", "", spec={"hard": {"pods": "0"}}),
+        "metadata": {"name": "q", "namespace": "kube-public"},
+    },
+)
+
+
+@pytest.mark.parametrize("seed", seeds(range(choose_size(24, long=200))))
+def test_unrelated_object_never_changes_the_verdict(preview_files, seed):
+    rng = random.Random(seed)
+    specs = [POD_SPECS[seed % len(POD_SPECS)], *rng.sample(POD_SPECS[:4], rng.choice((0, 0, 1, 2)))]
+    manifests = [named_pod(f"p{number}", **spec) for number, spec in enumerate(specs)]
+    if rng.random() < 0.3:
+        manifests.insert(0, web(1, **rng.choice(POD_SPECS)))
+    extended = list(manifests)
+    extended.insert(rng.randint(0, len(manifests)), rng.choice(UNRELATED))
+    existing = [machine("a"), objects.manifest("Namespace", "kube-public")]
+    existing += rng.sample(
+        [objects.config_map_manifest("other"), objects.manifest("ServiceAccount", "other")], rng.randint(0, 2)
+    )
+
+    def judge(items):
+        code, status, _ = preview_files(existing, items, "--profile", "kubernetes")
+        return code, [(item["pod"], item["node"], "note" in item) for item in (status or {}).get("placements", ())]
+
+    assert judge(extended) == judge(manifests)
