@@ -232,6 +232,8 @@ class _ScopedControllerManager(ControllerManager):
 
         def list_initial(resource: Resource) -> Iterable[Any]:
             group_resource = resource.group_resource
+            if resource == PODS and not scope.needs_pods(row.name):
+                return ()
             if resource == NODES and row.name == "node-lifecycle":  # It must know how many nodes are healthy.
                 return store.list(group_resource)
             if resource == PODS and group_resource in row.triggers:
@@ -242,7 +244,7 @@ class _ScopedControllerManager(ControllerManager):
 
         def list_observed(resource: Resource) -> Iterable[Any]:
             if resource == PODS:
-                return scope.list_indexed_pods()
+                return scope.list_indexed_pods() if scope.needs_pods(row.name) else ()
             is_indexed = resource.plural in _INDEXED_RESOURCES and row.name != "node-lifecycle"
             return store.list(resource.group_resource) if is_indexed else ()
 

@@ -120,16 +120,15 @@ class PreviewResource:
         captured = CapturedState(self._registry, request.manifests, may_list, blobs=self._strict)
         max_pods = min(MAX_PODS, MAX_NODE_RESULTS // max(1, len(captured.nodes)))
         check_manifests(request.manifests, len(captured.nodes), max_pods)
-        if is_kestrel_preview(request.manifests, request.profile):
-            with pause_gc():
-                prediction = await self._place_offloaded(request, captured)
-            if prediction is not None:
+        # Nearly everything that a preview allocates lives until its end, so collections would free nothing.
+        with pause_gc():
+            is_kestrel = is_kestrel_preview(request.manifests, request.profile)
+            if is_kestrel and (prediction := await self._place_offloaded(request, captured)):
                 return prediction
-        state = self._add_settings(await offload(captured.decode), request)
-        async with open_copy(
-            state, request.profile, self._control_plane_factory, request.manifests, max_pods
-        ) as simulator:
-            return await predict(simulator, request.manifests, details=True, limit=request.limit)
+            state = self._add_settings(await offload(captured.decode), request)
+            factory = self._control_plane_factory
+            async with open_copy(state, request.profile, factory, request.manifests, max_pods) as cluster:
+                return await predict(cluster, request.manifests, details=True, limit=request.limit)
 
     async def _place_offloaded(self, request: _PreviewRequest, captured: CapturedState) -> Prediction | None:
         """Run Kestrel's preview in a worker thread, or return None if the pods need the copy of the cluster.

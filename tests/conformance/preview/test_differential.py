@@ -35,7 +35,7 @@ ROUNDS = 4  # changes per cluster
 POLL_SECONDS = 0.25
 STABLE_POLLS = 12
 PATIENT_POLLS = 60  # Real controllers back off after a quota error.
-WORKLOADS = ("deployments", "statefulsets", "daemonsets")
+COLLECTIONS = ("/api/v1/pods", *(f"/apis/apps/v1/{plural}" for plural in ("deployments", "statefulsets", "daemonsets")))
 
 
 class RandomCluster:
@@ -64,8 +64,10 @@ class RandomCluster:
         return objects
 
     def build_change(self) -> JsonObject:
-        """Build a new workload, or a new version of an existing one."""
+        """Build a bare pod, a new workload, or a new version of an existing one."""
         rng = self.rng
+        if rng.random() < 0.3:
+            return self._build_bare_pod()
         index = rng.randrange(len(self.kinds))
         kind = self.kinds[index]
         labels = {"app": f"app{index}"}
@@ -83,6 +85,16 @@ class RandomCluster:
         if kind == "StatefulSet" and rng.random() < 0.2:  # It is immutable.
             spec["podManagementPolicy"] = "Parallel"
         return self._build("apps/v1", kind, labels["app"], spec)
+
+    def _build_bare_pod(self) -> JsonObject:
+        """Build a pod. If its name is taken, it is an update, which may change only the image."""
+        rng = self.rng
+        requests = {"cpu": rng.choice(("200m", "1", "1", "3500m"))}
+        container = {"name": "main", "image": f"app:{rng.randrange(2)}", "resources": {"requests": requests}}
+        spec = {"containers": [container], "nodeSelector": {"pool": self.name}}
+        if rng.random() < 0.15:
+            spec["serviceAccountName"] = "absent"
+        return self._build("v1", "Pod", f"bare{rng.randrange(2)}", spec)
 
     def _build(self, api_version: str, kind: str, name: str, spec: JsonObject) -> JsonObject:
         return {
@@ -118,12 +130,14 @@ def apply(plane: RealControlPlane, objects: list[JsonObject]) -> set[tuple[str, 
     text = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
     subprocess.run(command, input=text, capture_output=True, text=True, check=False)
     accepted = set()
-    for plural in WORKLOADS:
-        for stored in plane.request("GET", f"/apis/apps/v1/{plural}")["items"]:
-            applied = json.loads(stored["metadata"]["annotations"]["kubectl.kubernetes.io/last-applied-configuration"])
+    for path in COLLECTIONS:
+        for stored in plane.request("GET", path)["items"]:
+            annotations = stored["metadata"].get("annotations", {})
+            applied = json.loads(annotations.get("kubectl.kubernetes.io/last-applied-configuration", "{}"))
             key = (stored["metadata"]["namespace"], stored["metadata"]["name"])
             if any(
-                (obj["metadata"].get("namespace"), obj["metadata"]["name"]) == key and obj["spec"] == applied["spec"]
+                (obj["metadata"].get("namespace"), obj["metadata"]["name"]) == key
+                and obj["spec"] == applied.get("spec")
                 for obj in objects
             ):
                 accepted.add(key)
@@ -156,6 +170,9 @@ async def run_kubelets_until_stable(plane: RealControlPlane, polls: int) -> None
 
 def is_rolled_out(plane: RealControlPlane, obj: JsonObject) -> bool:
     metadata = obj["metadata"]
+    if obj["kind"] == "Pod":
+        pod = plane.request("GET", f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}")
+        return pod["status"]["phase"] == "Running"
     path = f"/apis/apps/v1/namespaces/{metadata['namespace']}/{obj['kind'].lower()}s/{metadata['name']}"
     stored = plane.request("GET", path)
     status = stored["status"]
@@ -200,6 +217,7 @@ async def test_no_preview_is_too_optimistic(tmp_path: Path) -> None:
                     break
             for change, prediction, promise, works in zip(changes, predictions, promised, worked, strict=True):
                 outcomes[f"predicted {promise}, worked {works}"] += 1
+                outcomes["bare pods"] += change["kind"] == "Pod"
                 if promise != works:
                     print(works, change, prediction.list_problems(), prediction.rejections, prediction.warnings)
                 # Only a controller's backoff after a quota error is beyond what a preview can predict.

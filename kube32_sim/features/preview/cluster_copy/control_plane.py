@@ -46,6 +46,7 @@ class RunScope:
         list_active: Lists the objects that controllers examine when they start. Others wait for their next change.
         list_indexed_pods: Lists the pods that controllers must know even at rest: orphans, and users of claims.
         is_frozen: Returns whether kubelets must leave a pod alone.
+        needs_pods: Returns whether the controller with the given name must see the existing pods when it starts.
         may_reconcile: Returns whether the controller with the given name may act on a key.
         monitors_nodes: Missing heartbeats are noticed.
         runs_scripts: Containers run their commands, and no controller runs.
@@ -56,6 +57,7 @@ class RunScope:
     list_active: Callable[[GroupResource], Iterable[StoredObject]]
     list_indexed_pods: Callable[[], Iterable[StoredObject]]
     is_frozen: Callable[[JsonObject], bool]
+    needs_pods: Callable[[str], bool]
     may_reconcile: Callable[[str, str], bool]
     monitors_nodes: bool
     runs_scripts: bool

@@ -59,6 +59,13 @@ QUIET_PERIOD = 20.0  # without a change; longer than the interval of any control
 RETRY_PERIOD = 65.0  # longer than a controller's backoff after an error
 STARTUP_PERIOD = 600.0  # for a pod to become ready or to stop; a Deployment's default progress deadline
 
+_KINDS_BY_CONTROLLER = {  # Without an object of these kinds, the controller has no use for existing pods.
+    "daemonset": ("DaemonSet",),
+    "deployment": ("Deployment",),
+    "replicaset": ("Deployment", "ReplicaSet"),
+    "replicationcontroller": ("ReplicationController",),
+    "statefulset": ("StatefulSet",),
+}
 _CLAIM_STATUS_FIELDS = ("resourceClaimStatuses", "extendedResourceClaimStatus")  # Controllers write these.
 
 UNSETTLED_MESSAGE = f"the simulation did not settle within {format_duration(SETTLE_LIMIT)} of simulated time"
@@ -155,6 +162,7 @@ class ClusterCopy:
         self._deferred: dict[tuple[str, str], Callable[[], Awaitable[object]]] = {}  # by purpose and object
         # The node of each pod that is starting or stopping, and the seconds that this may take, by key.
         self._changing_pods: dict[str, tuple[str, float]] = {}
+        self._planned_kinds: set[str] = set()
         self._changed_at = self.clock.now()
         self._min_ready_seconds = 0
         self._errors: dict[str, dict[str, str]] = {}
@@ -178,6 +186,7 @@ class ClusterCopy:
         cache = self.scheduler.cache
         related = cache.model.related_kinds
         self.store.subscribe(cache.observe, related)
+        self._planned_kinds = {manifest.kind for manifest in manifests}
         with pause_gc():
             self.loaded = await StateLoader(self._control_plane, self.state, upstream=self.is_upstream).load(
                 manifests, cache
@@ -303,6 +312,7 @@ class ClusterCopy:
                 list_active=self._list_active,
                 list_indexed_pods=self._list_indexed_pods,
                 is_frozen=self._is_frozen,
+                needs_pods=self._needs_pods,
                 may_reconcile=self._may_reconcile,
                 monitors_nodes=bool(self.experiment.failed_nodes),
                 runs_scripts=bool(self.experiment.watched_pods),
@@ -406,6 +416,12 @@ class ClusterCopy:
         return [{"op": "replace", "path": "/spec", "value": spec}]
 
     # What the control plane asks and reports
+
+    def _needs_pods(self, controller: str) -> bool:
+        kinds = _KINDS_BY_CONTROLLER.get(controller, ())
+        return not kinds or any(
+            kind in self._planned_kinds or self.store.count(SCHEDULING_KINDS[kind]) for kind in kinds
+        )
 
     def _may_reconcile(self, controller: str, key: str) -> bool:
         has_failed = key in self.experiment.failed_nodes

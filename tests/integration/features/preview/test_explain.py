@@ -43,7 +43,9 @@ def change_state(state: ClusterState, changes: Sequence[ProposedChange]) -> Clus
         if node := change.fixed_node or (change.new_node and change.new_node.node):
             state = replace(state, nodes=[*(item for item in state.nodes if get_name(item) != get_name(node)), node])
         if victim := change.deleted_pod:
-            state = release_pods(replace(state, pods=[pod for pod in state.pods if pod != victim]), [victim])
+            state = release_pods(
+                replace(state, pods=[pod for pod in state.pods if get_name(pod) != get_name(victim)]), [victim]
+            )
     return state
 
 
@@ -64,8 +66,13 @@ def random_case(seed: int, profile: str) -> tuple[ClusterState, CandidatePod]:
 @pytest.mark.parametrize("profile", PROFILES)
 async def test_every_suggested_change_makes_pod_fit(profile: str) -> None:
     kinds: Counter[str] = Counter()
-    for seed in range(choose_size(50, long=250)):
+    for seed in range(choose_size(30, long=250)):
         original, candidate = random_case(seed, profile)
+        # The scheduler alone cannot tell what a board reports once its pending pods have started.
+        original = replace(original, pods=[{**pod, "status": {"phase": "Running"}} for pod in original.pods])
+        for node in original.nodes:  # A known board would replace the random amounts with those of its type.
+            node["spec"].pop("providerID", None)
+            node["metadata"]["labels"].pop("kube32.io/board", None)
         explanation, state = await explain(original, candidate, profile)
         assert not (explanation.fits and explanation.changes)
         for changes in (

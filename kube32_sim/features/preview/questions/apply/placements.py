@@ -73,7 +73,9 @@ class PlacementReporter:
 
     def describe_existing(self, pod: StoredObject) -> Placement:
         """Return the placement of a pod that was pending when the cluster was copied."""
-        return self._describe(pod.get_object(), pod)
+        obj = pod.get_object()
+        spec = {name: value for name, value in obj["spec"].items() if name != "nodeName"}
+        return self._describe({**obj, "spec": spec}, pod)
 
     def _iter_previously_pending(self) -> Iterator[StoredObject]:
         """Yield the existing pods of the applied workloads that had no node."""
