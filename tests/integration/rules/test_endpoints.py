@@ -25,7 +25,7 @@ WEB_SELECTOR = "kubernetes.io/service-name=web"
 @pytest_asyncio.fixture
 async def bare(make_env: MakeEnv) -> ClusterEnv:
     """Return a cluster with no nodes and only the endpoints controller, so that tests control pod status."""
-    return await make_env(nodes=0, controllers="endpoints")
+    return await make_env(nodes=0, controllers="endpoints,endpointslice")
 
 
 async def create_service(env: ClusterEnv, name: str = "web", **spec: Any) -> JsonObject:
