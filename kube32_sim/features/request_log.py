@@ -81,7 +81,8 @@ class RequestLog:
         activity_count: Increases whenever `latest_activity` is set.
         in_progress: The number of such requests that have not been answered yet.
         last_heartbeat: When an external kubelet last wrote its Lease, on the monotonic real clock.
-        interceptor: Returns a context in which a request is served. Its response is sent after that context exits.
+        interceptor: Takes a request and its Authorization header, and returns a context in which to serve the
+            request. The response is sent after that context exits.
     """
 
     def __init__(self, table: ResourceTable, clock: Clock) -> None:
@@ -91,7 +92,7 @@ class RequestLog:
         self.activity_count = 0
         self.in_progress = 0
         self.last_heartbeat = -inf
-        self.interceptor: Callable[[ClientRequest], AbstractAsyncContextManager[None]] | None = None
+        self.interceptor: Callable[[ClientRequest, str], AbstractAsyncContextManager[None]] | None = None
         self._real_clock = RealClock()
         self._table = table
         self._clock = clock
@@ -140,7 +141,8 @@ class RequestLog:
         if is_activity:
             self._note_activity(entry.request)
         self.in_progress += is_awaited
-        async with nullcontext() if self.interceptor is None else self.interceptor(entry.request):
+        authorization = request.headers.get(hdrs.AUTHORIZATION, "")
+        async with nullcontext() if self.interceptor is None else self.interceptor(entry.request, authorization):
             try:
                 response = await handler(request)
             finally:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable
 from contextlib import suppress
 from datetime import timedelta
 from functools import partial
@@ -118,10 +118,10 @@ class PatientOperations(ClusterOperations):
     async def wait_for_watch(self, kind: str, timeout: str | float | timedelta = 10.0) -> None:
         await self._wait_patiently(partial(super().wait_for_watch, kind), timeout)
 
-    async def _wait_patiently(self, wait: Callable[..., Awaitable[T]], timeout: object) -> T:
+    async def _wait_patiently(self, wait: partial[Awaitable[T]], timeout: object) -> T:
         """Repeat a wait until it succeeds, it has become pointless, or the run is ended."""
         cluster = self.cluster
-        cluster.current_wait = "a wait of the fixture had not ended when the run's time was up"
+        cluster.current_wait = f"{wait.func.__name__}({', '.join(map(repr, wait.args))}) did not end in time"
         cluster.note_background_client()
         try:
             return await wait(timeout=timeout)

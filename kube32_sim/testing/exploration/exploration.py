@@ -23,7 +23,16 @@ BASELINE_LIMIT = 120.0  # seconds
 RETRY_ALLOWANCE = 15.0  # seconds; enough for waits of 1, 2, 4 and 8 seconds
 OVERDUE_MARGIN = 2.0  # seconds
 CONTROL_RUNS = 2
-PRELOADED_PACKAGES = {"kube32_sim", "kube32_controllers", "uvloop", "yaml", *CLIENT_LIBRARIES, *sys.stdlib_module_names}
+PRELOADED_PACKAGES = {
+    "kube32_sim",
+    "kube32_controllers",
+    "uvloop",
+    "yaml",
+    "jwt",
+    "cryptography",
+    *CLIENT_LIBRARIES,
+    *sys.stdlib_module_names,
+}
 
 
 class Exploration:

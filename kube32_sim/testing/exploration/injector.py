@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from kube32_sim.apimachinery import group_resources
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_nested
@@ -50,8 +52,13 @@ class Injector:
             return
         self._record_injection()
 
-    async def on_response(self, target: str, request: ClientRequest) -> None:
-        pass
+    async def on_local_write(self, target: str, pod: StoredObject, container: str) -> None:
+        if (target, "killed") != (self._fault.target, self._fault.name):
+            return
+        with suppress(ApiError, FaultError):
+            await inject_pod_fault(self._cluster.client, pod.namespace, pod.name, "crash:137", container)
+            self._record_injection()
+            await self._cluster.clock.task_counter.wait_until_idle()  # The processes are dead by then.
 
     def on_pod(self, record: ObjectRecord, stored: StoredObject) -> None:
         if self._lost_node and not self.awaits_eviction and len(record.history) == 1:
@@ -84,7 +91,7 @@ class Injector:
         if pod is None or not self._fault.target.endswith(record.state.lower()):
             return
         node = get_nested(pod.get_object(), "spec.nodeName")
-        if self._fault.name == "node-lost" and not node:
+        if self._fault.name == "node-lost" and not self._can_lose(node):
             return
         victims = self._list_pods_on(node) if self._fault.name == "node-lost" else [record]
         client = self._cluster.client
@@ -102,6 +109,12 @@ class Injector:
             return
         for victim in victims:
             victim.is_victim = True
+
+    def _can_lose(self, node: str | None) -> bool:
+        """Return whether the pod has a node on which no other pod runs the code under test."""
+        pods = self._cluster.store.list_by_field(group_resources.PODS, "spec.nodeName", node or "")
+        others = (pod for pod in pods if pod.uid != self._pod_uid)
+        return bool(node) and not any(map(self._recorder.list_local_containers, others))
 
     def _list_pods_on(self, node: str) -> list[ObjectRecord]:
         pods = self._cluster.store.list_by_field(group_resources.PODS, "spec.nodeName", node)

@@ -79,7 +79,9 @@ class Pacer:
                     await self._move_clock(seconds, is_waiting and recorder.activity == activity)
 
     async def _move_clock(self, seconds: float, is_client_waiting: bool) -> None:
-        if not is_client_waiting or self.holds or self.elapsed < self._skip_after:
+        programs = self._recorder.cluster.runtime.local_programs
+        needs_real_time = self.holds or self.elapsed < self._skip_after or (programs and programs.needs_real_time)
+        if needs_real_time or not is_client_waiting:
             if self._clock.speed:
                 await self._clock.advance(seconds * self._clock.speed)
             return

@@ -52,8 +52,8 @@ class ProcessTree:
     def __init__(self, root: int) -> None:
         self._root = root
         self._members = {root}
-        self._seen = _list_ids("/proc")
-        self._newest = self._read_newest_id()
+        self._seen = {pid for pid in _list_ids("/proc") if pid < root}  # These are older than the root.
+        self._newest = b"unknown"
 
     @staticmethod
     def _read_newest_id() -> bytes:

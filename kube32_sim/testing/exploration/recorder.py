@@ -41,8 +41,8 @@ class RunListener(Protocol):
     def on_request(self, target: str, request: ClientRequest) -> None:
         """Handle a request that has not been served yet. `target` is its name, or ""."""
 
-    async def on_response(self, target: str, request: ClientRequest) -> None:
-        """Handle a request that has been served, before its client gets the response."""
+    async def on_local_write(self, target: str, pod: StoredObject, container: str) -> None:
+        """Handle a write by a local program that has been applied, before the program gets the response."""
 
     def on_pod(self, record: ObjectRecord, stored: StoredObject) -> None:
         """Handle a change of a pod's state."""
@@ -95,7 +95,7 @@ class Recorder:
         return len(self.outcome.timeline) - 1
 
     @asynccontextmanager
-    async def _intercept(self, request: ClientRequest) -> AsyncIterator[None]:
+    async def _intercept(self, request: ClientRequest, authorization: str) -> AsyncIterator[None]:
         if request.group == sim.GROUP:
             yield
             return
@@ -124,8 +124,28 @@ class Recorder:
             self._note_end_of_request(request, step, is_stream)
         record.code = request.code
         record.is_conditional = request.verb in ("update", "patch") and _has_resource_version(request.body)
-        if self.listener is not None:
-            await self.listener.on_response(target, request)
+        if request.verb in WRITE_VERBS and (pod := self._find_sender(authorization)):
+            containers = self.list_local_containers(pod)
+            record.is_restartable = bool(containers) and pod.get_object()["spec"]["restartPolicy"] != "Never"
+            if record.is_restartable and self.listener is not None:
+                await self.listener.on_local_write(target, pod, containers[0])
+
+    def _find_sender(self, authorization: str) -> StoredObject | None:
+        """Return the pod to which the token of a served request is bound, if any."""
+        if self.cluster.runtime.local_programs is None:
+            return None
+        import jwt  # It is slow to import, and only local programs need it.
+
+        try:
+            claims = jwt.decode(authorization.removeprefix("Bearer "), options={"verify_signature": False})
+        except jwt.InvalidTokenError:
+            return None
+        return self.cluster.store.get_by_uid(get_nested(claims.get("kubernetes.io"), "pod.uid") or "")
+
+    def list_local_containers(self, pod: StoredObject) -> list[str]:
+        runtime = self.cluster.runtime.pods.get(pod.uid)
+        attempts = {} if runtime is None else runtime.running
+        return [name for name, attempt in attempts.items() if attempt.record.local_rule]
 
     def _follows_running_pod(self, request: ClientRequest) -> bool:
         if (request.resource, request.subresource) != ("pods", "log"):

@@ -44,6 +44,7 @@ BUGS = {
         "never-relists": ("Hang", "watch-configmaps-1:expire"),
         "ignores-conflict": ("Hang", "update-configmaps-1:conflict"),
     },
+    "test_local_program": {"marks-done-first": ("Hang", "create-configmaps-1:killed")},
     "test_cache": {"trusts-cache": ("Wrong result", "watch-secrets-1:late")},
 }
 

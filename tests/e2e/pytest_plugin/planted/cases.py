@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import threading
 from collections.abc import Iterator
 
@@ -43,3 +44,39 @@ def test_operator(kube32: Kube32) -> None:
 def test_cache(kube32: Kube32, http: httpx.Client, bug: str) -> None:
     create_after_watching(http, bug)
     assert len(kube32.list("secrets")) == 1
+
+
+# Marks a ConfigMap as done and creates a Secret. In the wrong order, a restart in between loses the Secret.
+PROGRAM = """
+import http.client, json, os, signal, ssl, sys, time
+
+with open(os.environ["KUBECONFIG"]) as file:
+    config = json.load(file)
+headers = {"Authorization": "Bearer " + config["users"][0]["user"]["token"], "Content-Type": "application/json"}
+
+def send(method, path, body=None):
+    while True:
+        address = config["clusters"][0]["cluster"]["server"].removeprefix("https://")
+        connection = http.client.HTTPSConnection(address, context=ssl.SSLContext(ssl.PROTOCOL_TLS))
+        try:
+            connection.request(method, "/api/v1/namespaces/default/" + path, body, headers)
+            if (status := connection.getresponse().status) < 429:
+                return status
+        except OSError:
+            time.sleep(0.1)
+
+if send("GET", "configmaps/a") == 404:
+    for resource in sys.argv[1:]:
+        send("POST", resource, '{"metadata": {"name": "a"}}')
+signal.pause()
+"""
+
+
+@pytest.mark.kube32(tls_self_signed=True, authorization_mode="AlwaysAllow")
+def test_local_program(kube32: Kube32, bug: str) -> None:
+    order = ["configmaps", "secrets"] if bug == "marks-done-first" else ["secrets", "configmaps"]
+    kube32.run_locally(image="program", command=[sys.executable, "-I", "-S", "-c", PROGRAM, *order])
+    spec = {"containers": [{"name": "main", "image": "program"}]}
+    kube32.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "program"}, "spec": spec})
+    kube32.wait_for("secret/a", "create")
+    kube32.wait_for("configmap/a", "create")
