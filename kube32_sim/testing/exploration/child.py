@@ -126,6 +126,7 @@ class ChildRun:
     def _note_hang(self) -> None:
         failure = Failure("hang", "", self._test.locate(), line=self._test.get_line())
         if self._cluster is not None and self._cluster.current_wait:
+            self._cluster.note_active_client()
             failure = failure._replace(kind="timeout", text=self._cluster.current_wait)
         self._outcome.failure = failure
 

@@ -49,6 +49,7 @@ class ExploredCluster(Cluster):
 
     Attributes:
         current_wait: Describes the wait of the fixture that is in progress, or is "".
+        last_wait_ended_at: When such a wait last ended, as the pacer counts time.
     """
 
     def __init__(self, options: ServeOptions, plan: RunPlan, outcome: Outcome, test: TestObserver) -> None:
@@ -57,6 +58,7 @@ class ExploredCluster(Cluster):
         self.outcome = outcome
         self.test = test
         self.current_wait = ""
+        self.last_wait_ended_at = 0.0
         self._pacing: asyncio.Task[None] | None = None
         self._threads_at_start = set(threading.enumerate())
 
@@ -86,22 +88,33 @@ class ExploredCluster(Cluster):
     def _count_objects(self) -> int:
         return sum(record.state != "Gone" for record in self.outcome.objects)
 
-    def note_background_client(self) -> None:
-        """Record whether any code under test could still act, apart from the test function."""
-        new_threads = set(threading.enumerate()) - self._threads_at_start - {threading.current_thread()}
-        is_present = bool(new_threads or self.recording.open_streams or self.pacer.has_child_process())
-        self.outcome.has_background_client = is_present
+    def note_active_client(self) -> None:
+        """Record whether a client has used the API in the second half of the time since the fault."""
+        pacer = self.pacer
+        self.outcome.has_active_client = pacer.client_seen_at >= (pacer.fault_at + pacer.elapsed) / 2
 
     async def finish_test(self) -> None:
         """Note the end of the test function, and let a client that is still recovering from the fault finish."""
         outcome = self.outcome
+        pacer = self.pacer
         baseline = self.plan.baseline
-        self.note_background_client()
-        if baseline is not None and outcome.fault_step is not None and outcome.has_background_client:
+        self.note_active_client()
+        if baseline is not None and outcome.fault_step is not None and self._has_background_work():
+            ended_at = pacer.elapsed
             changes = self.recording.client_changes
-            await self.pacer.wait_until(partial(self._has_caught_up, baseline), RETRY_WINDOW)
+            await pacer.wait_until(partial(self._has_caught_up, baseline), RETRY_WINDOW)
             outcome.was_still_working = self.recording.client_changes != changes
+
+            # An assertion that fails late, while the client carries on, is a timeout, as after `thread.join(10)`.
+            has_waited = ended_at - max(pacer.fault_at, self.last_wait_ended_at) > RETRY_WINDOW
+            carries_on = pacer.client_seen_at > ended_at + RETRY_WINDOW / 2
+            if outcome.failure is not None and outcome.failure.kind == "check" and has_waited and carries_on:
+                outcome.failure = outcome.failure._replace(kind="timeout")
         outcome.objects_after_test = self._count_objects()
+
+    def _has_background_work(self) -> bool:
+        new_threads = set(threading.enumerate()) - self._threads_at_start - {threading.current_thread()}
+        return bool(new_threads or self.recording.open_streams or self.pacer.has_child_process())
 
     def _has_caught_up(self, baseline: Outcome) -> bool:
         return self.outcome.failure is None and self._count_objects() <= baseline.objects_after_test
@@ -122,7 +135,6 @@ class PatientOperations(ClusterOperations):
         """Repeat a wait until it succeeds, it has become pointless, or the run is ended."""
         cluster = self.cluster
         cluster.current_wait = f"{wait.func.__name__}({', '.join(map(repr, wait.args))}) did not end in time"
-        cluster.note_background_client()
         try:
             return await wait(timeout=timeout)
         except TimeoutError as error:
@@ -135,6 +147,7 @@ class PatientOperations(ClusterOperations):
             raise
         finally:
             cluster.current_wait = ""
+            cluster.last_wait_ended_at = cluster.pacer.elapsed
 
     def _may_succeed_later(self) -> bool:
         cluster = self.cluster
@@ -144,10 +157,8 @@ class PatientOperations(ClusterOperations):
             return False
         if cluster.test.get_line() in baseline.expected_timeouts:
             return False
-        cluster.note_background_client()
-        if fault.is_pod_fault:
-            return may_recover_from_lost_pod(cluster.outcome)
-        return cluster.outcome.has_background_client
+        cluster.note_active_client()
+        return not fault.is_pod_fault or may_recover_from_lost_pod(cluster.outcome)
 
     async def settle(
         self, *, quiet: str | float | timedelta | None = None, timeout: str | float | timedelta | None = None
@@ -161,6 +172,7 @@ class PatientOperations(ClusterOperations):
                 await super().settle(quiet=quiet, timeout=timeout)
         finally:
             pacer.holds -= 1
+            self.cluster.last_wait_ended_at = pacer.elapsed
 
     async def requests(self, verb: str = "", reference: str = "", namespace: str | None = None) -> ClientRequests:
         self.cluster.outcome.inspected_requests = True

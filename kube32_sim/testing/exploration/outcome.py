@@ -142,7 +142,7 @@ class Outcome:
         expected_timeouts: The lines at which a wait of the fixture timed out.
         logged_error: An error was logged or printed after the fault.
         inspected_requests: The test called `requests()`, so it may be counting requests that a retry repeats.
-        has_background_client: A thread, process or stream was still there when the test failed.
+        has_active_client: A client was still polling or watching when the test failed.
         has_reacted: After the fault, a client changed an object or a workload created a pod.
         was_still_working: A client changed an object after the test function had ended.
     """
@@ -158,6 +158,6 @@ class Outcome:
     expected_timeouts: set[int] = field(default_factory=set)
     logged_error: bool = False
     inspected_requests: bool = False
-    has_background_client: bool = False
+    has_active_client: bool = False
     has_reacted: bool = False
     was_still_working: bool = False

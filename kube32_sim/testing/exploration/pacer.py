@@ -31,11 +31,15 @@ class Pacer:
 
     Attributes:
         holds: While this is positive, no time is skipped.
+        fault_at: The value of `elapsed` when the fault was injected.
+        client_seen_at: Its last value at which a client had a stream open, or had just sent a request.
     """
 
     def __init__(self, recorder: Recorder, injector: Injector | None, skip_after: float) -> None:
         """Create a pacer, in the cluster's thread, that skips no time in the first `skip_after` seconds."""
         self.holds = 0
+        self.fault_at = 0.0
+        self.client_seen_at = 0.0
         self._recorder = recorder
         self._injector = injector
         self._skip_after = skip_after
@@ -64,8 +68,13 @@ class Pacer:
         was_computing = True
         while True:
             activity = recorder.activity
+            requests = recorder.cluster.log_requests().count
             await pause(SLOW_TICK if self.elapsed - self._quiet_since > 1 else TICK)
             seconds = self._stopwatch.sample()
+            if recorder.outcome.fault_step is None:
+                self.fault_at = self.elapsed
+            if recorder.open_streams or recorder.cluster.log_requests().count != requests:
+                self.client_seen_at = self.elapsed
             is_idle = not (was_computing or self._stopwatch.is_computing or recorder.open_requests)
             was_computing = self._stopwatch.is_computing
             is_quiet = recorder.activity == activity

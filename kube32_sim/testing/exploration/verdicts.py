@@ -90,7 +90,7 @@ def _is_inconclusive(fault: Fault, outcome: Outcome, failure: Failure) -> bool:
 
 def may_recover_from_lost_pod(outcome: Outcome) -> bool:
     """Return whether a client that could deal with the lost pod has not done so yet."""
-    return outcome.has_background_client and not outcome.has_reacted
+    return outcome.has_active_client and not outcome.has_reacted
 
 
 def find_variation(first: Outcome, second: Outcome) -> str:

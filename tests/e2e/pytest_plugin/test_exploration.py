@@ -22,9 +22,9 @@ PRELUDE = """
 import asyncio, http.client, os, pathlib, re, signal, socket, subprocess, threading, time
 import pytest
 
-def send(kube32, method="GET", path="", body=None):
+def send(kube32, method="GET", path="secrets", body=None):
     connection = http.client.HTTPConnection("127.0.0.1", kube32.port)
-    connection.request(method, "/api/v1/namespaces/default/secrets" + path, body, {"Content-Type": "application/json"})
+    connection.request(method, "/api/v1/namespaces/default/" + path, body, {"Content-Type": "application/json"})
     return connection.getresponse().status
 """
 IGNORES_ERRORS = """
@@ -121,7 +121,7 @@ def test_failures_that_are_due_to_the_test_are_not_findings(suite: Suite) -> Non
                     pass
                 time.sleep(0.5)
 
-        CREATE = ("POST", "", '{"metadata": {"name": "a"}}')
+        CREATE = ("POST", "secrets", '{"metadata": {"name": "a"}}')
 
         def create_or_raise(kube32):
             if send(kube32, *CREATE) != 201:
@@ -155,6 +155,43 @@ def test_failures_that_are_due_to_the_test_are_not_findings(suite: Suite) -> Non
             "  list-secrets-1:500 accepted (wrong result)",
         ]
     )
+
+
+@pytest.mark.slow
+def test_wait_that_times_out_after_a_lost_pod_is_a_hang_only_if_the_code_still_waits(suite: Suite) -> None:
+    suite.write(
+        conftest="""
+        from kube32_sim.testing.exploration import exploration
+
+        derive_faults = exploration.derive_faults
+        exploration.derive_faults = lambda run: [f for f in derive_faults(run) if f.id == "pod-1-pending:deleted"]
+        """
+    )
+    write_tests(
+        suite,
+        """
+        pytestmark = pytest.mark.kube32(profile="kubernetes")
+        POD = '{"metadata": {"name": "a"}, "spec": {"containers": [{"name": "a", "image": "pause"}]}}'
+
+        def launch(kube32, *final_statuses):
+            send(kube32, "POST", "pods", POD)
+            while send(kube32, "GET", "pods/a/log") not in final_statuses:
+                time.sleep(0.1)
+
+        def test_stuck(kube32):
+            thread = threading.Thread(target=launch, args=(kube32, 200), daemon=True)
+            thread.start()
+            thread.join(8)
+            assert not thread.is_alive()
+
+        def test_gives_up(kube32):
+            threading.Thread(target=threading.Event().wait, daemon=True).start()  # like an idle thread pool
+            threading.Thread(target=launch, args=(kube32, 200, 404)).start()
+            kube32.wait_for("pod/a", "condition=Ready")
+        """,
+    )
+    result = suite.run("--kube32-explore")
+    result.stdout.fnmatch_lines(["*test_stuck: 1 fault: 1 hang", "*test_gives_up: 1 fault: 1 gave up"])
 
 
 @pytest.mark.slow

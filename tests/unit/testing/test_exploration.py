@@ -66,8 +66,8 @@ TIMEOUT = CHECK._replace(kind="timeout")
         (POD_FAULT, KEPT, run(KEPT, failure=CHECK), Verdict.GAVE_UP),
         (POD_FAULT, KEPT, run(STILL_RUNNING, failure=CHECK), Verdict.ABANDONED_WORK),
         (POD_FAULT, KEPT, run(failure=TIMEOUT), Verdict.GAVE_UP),
-        (POD_FAULT, KEPT, run(failure=TIMEOUT, has_background_client=True), Verdict.HANG),
-        (POD_FAULT, KEPT, run(failure=TIMEOUT, has_background_client=True, has_reacted=True), Verdict.GAVE_UP),
+        (POD_FAULT, KEPT, run(failure=TIMEOUT, has_active_client=True), Verdict.HANG),
+        (POD_FAULT, KEPT, run(failure=TIMEOUT, has_active_client=True, has_reacted=True), Verdict.GAVE_UP),
     ],
 )
 def test_outcome_gets_its_verdict(
