@@ -219,6 +219,8 @@ class _Progress:
         self._shown_at = now
         exploration = self._exploration
         done = len(exploration.judgments) + len(exploration.unconfirmed)
-        estimate = (now - self._started_at) * (self._total - done) / max(done, 1)
-        remaining = max(estimate, exploration.estimate_time_for_hangs())
-        self._terminal.write_line(f"  exploring: {done} of {self._total} faults done, about {remaining:.0f}s left")
+        line = f"  exploring: {done} of {self._total} faults done"
+        if done:
+            estimate = (now - self._started_at) * (self._total - done) / done
+            line += f", about {max(estimate, exploration.estimate_time_for_hangs()):.0f}s left"
+        self._terminal.write_line(line)
