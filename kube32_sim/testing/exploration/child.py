@@ -14,6 +14,7 @@ import threading
 import warnings
 from collections.abc import Generator
 from contextlib import suppress
+from math import inf
 from multiprocessing.connection import Connection
 from typing import Any, NamedTuple
 
@@ -29,7 +30,6 @@ from kube32_sim.testing.exploration.outcome import Failure, Outcome
 from kube32_sim.testing.exploration.processes import ProcessTree, adopt_orphans
 from kube32_sim.testing.options import RUN_PLUGIN
 
-DEBUGGING = "debugging"  # message to the parent: do not end this run
 TRACEBACK = "Traceback (most recent call last)"
 
 
@@ -109,7 +109,8 @@ class ChildRun:
             capture.start_global_capturing()
             capture.suspend_global_capture()
 
-    def _send(self, message: object) -> None:
+    def _send(self, message: RunResult | float) -> None:
+        """Send the parent a result, or the seconds to add to this run's time limit."""
         with self._send_lock:
             self._connection.send(message)
 
@@ -147,7 +148,7 @@ class ChildRun:
 
     def start_cluster(self, options: ServeOptions) -> BlockingCluster:
         """Start the cluster of the `kube32` fixture."""
-        cluster = ExploredCluster(options, self._plan, self._outcome, self._test)
+        cluster = ExploredCluster(options, self._plan, self._outcome, self._test, self._send)
         self._fixture = PatientFixture(cluster)
         self._cluster = cluster
         return self._fixture
@@ -176,7 +177,7 @@ class ChildRun:
         return report
 
     def pytest_enter_pdb(self) -> None:
-        self._send(DEBUGGING)
+        self._send(inf)
         if self._cluster is not None:
             self._cluster.pacer.holds += 1
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import Awaitable
+from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from datetime import timedelta
 from functools import partial
@@ -52,11 +52,20 @@ class ExploredCluster(Cluster):
         last_wait_ended_at: When such a wait last ended, as the pacer counts time.
     """
 
-    def __init__(self, options: ServeOptions, plan: RunPlan, outcome: Outcome, test: TestObserver) -> None:
+    def __init__(
+        self,
+        options: ServeOptions,
+        plan: RunPlan,
+        outcome: Outcome,
+        test: TestObserver,
+        extend_limit: Callable[[float], None],
+    ) -> None:
+        """Create a cluster. `extend_limit` gives the run more seconds before it counts as hung."""
         super().__init__(options)
         self.plan = plan
         self.outcome = outcome
         self.test = test
+        self.extend_limit = extend_limit
         self.current_wait = ""
         self.last_wait_ended_at = 0.0
         self._pacing: asyncio.Task[None] | None = None
@@ -102,6 +111,7 @@ class ExploredCluster(Cluster):
         if baseline is not None and outcome.fault_step is not None and self._has_background_work():
             ended_at = pacer.elapsed
             changes = self.recording.client_changes
+            self.extend_limit(RETRY_WINDOW)
             await pacer.wait_until(partial(self._has_caught_up, baseline), RETRY_WINDOW)
             outcome.was_still_working = self.recording.client_changes != changes
 
@@ -131,7 +141,7 @@ class PatientOperations(ClusterOperations):
     async def wait_for_watch(self, kind: str, timeout: str | float | timedelta = 10.0) -> None:
         await self._wait_patiently(partial(super().wait_for_watch, kind), timeout)
 
-    async def _wait_patiently(self, wait: partial[Awaitable[T]], timeout: object) -> T:
+    async def _wait_patiently(self, wait: partial[Coroutine[Any, Any, T]], timeout: object) -> T:
         """Repeat a wait until it succeeds, it has become pointless, or the run is ended."""
         cluster = self.cluster
         cluster.current_wait = f"{wait.func.__name__}({', '.join(map(repr, wait.args))}) did not end in time"
@@ -167,8 +177,10 @@ class PatientOperations(ClusterOperations):
         pacer.holds += 1  # The test is waiting for the client here, not the client for the cluster.
         try:
             await super().settle(quiet=quiet, timeout=timeout)
-            if quiet is not None and self.cluster.outcome.fault_step is not None:
-                await pacer.wait_until(lambda: False, RETRY_WINDOW)  # A client that backs off only seems quiet.
+            remaining = pacer.fault_at + RETRY_WINDOW - pacer.elapsed
+            if quiet is not None and self.cluster.outcome.fault_step is not None and remaining > 0:
+                self.cluster.extend_limit(remaining)
+                await pacer.wait_until(lambda: False, remaining)  # A client that backs off only seems quiet.
                 await super().settle(quiet=quiet, timeout=timeout)
         finally:
             pacer.holds -= 1

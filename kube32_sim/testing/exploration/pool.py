@@ -17,7 +17,7 @@ from typing import NamedTuple, NoReturn
 
 import pytest
 
-from kube32_sim.testing.exploration.child import DEBUGGING, ChildRun, RunResult
+from kube32_sim.testing.exploration.child import ChildRun, RunResult
 from kube32_sim.testing.exploration.cluster import RunPlan
 from kube32_sim.testing.exploration.outcome import Failure, Outcome
 from kube32_sim.testing.exploration.processes import ProcessTree, Stopwatch
@@ -42,7 +42,7 @@ class _Run:
         self._directory = directory
         self._tree = ProcessTree(pid)
         self.stopwatch = Stopwatch(self._tree)
-        self._is_debugged = False
+        self._limit = job.limit
         self._is_overdue = False
         self._has_exited = False
 
@@ -54,18 +54,18 @@ class _Run:
             message = None
         if isinstance(message, RunResult):
             return message
-        self._is_debugged |= message == DEBUGGING
+        self._limit += message or 0.0
         pid, status = os.waitpid(self._pid, os.WNOHANG)
         if pid:
             self._has_exited = True
             return self._build_result(Failure("error", f"the process exited with {os.waitstatus_to_exitcode(status)}"))
-        if self._is_debugged or self.stopwatch.elapsed < self.job.limit:
+        if self.stopwatch.elapsed < self._limit:
             return None
         if not self._is_overdue:
             self._is_overdue = True
             with suppress(OSError):
                 self.connection.send(None)
-        if self.stopwatch.elapsed < self.job.limit + REPORT_TIMEOUT:
+        if self.stopwatch.elapsed < self._limit + REPORT_TIMEOUT:
             return None
         return self._build_result(Failure("hang", ""))
 

@@ -100,8 +100,8 @@ def find_variation(first: Outcome, second: Outcome) -> str:
     for baseline, outcome in ((first, second), (second, first)):
         if _find_duplicate(baseline, outcome):
             return "two runs started different numbers of pods"
-        if _find_leak(baseline, outcome):
-            return "two runs left different objects behind"
+        if leak := _find_leak(baseline, outcome):
+            return f"only in some runs, {leak.partition(';')[0]}"
     return ""
 
 
