@@ -53,6 +53,7 @@ PROGRAMS: dict[str, Program] = {
     "mkdir": changes.mkdir,
     "mktemp": changes.mktemp,
     "mv": changes.mv,
+    "pgrep": system.pgrep,
     "printenv": system.printenv,
     "printf": printing.printf,
     "pwd": system.pwd,

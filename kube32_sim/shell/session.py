@@ -87,8 +87,8 @@ class Session:
         """Prepare to run a command, which starts in the first call of `run`.
 
         Args:
-            is_main: The command is process 1. It ignores signals that it does not handle, and its exit kills every
-                process in the container.
+            is_main: The command's exit kills every process in the container. Unless the container shares a process
+                namespace, the command is process 1, and ignores signals that it does not handle.
             has_input: Standard input stays open until `close_input`. Otherwise it is /dev/null.
             has_terminal: The streams are a terminal, which echoes and edits input. All output has descriptor 1.
             max_burst_output: The limit on bytes of output between two waits.
@@ -116,7 +116,7 @@ class Session:
 
         container.started_sessions += 1
         container.sessions[self] = None
-        if is_main:
+        if is_main and not container.shares_process_namespace:
             container.pids[1] = self
         seed = f"{container.seed}/{container.started_sessions}"
         self._kernel = Kernel(container, self, _load_programs(), now, seed, self._note_file_change, is_main=is_main)
@@ -210,6 +210,10 @@ class Session:
         if not self.is_finished and (number, pid) not in self._signals:
             self._signals.append((number, pid))
             self.on_wake()
+
+    def list_pids(self, text: str) -> list[int]:
+        """Return the IDs of the processes whose command line contains a text, or raise NotSimulated."""
+        return self._kernel.list_pids(text)
 
     def append_output(self, descriptor: int, data: bytes, time: float) -> None:
         """Add output on behalf of another session, which has written to /proc/1/fd."""

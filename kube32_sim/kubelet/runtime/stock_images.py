@@ -41,6 +41,7 @@ class StockImage(NamedTuple):
         optional_entries: The entries of `/` that only some tags have. It has no others than those and the directories.
         links: Symbolic links to directories.
         unknown_variables: Variables whose values depend on the tag.
+        omitted_utilities: Utilities that the image lacks, or that differ there from the simulated ones.
     """
 
     name: str
@@ -52,16 +53,18 @@ class StockImage(NamedTuple):
     optional_entries: tuple[str, ...]
     links: Mapping[str, str]
     unknown_variables: tuple[str, ...] = ()
+    omitted_utilities: tuple[str, ...] = ()
     user: int = 0
 
     def list_utility_paths(self, name: str) -> tuple[str, ...]:
         """Return the paths at which the image has a standard utility."""
+        if name in self.omitted_utilities:
+            return ()
         if self.name == "busybox":
             return (f"/bin/{name}", "/usr/bin/env") if name == "env" else (f"/bin/{name}",)
         if self.toolset == "busybox":
             return (f"/bin/{name}",) if name in _ALPINE_BIN else (f"/usr/bin/{name}",)
-        # In Debian, `kill` belongs to a package that the image lacks.
-        return () if (self.name, name) == ("debian", "kill") else (f"/bin/{name}", f"/usr/bin/{name}")
+        return (f"/bin/{name}", f"/usr/bin/{name}")
 
     def lacks_shell(self, program: str) -> bool:
         """Return whether a name or a path in a standard directory is that of a shell which the image does not have."""
@@ -80,6 +83,7 @@ _BUSYBOX = StockImage(
     empty_directories=("/home", "/root", "/tmp", "/var/www"),
     optional_entries=("lib", "lib64", "run"),
     links={},
+    omitted_utilities=("pgrep",),  # Only Alpine's build of BusyBox has `pgrep -u`.
 )
 _LINUX_DIRECTORIES = (
     *("/bin", "/dev", "/etc", "/lib", "/media", "/proc", "/run", "/sbin", "/sys"),
@@ -117,8 +121,9 @@ _DEBIAN = StockImage(
     empty_directories=("/boot", "/mnt", "/opt", "/srv", "/tmp", "/var/tmp"),
     optional_entries=("lib32", "lib64", "libx32", "bin.usr-is-merged", "lib.usr-is-merged", "sbin.usr-is-merged"),
     links={"/var/run": "/run"},
+    omitted_utilities=("kill", "pgrep"),
 )
-_UBUNTU = _DEBIAN._replace(name="ubuntu", command=("/bin/bash",))
+_UBUNTU = _DEBIAN._replace(name="ubuntu", command=("/bin/bash",), omitted_utilities=())
 
 STOCK_IMAGES = (_BUSYBOX, _ALPINE, _BASH, _DEBIAN, _UBUNTU)
 _BY_REPOSITORY = {prefix + image.name: image for image in STOCK_IMAGES for prefix in REPOSITORY_PREFIXES}

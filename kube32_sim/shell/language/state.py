@@ -82,7 +82,7 @@ class Shell(ABC):
         self.dialects = dialects
         self.variables = variables
         self.main_process = process
-        self.name = process.invoked_as
+        self.name = process.command_line[0]
         self.arguments: Sequence[str] = ()
         self.options: frozenset[str] = frozenset()
         self.functions: dict[str, Command] = {}

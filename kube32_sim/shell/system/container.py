@@ -19,6 +19,8 @@ class Member(Protocol):
 
     def send_signal(self, number: int, pid: int | None = None) -> None: ...
 
+    def list_pids(self, text: str) -> list[int]: ...
+
     def append_output(self, descriptor: int, data: bytes, time: float) -> None: ...
 
     def kill(self) -> None: ...
@@ -42,6 +44,7 @@ class Container:
         unknown_variables: Iterable[str] = (),
         working_directory: str | None = "/",
         hostname: str | None = None,
+        shares_process_namespace: bool = False,
         seed: str = "",
     ) -> None:
         """Create a container.
@@ -55,6 +58,7 @@ class Container:
             unknown_variables: Variables that are set to an unknown value. A script that reads one is not simulated.
             working_directory: None if only the image knows it. Relative paths then lead into an unknown directory.
             hostname: None if unknown.
+            shares_process_namespace: Process 1 is outside the container, so the main session has another ID.
             seed: Determines `$RANDOM`, `mktemp` and /dev/urandom.
         """
         self.budget = budget
@@ -66,6 +70,7 @@ class Container:
         self.environment.update((from_unicode(name), from_unicode(value)) for name, value in environment.items())
         self.is_environment_complete = is_environment_complete
         self.hostname = hostname
+        self.shares_process_namespace = shares_process_namespace
         self.seed = seed
         self.started_sessions = 0
         self.next_pid = _FIRST_FREE_PID

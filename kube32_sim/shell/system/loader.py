@@ -166,7 +166,7 @@ async def _run(process: Process, executable: Executable, arguments: Sequence[str
             raise unsupported(f"the missing interpreter {quote(interpreter[0])}") from None
         return await _run(process, found, [*interpreter, executable.path, *arguments[1:]])
     process.name = posixpath.basename(executable.path)
-    process.invoked_as = arguments[0]
+    process.command_line = arguments
     try:
         return await process.kernel.programs[process.name](process, list(arguments[1:]))
     except OSError as error:

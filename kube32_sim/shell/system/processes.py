@@ -5,7 +5,7 @@ from __future__ import annotations
 import errno
 import hashlib
 from collections import deque
-from collections.abc import Callable, Coroutine, Mapping
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from math import inf
 from typing import Any
 
@@ -28,6 +28,7 @@ Program = Callable[["Process", list[str]], Coroutine[Any, Any, int]]
 
 _PROCESS_BYTES = 4096
 _SPAWN_STEPS = 3
+_LISTED_BYTES = 1000  # how much of a command line every pgrep reads
 _STANDARD_PATHS = {"/dev/stdin": 0, "/dev/stdout": 1, "/dev/stderr": 2}
 _MAIN_OUTPUT_PATHS = {"/proc/1/fd/1": 1, "/proc/1/fd/2": 2}
 
@@ -49,6 +50,7 @@ class Process:
         caught: The signals that are added to `pending` instead of taking their default action.
         is_background: Ctrl-C does not reach the process.
         group: The leader of the process group, unless that is the session's.
+        command_line: The arguments of the program that the process runs, starting with its name.
         replacement: A child that some shells would have run in this process instead.
         deadline: The time at which the process wakes, if nothing else wakes it.
     """
@@ -68,7 +70,7 @@ class Process:
         self.is_background: bool = parent.is_background if parent else False
         self.name: str = parent.name if parent else ""
         self.replacement: Process | None = None
-        self.invoked_as = ""
+        self.command_line: Sequence[str] = parent.command_line if parent else ()
         self.executed_programs = 0
         self.group: Process | None = parent.group if parent else None
         self.caught: frozenset[int] = frozenset()
@@ -304,7 +306,7 @@ class Kernel:
         process = Process(self, main, streams, parent)
         if parent is None:
             self.root = process
-            process.pid = 1 if self.access.is_main else 0
+            process.pid = 1 if self.access.is_main and not self.container.shares_process_namespace else 0
         self.processes[process] = None
         self.ready.append(process)
         process.allocate(_PROCESS_BYTES)
@@ -317,8 +319,8 @@ class Kernel:
             self.container.pids.pop(process.pid, None)
 
     def run(self) -> bool:
-        """Resume processes until all of them wait, or process 1 ends. Return True if one has paused instead."""
-        while self.ready and not (self.root.pid == 1 and self.root.status is not None):
+        """Resume processes until all of them wait, or the container does. Return True if one has paused instead."""
+        while self.ready and not (self.access.is_main and self.root.status is not None):
             process = self.ready.popleft()
             if process.status is not None:
                 continue
@@ -374,6 +376,20 @@ class Kernel:
             self.deliver(number, pid)
         return True
 
+    def find_processes(self, text: str) -> list[int]:
+        """Return the IDs of the container's processes, except the running one, whose command line contains a text."""
+        self.is_repeatable = False
+        pids = self.history.call(lambda: self._find_in_other_sessions(text), (NotSimulated,))
+        return sorted((*pids, *map(self.assign_pid, self._match_processes(text))))
+
+    def list_pids(self, text: str) -> list[int]:
+        """Return this session's part of `find_processes` for another session."""
+        pids = [process.pid for process in self._match_processes(text)]
+        # Only a session's own processes can assign IDs, because that is part of its history.
+        if self.ready or not all(pids):
+            raise NotSimulated("it lists the processes of another command, which are unknown")
+        return pids
+
     def deliver(self, number: int, pid: int | None) -> None:
         """Signal one of this session's processes, by default the first."""
         for process in tuple(self.processes):
@@ -417,6 +433,23 @@ class Kernel:
         self.container.next_pid += 1
         self.container.pids[pid] = self.session
         return pid
+
+    def _match_processes(self, text: str) -> list[Process]:
+        matches = []
+        for process in self.processes:
+            position = " ".join(process.command_line).replace("\n", " ").find(text)
+            if position < 0 or process is self.running:
+                continue
+            if not process.executed_programs or process.replacement or position + len(text) > _LISTED_BYTES:
+                raise NotSimulated(f"which processes match {quote(text)} depends on the shell or on timing")
+            matches.append(process)
+        return matches
+
+    def _find_in_other_sessions(self, text: str) -> tuple[int, ...]:
+        if 1 not in self.container.pids:
+            raise NotSimulated("it lists processes, and process 1 is not simulated")
+        others = (session for session in self.container.sessions if session is not self.session)
+        return tuple(pid for session in others for pid in session.list_pids(text))
 
     def _signal_other_session(self, number: int, pid: int) -> bool:
         owner = self.container.pids.get(pid)

@@ -17,6 +17,7 @@ from kube32_sim.shell.text import is_digits
 from kube32_sim.shell.utilities.buffers import Reader
 from kube32_sim.shell.utilities.options import parse_count, parse_duration, parse_options, reject, require
 
+_PLAIN_PUNCTUATION = str.maketrans("", "", " /_-")
 _TIMED_OUT = 124
 _XARGS_FAILED = 123
 _XARGS_BYTES = 30_000  # below every implementation's limit for one command
@@ -47,6 +48,20 @@ async def kill(process: Process, arguments: list[str]) -> int:
     if failures and len(operands) > 1:
         raise unsupported("the exit code of kill when it fails for one of several processes")
     return failures
+
+
+async def pgrep(process: Process, arguments: list[str]) -> int:
+    options, operands = parse_options(process, arguments, "fu:")
+    container = process.kernel.container
+    is_plain_text = len(operands) == 1 and operands[0].translate(_PLAIN_PUNCTUATION).isalnum()
+    # Every process has the container's user. Many images lack pgrep, or its option -u.
+    selects_all_users = "u" not in options or options["u"] == format_identity(container.user.uid)
+    if "f" not in options or not is_plain_text or not selects_all_users or container.image.programs is None:
+        raise reject(process, arguments)
+    await process.meter.step(len(process.kernel.processes))
+    pids = process.kernel.find_processes(operands[0])
+    await process.write("".join(f"{pid}\n" for pid in pids))
+    return 0 if pids else 1
 
 
 async def sleep(process: Process, arguments: list[str]) -> int:

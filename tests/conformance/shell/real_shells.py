@@ -51,8 +51,8 @@ def create_root(root: Path, dialect: str) -> None:
 
     copies = {root / "driver" / name: _find(name) for name in ("bash", "busybox", "timeout")}
     for name in PROGRAMS:
-        # Debian's BusyBox has no printenv, and kill and which are not among GNU's core utilities.
-        if name in ("bash", "dash", "printenv") or (dialect != "ash" and name not in ("ash", "kill", "which")):
+        # Debian's BusyBox has no printenv, and kill, pgrep and which are not among GNU's core utilities.
+        if name in ("bash", "dash", "printenv") or (dialect != "ash" and name not in ("ash", "kill", "pgrep", "which")):
             copies[root / "usr/bin" / name] = _find(dialect if name == "sh" else name)
         else:
             (root / "usr/bin" / name).symlink_to("/driver/busybox")

@@ -103,6 +103,22 @@ async def test_script_decides_how_a_deleted_pod_ends(
     assert (await pods.get_state(), await pods.read_log()) == (state, log)
 
 
+@pytest.mark.parametrize("setting", ["shareProcessNamespace", "hostPID"])
+async def test_command_is_not_process_1_in_a_shared_namespace(pods: PodCluster, setting: str) -> None:
+    spec: JsonObject = {setting: True}
+    await pods.create(container(image="alpine", command=["sleep", "infinity"]), metadata=KEEP, **spec)
+    await pods.delete()
+    assert await pods.get_state() == "Error:143"
+
+
+async def test_exec_can_stop_a_sidecar_as_airflow_does(pods: PodCluster) -> None:
+    command = ["sh", "-c", 'trap "exit 0" INT; while true; do sleep 1; done;']
+    await pods.create(container(image="alpine", command=command), restartPolicy="Never")
+    await execute(pods, "kill -2 $(pgrep -u $(id -u) -f 'sh')")
+    await pods.advance(1)
+    assert await pods.get_state() == "Completed:0"
+
+
 async def test_exec_can_signal_process_1_and_write_to_its_log(pods: PodCluster) -> None:
     await pods.create(script("trap 'echo bye; exit 4' INT; sleep 600 & wait"), restartPolicy="Never")
     await execute(pods, "echo hi > /proc/1/fd/1")

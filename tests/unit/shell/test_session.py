@@ -67,6 +67,29 @@ def test_exit_of_process_1_kills_other_sessions() -> None:
     assert hook.result == 137
 
 
+def test_pgrep_finds_process_1_and_its_own_shell() -> None:
+    container = create_container()
+    main = start('trap "exit 0" INT; while true; do sleep 1; done', container, is_main=True)
+    advance(main, 0)
+    assert run("pgrep -f s''leep_other", container)[:2] == (1, b"")
+
+    shell = Session(container, ["sh"], START, has_input=True)
+    assert type_keys(shell, b"pgrep -f sh; echo $$\n") == b"1\n7\n7\n"
+    type_keys(shell, b"kill -2 $(pgrep -u $(id -u) -f sh)\n")
+    assert advance(main, 5).status == 0
+
+
+@pytest.mark.parametrize("script", ["pgrep -f sleep", "pgrep -f pgrep | cat", "pgrep -f 'a.*'", "pgrep -u 5 -f x"])
+def test_pgrep_is_not_simulated_if_its_result_is_uncertain(script: str) -> None:
+    container = create_container()
+    advance(start("while true; do sleep 1; done", container, is_main=True), 0)
+    assert isinstance(run(script, container).status, NotSimulated)
+
+
+def test_pgrep_is_not_simulated_without_process_1() -> None:
+    assert isinstance(run("pgrep -f nginx").status, NotSimulated)
+
+
 @pytest.mark.parametrize(
     ("command", "message"),
     [

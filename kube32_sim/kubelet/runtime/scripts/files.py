@@ -75,6 +75,9 @@ def create_shell_state(
         unknown_variables=[name for name, value in variables.items() if value is None],
         working_directory=spec.get("workingDir") or ("/" if stock else None),
         hostname=network_files.get_hostname(pod),
+        shares_process_namespace=bool(
+            pod["spec"].get("shareProcessNamespace") or pod["spec"].get("hostPID") or spec.get("targetContainerName")
+        ),
         seed=record.attempt.container_id,
     )
     return ShellState(container, environment.variables, root, shared_memory, kubelet_files, lazy_volumes)
