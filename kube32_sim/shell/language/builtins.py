@@ -27,7 +27,15 @@ SPECIAL_BUILTINS = frozenset(
 )
 """Outside Bash, an error in one of these ends the shell, and assignments before them stay in effect."""
 
-_OPTION_NAMES = {"allexport": "a", "errexit": "e", "noglob": "f", "nounset": "u", "xtrace": "x", "pipefail": "pipefail"}
+_OPTION_NAMES = {
+    "allexport": "a",
+    "errexit": "e",
+    "errtrace": "E",
+    "noglob": "f",
+    "nounset": "u",
+    "xtrace": "x",
+    "pipefail": "pipefail",
+}
 
 
 def apply_options(shell: Shell, arguments: list[str], extra: str = "") -> tuple[list[str] | None, set[str]]:
@@ -46,8 +54,10 @@ def apply_options(shell: Shell, arguments: list[str], extra: str = "") -> tuple[
                 continue
             if option not in _OPTION_NAMES.values() or option is None:
                 raise unsupported(f"the shell option in {quote(' '.join(arguments))}")
-            if option == "pipefail":  # Only recent versions of dash have it.
-                shell.dialects.require("pipefail", "ash", "bash")
+            if option == "pipefail" and not shell.dialects.has_extensions():  # Only recent versions have it.
+                raise unsupported("pipefail in dash")
+            if option == "E":  # It affects only ERR traps, which are not simulated.
+                shell.dialects.require("set -E", "bash")
             shell.options = shell.options | {option} if word[0] == "-" else shell.options - {option}
             shell.variables.exports_all = "a" in shell.options
     return words[::-1] or None, given
@@ -85,6 +95,8 @@ async def _echo(shell: Shell, arguments: list[str]) -> int:
     text = " ".join(arguments) + "\n"
     if "\\" in text or text.startswith("-"):
         outputs = {dialect: printing.format_echo(arguments, dialect) for dialect in shell.dialects.possible}
+        if arguments[0] in ("-e", "-ne", "-en") and shell.dialects.has_extensions():
+            outputs.pop("dash", None)
         text = outputs[shell.dialects.possible[0]]
         if len(set(outputs.values())) > 1:
             shell.dialects.require("echo with options or backslashes")
@@ -104,7 +116,7 @@ async def _printf(shell: Shell, arguments: list[str]) -> int:
 
 
 async def _test(shell: Shell, arguments: list[str], *, is_bracket: bool) -> int:
-    if "==" in arguments[1:-1] and not shell.dialects.choose("== in test", ash=True, dash=False, bash=True):
+    if "==" in arguments[1:-1] and not shell.dialects.has_extensions():
         if len(arguments) - is_bracket != 3 or arguments[0] in ("!", "(") or arguments[0].startswith("-"):
             raise unsupported("== in dash's test")
         await shell.process.report(f"[: {arguments[0]}: unexpected operator")
@@ -179,7 +191,7 @@ async def _eval(shell: Shell, arguments: list[str]) -> int:
 
 
 async def _source(shell: Shell, arguments: list[str], *, name: str) -> int:
-    if name == "source" and not shell.dialects.choose("source", ash=True, dash=False, bash=True):
+    if name == "source" and not shell.dialects.has_extensions():
         return await shell.run_program([name])
     if len(arguments) != 1 or ("/" not in arguments[0] and not shell.dialects.is_bash):
         raise unsupported(f"{name} with arguments, or with a search of PATH,")
@@ -297,9 +309,7 @@ async def _trap(shell: Shell, arguments: list[str]) -> int:
         raise unsupported(f"trap {quote(' '.join(arguments))}")
     for condition in conditions:
         await shell.meter.step()
-        if condition.startswith("SIG") and not shell.dialects.choose(
-            "a signal name with SIG", ash=True, dash=False, bash=True
-        ):
+        if condition.startswith("SIG") and not shell.dialects.has_extensions():
             await shell.process.report(f"trap: {condition}: bad trap")
             return 1
         number = EXIT_TRAP if condition in ("EXIT", "0") else system.parse_signal(condition)

@@ -16,7 +16,10 @@ from kube32_sim.shell.utilities.conditions import compare_integers, evaluate_tes
 async def run_conditional(shell: Shell, expression: Test | Logic) -> int:
     if shell.dialects.is_bash:
         return int(not await _evaluate(shell, expression))
-    return await evaluate_test(shell.process, await _flatten(shell, expression))
+    status = await evaluate_test(shell.process, await _flatten(shell, expression))
+    if status > 1:
+        shell.dialects.require("an invalid number in [[", "ash")
+    return status
 
 
 async def _flatten(shell: Shell, expression: Test | Logic) -> list[str]:

@@ -19,6 +19,13 @@ class Dialects(NamedTuple):
     def is_bash(self) -> bool:
         return self.possible == ("bash",)
 
+    def has_extensions(self) -> bool:
+        """Return whether to accept an extension that ash and Bash share, and that is an error in dash.
+
+        An unknown image is taken to have the extensions that its script uses, just as it has the programs.
+        """
+        return self.possible != ("dash",)
+
     def choose(self, what: str, *, ash: T, dash: T, bash: T) -> T:
         """Return the value for the dialect. Raise NotSimulated, naming `what`, if the possible dialects disagree."""
         values = {"ash": ash, "dash": dash, "bash": bash}

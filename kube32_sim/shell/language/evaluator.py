@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import replace
 from typing import Any, Literal
 
 from kube32_sim.shell.errors import NotSimulated, unsupported
@@ -94,6 +95,11 @@ class Interpreter(Shell):
         return status
 
     async def capture(self, command: Command) -> str:
+        if isinstance(command, syntax.Simple) and not command.words and command.redirects:
+            if command.assignments or [(each.descriptor, each.operator) for each in command.redirects] != [(0, "<")]:
+                raise unsupported("a substitution that has only redirections")
+            self.dialects.require("$(<file)", "bash")
+            command = replace(command, words=((syntax.Text("/bin/cat", is_quoted=False),),))
         process = self.process
         reader = PipeReader(self.meter)
         child = self._start_substitution(command, reader)

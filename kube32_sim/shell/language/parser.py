@@ -205,7 +205,7 @@ class Parser(WordParser):
             raise self._unexpected()
         if keyword in _UNSUPPORTED_KEYWORDS:
             raise unsupported(f"the keyword {quote(keyword)}")
-        if keyword == "[[" and not self.dialects.choose("[[", ash=True, dash=False, bash=True):
+        if keyword == "[[" and not self.dialects.has_extensions():
             return None
         parse = {
             "{": self._parse_group,
@@ -293,7 +293,8 @@ class Parser(WordParser):
         return syntax.Case(subject, tuple(branches))
 
     def _parse_function_keyword(self) -> Command:
-        self.dialects.require('the keyword "function"', "ash", "bash")
+        if not self.dialects.has_extensions():
+            raise unsupported('the keyword "function" in dash')
         return self._parse_function(self._expect_word())
 
     def _parse_function(self, word: Word) -> Command:
@@ -378,7 +379,7 @@ class Parser(WordParser):
 
     def _parse_redirect(self, redirects: list[Redirect]) -> bool:
         """Add the redirection at the current position to `redirects`, and return whether there was one."""
-        if self.is_at("&>") and self.dialects.choose("&>", ash=True, dash=False, bash=True):
+        if self.is_at("&>") and self.dialects.has_extensions():
             self.accept("&")
             if self.is_at(">>"):
                 self.dialects.require("&>>", "bash")

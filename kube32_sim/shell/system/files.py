@@ -223,11 +223,13 @@ class Files(NamedTuple):
 
     @_system_call
     def make_directory(self, path: str, permission: int = 0o777, *, may_exist: bool = False) -> None:
-        """Create a directory. With `may_exist`, one at an unknown path may have unknown files."""
+        """Create a directory. One at an unknown path may have existed, and so have unknown files, except in /tmp."""
         location = self._resolve(path.rstrip("/") or path[:1], follow=may_exist)
         if location.node is None:
-            is_empty = location.is_known or not may_exist
-            if not is_empty and location.binding.is_read_only:
+            is_empty = location.is_known or (not may_exist and is_temporary(location.path))
+            # Scripts take locks with mkdir, and only in a volume could another container have taken one.
+            may_be_lock = not may_exist and self.access.is_main and location.binding != self.access.mounts.bindings[()]
+            if not is_empty and (may_be_lock or not self._may_change_parent(location)):
                 raise unknown_path(location.path)
             self._create(location, Node("directory", permission & ~self.umask, is_complete=is_empty))
         elif not may_exist or location.node.kind != "directory":
@@ -253,9 +255,7 @@ class Files(NamedTuple):
         if node is None and location.is_known:
             raise create_error(errno.ENOENT)
         if node is None:
-            parent = location.parent
-            is_writable = permissions.is_permitted(self.access.user, parent, WRITE)
-            if not with_unknown or location.binding.is_read_only or not is_writable:
+            if not with_unknown or not self._may_change_parent(location):
                 raise unknown_path(location.path)
             if location.missing == 1:
                 self._detach(location)
@@ -267,6 +267,15 @@ class Files(NamedTuple):
             raise unknown_path(location.path, "the list of files in")
         self._detach(location)
         location.binding.volume.release(node)
+
+    @_system_call
+    def forget(self, path: str) -> None:
+        """Make a path in an unknown directory unknown again."""
+        location = self._resolve(path, follow=False)
+        if location.node is not None:
+            location.parent.children[location.names[-1]] = Node("unknown")
+            for node in location.node.walk():
+                location.binding.volume.release(node)
 
     @_system_call
     def rename(self, source: str, target: str) -> None:
@@ -345,6 +354,9 @@ class Files(NamedTuple):
         if not permissions.is_permitted(self.access.user, node, access):
             raise create_error(errno.EACCES)
 
+    def _may_change_parent(self, location: Location) -> bool:
+        return not location.binding.is_read_only and permissions.is_permitted(self.access.user, location.parent, WRITE)
+
     def _check_removable(self, location: Location, node: Node) -> None:
         bindings = self.access.mounts.bindings
         if any(names[: len(location.names)] == location.names for names in bindings):
@@ -366,6 +378,8 @@ class Files(NamedTuple):
         self._refuse_kernel_path(location)
         _check_writable(location)
         parent = location.parent
+        if location.missing > 1 and not self._may_change_parent(location):
+            raise unknown_path(location.path)  # An unknown directory on the way may be writable.
         self._check_access(parent, WRITE | EXECUTE)
         for name in location.names[len(location.names) - location.missing : -1]:
             child = Node("directory")
@@ -406,6 +420,11 @@ class Files(NamedTuple):
             modified.modified = self.access.meter.now
         self.access.has_written = True
         volume.notify()
+
+
+def is_temporary(path: str) -> bool:
+    """Return whether an absolute path is in /tmp, where a name that a script creates is taken to be new."""
+    return path.startswith("/tmp/")
 
 
 def _check_writable(location: Location) -> None:

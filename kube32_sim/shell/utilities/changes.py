@@ -8,7 +8,7 @@ import string
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 
 from kube32_sim.shell.errors import NotSimulated, quote, unsupported
-from kube32_sim.shell.system.files import Stat
+from kube32_sim.shell.system.files import Stat, is_temporary
 from kube32_sim.shell.system.mounts import create_error
 from kube32_sim.shell.system.processes import Process
 from kube32_sim.shell.text import is_digits, skip
@@ -160,16 +160,26 @@ async def _transfer(
     *sources, target = operands
     found = await process.files.find(target, skip_unknown=True)
     is_directory = found is not None and found.kind == "directory"
+    is_known = await process.files.is_known(target)
     if not is_directory and (len(sources) > 1 or target.endswith("/")):
         # A script may write into an unknown directory.
-        if await process.files.is_known(target):
+        if is_known:
             raise reject(process, operands)
         is_directory = True
 
     def move_one(source: str) -> Awaitable[None]:
         return move(source, posixpath.join(target, get_base_name(source)) if is_directory else target)
 
-    return await _for_each(process, sources, move_one, action)
+    status = await _for_each(process, sources, move_one, action)
+    if not (is_known or is_directory or _is_new_name(process, sources[0], target)):
+        await process.files.forget(target)  # It may be a directory, into which the source has gone.
+    return status
+
+
+def _is_new_name(process: Process, source: str, target: str) -> bool:
+    """Return whether an unknown target clearly names the result, rather than a directory for it."""
+    extension = posixpath.splitext(target)[1]
+    return is_temporary(process.files.make_absolute(target)) or (extension not in ("", ".d") and extension in source)
 
 
 async def ln(process: Process, arguments: list[str]) -> int:

@@ -144,6 +144,8 @@ async def _follow(process: Process, reader: Reader) -> None:
 async def dd(process: Process, arguments: list[str]) -> int:
     settings = dict(argument.partition("=")[::2] for argument in arguments)
     size = _parse_size(process, settings.get("bs", "512"))
+    if settings.get("conv") == "fsync" and "of" in settings:
+        del settings["conv"]
     if settings.keys() - {"if", "of", "bs", "count", "status"} or settings.get("status", "none") != "none":
         raise reject(process, arguments)
     if not 0 < size <= 1 << 30:

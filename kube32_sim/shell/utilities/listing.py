@@ -159,7 +159,7 @@ async def _describe_entry(process: Process, options: Options, entry: Stat, name:
     mode = modes.filemode(get_mode(entry) | _TYPE_BITS[entry.kind])
     links = 1
     if entry.kind == "directory":
-        children = await process.files.list_directory(entry.path)
+        children = await process.files.list_directory(entry.path, skip_unknown=name == "..")
         kinds = [(await process.files.stat(f"{entry.path}/{child}", follow=False)).kind for child in children]
         links = 2 + kinds.count("directory")
     image = process.kernel.container.image

@@ -9,6 +9,7 @@ from random import Random
 import pytest
 
 from kube32_sim.shell import NotSimulated
+from kube32_sim.shell.language.dialects import Dialects
 from tests.conformance.shell.generator import generate_script
 from tests.conformance.shell.real_shells import create_root, run_scripts
 from tests.support.seeds import choose_size
@@ -18,6 +19,13 @@ pytestmark = [pytest.mark.slow, pytest.mark.parametrize("dialect", ["ash", "dash
 
 # Each line is a script, in which a return symbol stands for a newline.
 WRITTEN = [line.replace("⏎", "\n") for line in Path(__file__).with_name("scripts.txt").read_text("utf-8").splitlines()]
+
+
+@pytest.fixture(autouse=True)
+def _presume_no_extensions_of_dash(monkeypatch: pytest.MonkeyPatch, dialect: str) -> None:
+    """An unknown image is taken to have the extensions that its script uses, so dash is not one of the candidates."""
+    if dialect == "dash":
+        monkeypatch.setattr(Dialects, "has_extensions", lambda self: self.choose("it", ash=True, dash=False, bash=True))
 
 
 def compare(root: Path, dialect: str, scripts: Sequence[str]) -> float:

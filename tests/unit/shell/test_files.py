@@ -21,7 +21,12 @@ from tests.support.shell import START, advance, create_container, run, start
         'test -n "$PGDATA"',
         "set -u; echo $PGDATA",
         "echo 1 >/proc/sys/vm/overcommit_memory",
-        "echo -e a",
+        "echo 'a\\tb'",
+        "touch a.conf; cp a.conf /etc/nginx; test -f /etc/nginx/a.conf",
+        "touch a; mv a /opt; test -d /opt",
+        "mkdir a.d; cp -r a.d /etc/conf.d; ls /etc/conf.d",
+        "ln -s /work /data; ls /data",
+        "mkdir /usr; test -e /usr/bin",
     ],
 )
 def test_script_that_depends_on_unknown_image_is_not_simulated(script: str) -> None:
@@ -35,6 +40,11 @@ def test_script_that_depends_on_unknown_image_is_not_simulated(script: str) -> N
         ("rm -rf /d; mkdir -p /d; ls /d", 0),
         ('echo "${MODE:-default}"', 0),
         ('unset MODE; test -n "$MODE"', 1),
+        ("echo a >f; cp f /opt", 0),
+        ("echo a >f; cp f /tmp/g; mkdir /tmp/d; mv /tmp/g /tmp/d; ls /tmp/d", 0),
+        ("echo a >f.conf; cp f.conf /etc/g.conf; grep b /etc/g.conf", 1),
+        ("echo A=3 >/tmp/settings; source /tmp/settings; exit $A", 3),
+        ("set -o pipefail; [[ a == a ]] && false | true", 1),
     ],
 )
 def test_script_that_uses_only_its_own_files_and_variables_runs_in_unknown_image(script: str, status: int) -> None:
@@ -67,6 +77,16 @@ def test_permission_that_depends_on_unknown_user_is_not_simulated() -> None:
     container = create_container("unknown", user=User("image", "image"), mounts=[Mount("/data", volume)])
     assert run("echo a >/data/f; cat /data/f", container).status == 0
     assert isinstance(run("cat /data/key", container).status, NotSimulated)
+
+
+@pytest.mark.parametrize("script", ["mkdir -p /etc/ssl", "echo a >/etc/cache/f"])
+def test_unknown_directory_does_not_deny_permission(script: str) -> None:
+    assert isinstance(run(script, create_container(user=User(1000, 1000))).status, NotSimulated)
+
+
+def test_script_cannot_take_a_lock_in_an_unknown_volume() -> None:
+    container = create_container(mounts=[Mount("/data", Volume(Budget(), is_known=False))])
+    assert isinstance(advance(start("mkdir /data/lock", container, is_main=True)).status, NotSimulated)
 
 
 def test_containers_share_volume_through_sub_path_until_it_is_forgotten() -> None:

@@ -46,6 +46,7 @@ def create_shell_state(
     spec = owner.get_container_spec(record.attempt.name)
     stock = find_stock_image(spec.get("image", ""))
     root = _create_root(budget, stock)
+    root.root.modified = record.attempt.started_at  # The container runtime has just added the mount points.
     _add_network_files(root, pod, owner.pod_ip)
     shared_memory = Volume(budget, mode=0o1777, created=record.attempt.started_at)
     kubelet_files = Volume(budget, created=record.attempt.started_at)
