@@ -28,5 +28,21 @@ def quote(text: str) -> str:
     return f'"{excerpt}..."' if len(text) > _MAX_EXCERPT else f'"{excerpt}"'
 
 
+class UnknownFailure(int):
+    """An exit code that is not 0, but whose value depends on the image. Only conditions can use it."""
+
+    def __new__(cls) -> UnknownFailure:
+        return super().__new__(cls, 1)
+
+    def __and__(self, mask: int) -> UnknownFailure:
+        return self
+
+    def __str__(self) -> str:
+        raise self.create_error()
+
+    def create_error(self) -> NotSimulated:
+        return NotSimulated("it needs the exit code of a failure, which depends on the image's unknown programs")
+
+
 def unsupported(what: str) -> NotSimulated:
     return NotSimulated(f"{what} is not simulated")

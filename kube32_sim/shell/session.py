@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from math import inf
 from typing import NamedTuple
 
-from kube32_sim.shell.errors import HistoryLost, NotSimulated, StartError, unsupported
+from kube32_sim.shell.errors import HistoryLost, NotSimulated, StartError, UnknownFailure, unsupported
 from kube32_sim.shell.system.container import Container
 from kube32_sim.shell.system.limits import BUFFER_BYTES, MAX_HISTORY_STEPS, exceeded
 from kube32_sim.shell.system.loader import PROGRAM_DIRECTORIES, start_command
@@ -68,6 +68,8 @@ class Session:
         result: The exit code, or why there is none. None until the command's own process has ended.
         is_finished: No process is left. Background processes can outlive a command that is not process 1.
         wake_time: The Unix time at which `run` must be called next, or infinity.
+        needs_exit_code: Clear this if it matters only whether the command succeeds. `result` may then be 1 for a
+            failure whose exit code is unknown.
         on_wake: Called when `run` has new work for another reason than time, and when the session is killed. It must
             only take note, and not call `run`.
     """
@@ -103,6 +105,7 @@ class Session:
         self.on_wake = on_wake
         self.result: int | NotSimulated | StartError | None = None
         self.is_finished = False
+        self.needs_exit_code = True
         self.wake_time = now
 
         self._output: list[Output] = []
@@ -229,6 +232,13 @@ class Session:
             self._finish(KILLED + SIGKILL)
             self.on_wake()
 
+    def time_out(self) -> None:
+        """Kill a command that has taken too long. If an unknown variable may be the cause, it is not simulated."""
+        if self._kernel.assumption:
+            self.give_up(self._kernel.create_assumption_error())
+            self.on_wake()
+        self.kill()
+
     def give_up(self, error: NotSimulated) -> None:
         """End all the session's processes, because the caller cannot provide what they need."""
         if not self.is_finished:
@@ -244,6 +254,7 @@ class Session:
         self._is_input_closed = original._is_input_closed
         self._have_files_changed = original._have_files_changed
         self.result = original.result
+        self.needs_exit_code = original.needs_exit_code
         has_work = original._has_events() or original._console.is_full
         self.wake_time = original.time if has_work else original.wake_time
         if original.is_finished:
@@ -334,9 +345,11 @@ class Session:
             return
         if status and kernel.assumption and self.result is None and not kernel.root.was_killed:
             raise kernel.create_assumption_error()
-        self.result = status
+        if isinstance(status, UnknownFailure) and self.needs_exit_code:
+            raise status.create_error()
+        self.result = int(status)
         if self.is_main or not kernel.processes:
-            self._finish(status)
+            self._finish(self.result)
 
     def _finish(self, result: int | NotSimulated | StartError) -> None:
         if self.result is None:

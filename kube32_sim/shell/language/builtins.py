@@ -282,7 +282,7 @@ async def _cd(shell: Shell, arguments: list[str]) -> int:
     is_usable = found is not None and found.kind == "directory"
     if not (is_usable and found and (found.mode is None or await process.files.is_accessible(path, EXECUTE))):
         await process.report(f"cd: can't cd to {target}")
-        return shell.dialects.choose("the exit code of cd", ash=2, dash=2, bash=1)
+        return shell.dialects.choose_failure(ash=2, dash=2, bash=1)
     for name, value in (("OLDPWD", process.files.directory), ("PWD", path)):
         shell.variables.assign(name, value)
         shell.variables.export(name)

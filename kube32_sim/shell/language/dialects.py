@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple, TypeVar
 
-from kube32_sim.shell.errors import NotSimulated, unsupported
+from kube32_sim.shell.errors import NotSimulated, UnknownFailure, unsupported
 from kube32_sim.shell.system.image import Dialect
 
 T = TypeVar("T")
@@ -33,6 +33,10 @@ class Dialects(NamedTuple):
         if any(values[dialect] != chosen for dialect in self.possible):
             raise _depends_on_shell(what)
         return chosen
+
+    def choose_failure(self, *, ash: int, dash: int, bash: int) -> int:
+        """Return the exit code of a failure for the dialect."""
+        return UnknownFailure() if len(self.possible) > 1 else self.choose("", ash=ash, dash=dash, bash=bash)
 
     def require(self, what: str, *supported: Dialect) -> None:
         """Raise NotSimulated unless the dialect is certainly one of `supported`."""

@@ -279,7 +279,7 @@ class Interpreter(Shell):
             return await self._run_assigned(command, arguments, tail, is_declaration=is_declaration)
 
     def _get_redirection_status(self) -> int:
-        return self.dialects.choose("the exit code for a failed redirection", ash=1, dash=2, bash=1)
+        return self.dialects.choose_failure(ash=1, dash=2, bash=1)
 
     async def _run_assigned(
         self, command: syntax.Simple, arguments: list[str], tail: Tail, *, is_declaration: bool

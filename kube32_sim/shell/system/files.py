@@ -117,6 +117,16 @@ class Files(NamedTuple):
             return True
 
     @_system_call
+    def is_private_temporary(self, path: str) -> bool:
+        """Return whether a path is in the image's /tmp, and only simulated commands have written there."""
+        location = self._resolve(path)
+        return (
+            is_temporary(location.path)
+            and self._is_in_image(location)
+            and not location.binding.volume.has_unknown_writer
+        )
+
+    @_system_call
     def is_accessible(self, path: str, access: int) -> bool:
         try:
             location, node = self._find_existing(path)
@@ -228,7 +238,7 @@ class Files(NamedTuple):
         if location.node is None:
             is_empty = location.is_known or (not may_exist and is_temporary(location.path))
             # Scripts take locks with mkdir, and only in a volume could another container have taken one.
-            may_be_lock = not may_exist and self.access.is_main and location.binding != self.access.mounts.bindings[()]
+            may_be_lock = not may_exist and self.access.is_main and not self._is_in_image(location)
             if not is_empty and (may_be_lock or not self._may_change_parent(location)):
                 raise unknown_path(location.path)
             self._create(location, Node("directory", permission & ~self.umask, is_complete=is_empty))
@@ -368,9 +378,11 @@ class Files(NamedTuple):
         if (parent.mode or 0) & _STICKY and not permissions.may_act_as_owner(self.access.user, node, parent):
             raise create_error(errno.EPERM)
 
+    def _is_in_image(self, location: Location) -> bool:
+        return location.binding is self.access.mounts.bindings[()]
+
     def _refuse_kernel_path(self, location: Location) -> None:
-        is_in_image = location.binding is self.access.mounts.bindings[()]
-        if is_in_image and location.names and location.names[0] in _KERNEL_DIRECTORIES:
+        if self._is_in_image(location) and location.names and location.names[0] in _KERNEL_DIRECTORIES:
             raise unsupported(f"changing {quote(location.path)}")
 
     def _prepare_parent(self, location: Location) -> Node:

@@ -123,7 +123,8 @@ async def touch(process: Process, arguments: list[str]) -> int:
         if await process.files.find(path, skip_unknown=True):
             await process.files.set_modified(path)
         else:
-            (await process.open(path, "append")).release()
+            is_new = await process.files.is_private_temporary(path)
+            (await process.open(path, "write" if is_new else "append")).release()
 
     return await _for_each(process, paths, update, "" if process.toolset == "busybox" else "touch")
 

@@ -6,7 +6,7 @@ import posixpath
 import stat as modes
 from collections.abc import Callable
 
-from kube32_sim.shell.errors import quote, unsupported
+from kube32_sim.shell.errors import UnknownFailure, quote, unsupported
 from kube32_sim.shell.patterns import Pattern
 from kube32_sim.shell.system.files import Stat
 from kube32_sim.shell.system.mounts import UNKNOWN_DIRECTORY, unknown_path
@@ -107,7 +107,7 @@ async def ls(process: Process, arguments: list[str]) -> int:
             found = await process.files.stat(path, follow=False)
         except OSError as error:
             await report_error(process, path, error, "" if process.toolset == "busybox" else "access")
-            status = choose(process, "the exit code for a missing file", busybox=1, gnu=2)
+            status = UnknownFailure() if process.toolset is None else {"busybox": 1, "gnu": 2}[process.toolset]
             continue
         if found.kind == "symlink" and not options.has_any("dln"):
             found = await process.files.stat(path)

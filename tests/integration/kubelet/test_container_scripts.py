@@ -324,3 +324,34 @@ async def test_memory_limits_that_a_real_node_would_enforce_cause_warnings(pods:
     too_small, exceeded = requests.pop_warnings()
     assert "memory limit of 128," in too_small
     assert "memory usage of 2Gi exceeds" in exceeded
+
+
+async def test_probe_fails_in_an_unknown_image_although_its_exit_code_is_unknown(pods: PodCluster) -> None:
+    probe = {"exec": {"command": ["ls", "/shared/ready"]}, "periodSeconds": 1}
+    main = script("sleep 10; touch /shared/ready; sleep 60", image="app:1", readinessProbe=probe, **SHARED)
+    await pods.create(main, volumes=EMPTY_DIR)
+    await pods.advance(9)
+    assert not (await pods.get_container())["ready"]
+    await pods.advance(2)
+    assert (await pods.get_container())["ready"]
+    assert not await list_notices(pods)
+
+
+async def test_probe_that_times_out_after_reading_an_unknown_variable_is_not_simulated(pods: PodCluster) -> None:
+    probe = {"exec": {"command": ["sh", "-c", 'until [ "$PGDATA" ]; do sleep 1; done']}}
+    await pods.create(container(livenessProbe=probe))
+    await pods.advance(100)
+    assert (await pods.get_container())["restartCount"] == 0
+    (notice,) = await list_notices(pods)
+    assert "PGDATA" in notice
+
+
+async def test_shared_memory_holds_64_mib(pods: PodCluster) -> None:
+    await pods.create(script("dd if=/dev/zero of=/dev/shm/a bs=1M count=65"), restartPolicy="Never")
+    assert await pods.get_state() == "Error:1"
+    assert "No space left on device" in await pods.read_log()
+
+
+async def test_ls_lists_the_parent_of_a_volume(pods: PodCluster) -> None:
+    await pods.create(script("ls -la /shared", **SHARED), volumes=EMPTY_DIR, restartPolicy="Never")
+    assert [line.split()[-1] for line in (await pods.read_log()).splitlines()[1:]] == [".", ".."]

@@ -27,6 +27,11 @@ from tests.support.shell import START, advance, create_container, run, start
         "mkdir a.d; cp -r a.d /etc/conf.d; ls /etc/conf.d",
         "ln -s /work /data; ls /data",
         "mkdir /usr; test -e /usr/bin",
+        "touch /etc/motd; cat /etc/motd",
+        "ls none",
+        "cd none; echo $?",
+        "f() { (ls none; exit); }; f | cat; f",
+        "bash -c 'ls none | cat; echo ${PIPESTATUS[0]}'",
     ],
 )
 def test_script_that_depends_on_unknown_image_is_not_simulated(script: str) -> None:
@@ -41,6 +46,8 @@ def test_script_that_depends_on_unknown_image_is_not_simulated(script: str) -> N
         ('echo "${MODE:-default}"', 0),
         ('unset MODE; test -n "$MODE"', 1),
         ("echo a >f; cp f /opt", 0),
+        ("touch /tmp/healthy; cat /tmp/healthy", 0),
+        ("ls none || cd none || echo a >none/f || exit 3", 3),
         ("echo a >f; cp f /tmp/g; mkdir /tmp/d; mv /tmp/g /tmp/d; ls /tmp/d", 0),
         ("echo a >f.conf; cp f.conf /etc/g.conf; grep b /etc/g.conf", 1),
         ("echo A=3 >/tmp/settings; source /tmp/settings; exit $A", 3),

@@ -98,6 +98,7 @@ class ContainerShell:
             return obstacle
         now = self._owner.clock.now()
         session = Session(state.container, [expand_references(word, state.variables) for word in command], now)
+        session.needs_exit_code = False
         output = bytearray()
         scheduled = self.schedule(session)
         scheduled.write = lambda piece: output.extend(piece.data[: MAX_PROBE_OUTPUT_BYTES - len(output)])
@@ -106,7 +107,9 @@ class ContainerShell:
             # The time that a probe waits for its turn does not count.
             is_late = scheduled.is_waiting and session.wake_time >= deadline
             if is_late and self._owner.clock.now() >= deadline - 1e-6:
-                session.kill()
+                session.time_out()
+                if isinstance(session.result, NotSimulated):
+                    return str(session.result)
                 message = f'command timed out: "{" ".join(command)}" timed out after {timeout:g}s'
                 return ProbeResult(success=False, output=message, stable=False)
             await scheduled.wait_for_turn_end(deadline if is_late else inf)
@@ -123,6 +126,7 @@ class ContainerShell:
         if kind not in state.hooks:
             state.hooks[kind] = Session(state.container, command, self._owner.clock.now())
         session = state.hooks[kind]
+        session.needs_exit_code = False
         while session.result is None:
             await self.schedule(session).wait_for_turn_end()
         return str(session.result) if isinstance(session.result, NotSimulated) else session.result == 0

@@ -32,6 +32,7 @@ _ROOT_CAPABILITIES = User().capabilities
 _HOST_FILE = "file"  # the name of a host path's file in its volume
 _FIRST_UNNAMED_UID = 1001  # No stock image has an entry in /etc/passwd from here up to `nobody`.
 _NOBODY = 65534
+_SHARED_MEMORY_BYTES = 64 << 20  # the size of /dev/shm in containerd and CRI-O
 
 
 def create_shell_state(
@@ -49,6 +50,7 @@ def create_shell_state(
     root.root.modified = record.attempt.started_at  # The container runtime has just added the mount points.
     _add_network_files(root, pod, owner.pod_ip)
     shared_memory = Volume(budget, mode=0o1777, created=record.attempt.started_at)
+    shared_memory.capacity = _SHARED_MEMORY_BYTES
     kubelet_files = Volume(budget, created=record.attempt.started_at)
     kubelet_files.add_file(TERMINATION_LOG, b"", mode=0o666)
     mounts = [
