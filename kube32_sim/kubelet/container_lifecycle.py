@@ -334,7 +334,7 @@ def _compute_exit(attempt: Attempt, stop: Stop | None, plan: AttemptPlan) -> tup
         terminates_at = stop.signal_at + plan.stop_after
         killed_at = max(stop.deadline, stop.signal_at + MIN_GRACE_SECONDS)
         if terminates_at <= killed_at and terminates_at < exits_at:
-            return terminates_at, EXIT_SIGTERM, ""
+            return terminates_at, 0 if plan.handles_sigterm else EXIT_SIGTERM, ""
         if killed_at < exits_at:
             return killed_at, EXIT_SIGKILL, ""
     return exits_at, plan.exit_code, plan.reason

@@ -43,6 +43,7 @@ from kube32_sim.kubelet.pod_restore import restore_pod_state
 from kube32_sim.kubelet.pod_state import AdvanceResult, PodState, create_pod_state
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.runtime.pod_runtime import NodeHandle, PodRuntime
+from kube32_sim.kubelet.unreported_starts import recover_unreported_starts
 from kube32_sim.kubelet.volume_manager import check_attached, check_mounts, list_attachable_volumes
 from kube32_sim.options import KubeletRules
 
@@ -319,6 +320,14 @@ class PodManager:
                 return
         if entry.state is None:
             self._restore(entry)
+        if entry.resume_due and not self._on_board:
+            recovered = await recover_unreported_starts(entry.runtime)
+            if not self._is_tracked(entry):
+                return
+            if recovered is not None and not is_finished(entry.pod):
+                self._set_grant(entry, None)
+                self._release_ip(entry)
+                self._restore(entry, recovered)
         if entry.resume_due and entry.state is not None:
             self._resume(entry, entry.state)
         if self._mounts_volumes and entry.volumes is None:
@@ -372,9 +381,9 @@ class PodManager:
         if result.state.is_terminal:  # Only now is it safe for another pod to report the same address.
             self._release_ip(entry)
 
-    def _restore(self, entry: PodEntry) -> None:
+    def _restore(self, entry: PodEntry, recovered: JsonObject | None = None) -> None:
         """Restore a pod's state, IP address and resources from its status, if a kubelet has already reported one."""
-        pod = self._get_effective_pod(entry)
+        pod = recovered or self._get_effective_pod(entry)
         state = restore_pod_state(pod, self._clock.now(), on_board=self._on_board)
         if state is None:
             return

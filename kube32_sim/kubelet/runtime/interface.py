@@ -38,6 +38,7 @@ class AttemptPlan(NamedTuple):
         reason: Overrides the termination reason that follows from `exit_code`.
         ready_after: Time from the start until the container can be ready.
         stop_after: Time from SIGTERM until the container exits.
+        handles_sigterm: It then exits with 0 instead of 143.
     """
 
     duration: float = inf
@@ -45,6 +46,7 @@ class AttemptPlan(NamedTuple):
     reason: str = ""
     ready_after: float = 0.0
     stop_after: float = 0.0
+    handles_sigterm: bool = False
 
 
 class ProbeRequest(NamedTuple):

@@ -72,6 +72,7 @@ def resolve_plan(
         reason="" if overrides_exit_code else reason,
         ready_after=_first(annotated.ready_after, behavior.ready_after if behavior else None, default=0.0),
         stop_after=_first(behavior.stop_after if behavior else None, default=own.stop_after),
+        handles_sigterm=commands.is_pause_container(spec) and not _has_script(behavior) and not record.local_rule,
     )
 
 

@@ -355,3 +355,9 @@ async def test_shared_memory_holds_64_mib(pods: PodCluster) -> None:
 async def test_ls_lists_the_parent_of_a_volume(pods: PodCluster) -> None:
     await pods.create(script("ls -la /shared", **SHARED), volumes=EMPTY_DIR, restartPolicy="Never")
     assert [line.split()[-1] for line in (await pods.read_log()).splitlines()[1:]] == [".", ".."]
+
+
+async def test_pause_handles_sigterm(pods: PodCluster) -> None:
+    await pods.create(container(image="registry.k8s.io/pause:3.10"), metadata=KEEP)
+    await pods.delete()
+    assert pods.list_statuses()[-1] == "Succeeded Completed:0"

@@ -186,3 +186,25 @@ async def test_script_that_depends_only_on_time_ends_on_time_after_a_restart(
         assert await pods.get_state() == "Running"
         await pods.advance(1)
         assert (await pods.get_state(), await list_notices(pods)) == ("Completed:0", [])
+
+
+@pytest.mark.parametrize("crashes", [0, 1])
+async def test_restart_during_a_post_start_hook_repeats_no_container(tmp_path: Path, crashes: int) -> None:
+    store = f"sqlite:{tmp_path / 'cluster.db'}"
+    hooked = script("sleep 100", lifecycle={"postStart": {"exec": {"command": ["sleep", "20"]}}})
+    async with running_pod_cluster(store=store) as pods:
+        await pods.create(script("sleep 100", "first"), hooked, container("last"))
+        if crashes:
+            await pods.advance(20)
+            await pods.fault("pod/p", "crash", "main")
+        await pods.advance(10)
+    async with running_pod_cluster(store=store) as pods:
+        await pods.advance(1)
+        status = await pods.get_container()
+        assert status["state"] == {"running": {"startedAt": f"2026-01-01T00:00:{20 * crashes:02}Z"}}
+        assert status["restartCount"] == crashes
+        assert (await pods.get_condition("Ready"))["status"] == "True"
+        assert (await pods.get_status())["podIP"]
+        assert (await pods.count_events())["Started: Container started"] == 3 + crashes
+        (notice,) = await list_notices(pods)
+        assert "postStart hook `sleep 20` is not run" in notice
