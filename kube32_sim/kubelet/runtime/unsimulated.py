@@ -70,7 +70,13 @@ def format_command_notice(spec: JsonObject, record: AttemptRecord, outcome: str)
     # Equal warnings are shown once, so the text must tell commands apart.
     selector = f'image "{spec.get("image", "")}"' + (f" or the command {_quote(command)}" if command else "")
     skipped = describe_skipped_command(record.behavior, record.obstacle)
-    return f"{skipped}; {outcome}; to describe it, use a ContainerBehavior that matches the {selector}"
+    if record.behavior is None:
+        remedy = f"use a ContainerBehavior that matches the {selector}"
+    elif record.behavior.script is None:
+        remedy = f"give ContainerBehavior {record.behavior.name} an exit code, a duration or a script"
+    else:
+        remedy = "change that script, or give the behavior an exit code or a duration instead"
+    return f"{skipped}; {outcome}; to describe it, {remedy}"
 
 
 def format_exec_notice(subject: str, command: Sequence[str], obstacle: str) -> str:

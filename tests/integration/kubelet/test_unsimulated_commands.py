@@ -184,3 +184,18 @@ async def test_preview_assumes_even_if_the_server_fails(tmp_path: Path) -> None:
         with redirect_stderr(output):
             code = await asyncio.to_thread(main.run, ["preview", "-f", str(path), "--server", pods.cluster.url])
     assert (code, "127" in output.getvalue()) == (0, False)
+
+
+@pytest.mark.parametrize(
+    ("behavior", "remedy"),
+    [
+        ({"runs": [{"log": "hello"}]}, "an exit code, a duration or a script"),
+        ({"script": "curl x"}, "change that script"),
+    ],
+)
+async def test_notice_says_what_a_matching_behavior_lacks(pods: PodCluster, behavior: JsonObject, remedy: str) -> None:
+    await pods.set_behavior(**behavior)
+    await pods.create(containers=[container(**PYTHON)], restartPolicy="Never")
+    await pods.advance(2)
+    (notice,) = await list_notices(pods)
+    assert remedy in notice
