@@ -13,6 +13,7 @@ from kube32_sim.cluster.sync.wait import (
     RunningCluster,
     describe_skipped_commands,
     format_event,
+    format_local_output,
     format_pod_problems,
     format_section,
     get_event_time,
@@ -20,7 +21,7 @@ from kube32_sim.cluster.sync.wait import (
 from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.request_log import ClientRequest
 from kube32_sim.kubelet.runtime import unsimulated
-from kube32_sim.kubelet.runtime.explain import list_local_output, list_skipped_commands, list_unused_rules
+from kube32_sim.kubelet.runtime.explain import list_skipped_commands, list_unused_rules
 
 MIN_POLLS = 3  # identical reads that show that a client is waiting for a change
 DUE_HORIZON = 1800.0  # seconds; later timers, such as the expiry of Events, are not what a client waits for
@@ -63,8 +64,8 @@ async def describe_cluster(cluster: RunningCluster, first_request: int, failure:
         [text if count == 1 else f"{text} (x{count})" for text, count in rejections.items()],
         last=True,
     )
-    for container, output in list_local_output(cluster.runtime).items():
-        lines += format_section(f"log of the local program in pod/{container}", output, last=True)
+    if "log of the local program" not in failure:
+        lines += format_local_output(cluster.runtime)
     lines += describe_skipped_commands(pods, cluster.runtime, "\n".join([failure, *lines]))
     lines += format_section("ContainerBehaviors that match no existing container", _list_unmatched(cluster, pods))
     return lines

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import timedelta
 from math import inf
 from typing import TYPE_CHECKING, Any, Protocol
@@ -28,7 +28,12 @@ from kube32_sim.features.request_log import RequestLog
 from kube32_sim.features.why.diagnosis import PodDiagnoser
 from kube32_sim.kubelet.runtime import unsimulated
 from kube32_sim.kubelet.runtime.exec import ContainerExecutor
-from kube32_sim.kubelet.runtime.explain import list_local_program_hints, list_skipped_commands
+from kube32_sim.kubelet.runtime.explain import (
+    list_local_output,
+    list_local_pods,
+    list_local_program_hints,
+    list_skipped_commands,
+)
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.options import ServeOptions
 
@@ -214,6 +219,12 @@ def format_pod_problems(registry: Registry, pods: Sequence[JsonObject]) -> Itera
             yield from (f"      | {line}" for line in problem.log)
         if len(problems) > MAX_LINES:
             yield f"    and {len(problems) - MAX_LINES} more"
+
+
+def format_local_output(runtime: ContainerRuntime) -> Iterable[str]:
+    """Yield a section with the last log lines of each local program that is running."""
+    for container, output in list_local_output(runtime).items():
+        yield from format_section(f"log of the local program in pod/{container}", output, last=True)
 
 
 def get_event_time(event: JsonObject) -> str:
@@ -430,8 +441,16 @@ class ConditionWaiter:
             lines += await self._diagnose(obj, named=len(objects) > 1)
         if len(waiting) > 3:
             lines.append(f"  and {len(waiting) - 3} more")
+        lines += self._describe_local_programs({obj["metadata"]["uid"] for obj in objects})
         lines += [f"  hint: {hint}" for hint in list_local_program_hints(self._cluster.runtime)]
         return "\n".join(lines)
+
+    def _describe_local_programs(self, described: Collection[str]) -> Iterable[str]:
+        """Yield the failures and logs of local programs, because a wait often depends on one of them."""
+        runtime = self._cluster.runtime
+        pods = [pod for pod in list_local_pods(runtime) if pod["metadata"]["uid"] not in described]
+        yield from format_pod_problems(self._cluster.registry, pods)
+        yield from format_local_output(runtime)
 
     async def _describe_missing(self) -> list[str]:
         target = self._target

@@ -87,6 +87,15 @@ def _list_idle_deployment_images(runtime: PodRuntime) -> list[str]:
     ]
 
 
+def list_local_pods(runtime: ContainerRuntime) -> list[JsonObject]:
+    """Return the pods that have run a local program, even if it is not running now."""
+    return [
+        pod.pod
+        for pod in runtime.pods.values()
+        if any(attempt.local_rule is not None for attempt in pod.record.attempts.values())
+    ]
+
+
 def list_local_output(runtime: ContainerRuntime) -> dict[str, list[str]]:
     """Return the last lines in the log of each local program that is running, by `POD/CONTAINER`."""
     output = {}

@@ -437,6 +437,17 @@ def test_timeout_names_unused_rules_and_deployments_that_do_nothing(cluster: Kub
     assert "run_locally" in str(raised.value)
 
 
+@pytest.mark.parametrize(
+    ("rest", "expected"), [("exec sleep 600", "log of the local program in pod/p/main"), ("exit 3", "with code 3")]
+)
+def test_timeout_shows_what_a_local_program_did_instead(cluster: Kube32, rest: str, expected: str) -> None:
+    start(cluster, build_local_pod(f"echo forbidden; {rest}"))
+    if rest == "exit 3":
+        cluster.wait_for("pod/p", "jsonpath={.status.phase}=Failed")
+    with pytest.raises(TimeoutError, match=f"{expected}.*\n.*forbidden"):
+        cluster.wait_for("configmap/result", "create", timeout=0)
+
+
 def test_failure_report_shows_logs_and_only_unused_rules(cluster: Kube32) -> None:
     cluster.run_locally(image="typo:*")
     start(cluster, build_local_pod("echo stuck; exec sleep 600"))
