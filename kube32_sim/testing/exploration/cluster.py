@@ -144,7 +144,8 @@ class PatientOperations(ClusterOperations):
     async def _wait_patiently(self, wait: partial[Coroutine[Any, Any, T]], timeout: object) -> T:
         """Repeat a wait until it succeeds, it has become pointless, or the run is ended."""
         cluster = self.cluster
-        cluster.current_wait = f"{wait.func.__name__}({', '.join(map(repr, wait.args))}) did not end in time"
+        arguments = ", ".join(repr(argument) if isinstance(argument, str) else "..." for argument in wait.args)
+        cluster.current_wait = f"{wait.func.__name__}({arguments}) did not end in time"
         try:
             return await wait(timeout=timeout)
         except TimeoutError as error:

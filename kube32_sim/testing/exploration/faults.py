@@ -64,7 +64,8 @@ def identify_poll(request: ClientRequest) -> tuple[object, ...]:
 
 def derive_faults(outcome: Outcome) -> list[Fault]:
     """Return the faults that apply to a run, most promising first: each kind of fault before any is repeated."""
-    faults = [Fault(request.target, name) for request in outcome.requests for name in _list_request_faults(request)]
+    requests = sorted(outcome.requests, key=lambda request: request.verb != "create")  # Creates are not idempotent.
+    faults = [Fault(request.target, name) for request in requests for name in _list_request_faults(request)]
     for pod in outcome.objects:
         if pod.target:
             faults += _list_pod_faults(pod, outcome)

@@ -109,5 +109,5 @@ def test_each_kind_of_fault_comes_before_any_is_repeated() -> None:
         "create-pods-1:lost-response",
         "pod-1-pending:deleted",
         "pod-1-pending:node-lost",
-        *(f"{request.target}:{name}" for request in requests for name in ("500", "reset", "429")),
+        *(f"{request.target}:{name}" for request in reversed(requests) for name in ("500", "reset", "429")),
     ]
