@@ -48,8 +48,10 @@ class FutileRetries:
 
     def begin_attempt(self, key: str) -> None:
         self.attempts.pop(key, None)
-        self._events = []
         self._is_unchanged = self._unsubscribe is not None
+
+    def end_attempt(self) -> None:
+        self._events = []
 
     def record(self, emit: Emit) -> None:
         self._events.append(emit)

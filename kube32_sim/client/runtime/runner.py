@@ -392,6 +392,7 @@ class ControllerRunner:
                 if result.is_futile and not stale:
                     self._mark_futile(key, now, due - now)
         finally:
+            self._retries.end_attempt()
             self._metrics.record(result.actions, stopwatch() - started, done=done)
 
     async def _pause_after_slow_reconcile(self) -> None:
