@@ -104,7 +104,8 @@ class Files(NamedTuple):
             location = self._resolve(path, follow=follow)
         except OSError:
             return None
-        if not location.is_known and not skip_unknown:
+        may_be_gone = location.binding.volume.has_unknown_writer and self.access.is_main and _is_written_file(location)
+        if (may_be_gone or not location.is_known) and not skip_unknown:
             raise unknown_path(location.path)
         return None if location.node is None else _describe(location, location.node)
 
@@ -437,6 +438,10 @@ class Files(NamedTuple):
 def is_temporary(path: str) -> bool:
     """Return whether an absolute path is in /tmp, where a name that a script creates is taken to be new."""
     return path.startswith("/tmp/")
+
+
+def _is_written_file(location: Location) -> bool:
+    return location.node is not None and location.node.kind == "file" and bool(location.node.charged)
 
 
 def _check_writable(location: Location) -> None:

@@ -151,6 +151,15 @@ class Volume:
             node.is_complete = False
         self.notify()
 
+    def forget_written_files(self) -> None:
+        """Make the files that scripts have written unknown, but not their directories or the provider's files."""
+        for directory in list(self.root.walk()):
+            for name, node in directory.children.items():
+                if node is not None and node.charged and node.kind != "directory":
+                    directory.children[name] = Node("unknown")
+                    self.release(node)
+        self.notify()
+
     def apply_group(self, gid: int, *, is_read_only: bool = False) -> None:
         """Give a group access to every file, as a kubelet does for `fsGroup`."""
         access = 0o440 if is_read_only else 0o660

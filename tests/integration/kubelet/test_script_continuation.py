@@ -208,3 +208,16 @@ async def test_restart_during_a_post_start_hook_repeats_no_container(tmp_path: P
         assert (await pods.count_events())["Started: Container started"] == 3 + crashes
         (notice,) = await list_notices(pods)
         assert "postStart hook `sleep 20` is not run" in notice
+
+
+@pytest.mark.parametrize("work", ["true", "[ $((n += 1)) -lt 3 ] || curl db"])
+async def test_probe_ignores_the_heartbeat_of_a_script_that_was_given_up(tmp_path: Path, work: str) -> None:
+    check = "test $(($(date +%s) - $(cat /tmp/heartbeat))) -lt 5"
+    probe = {"exec": {"command": ["sh", "-c", check]}, "periodSeconds": 2, "initialDelaySeconds": 1}
+    main = script(f"while true; do date +%s > /tmp/heartbeat; {work}; sleep 2; done", livenessProbe=probe)
+    for is_first in (True, False):
+        async with running_pod_cluster(store=f"sqlite:{tmp_path / 'cluster.db'}") as pods:
+            if is_first:
+                await pods.create(main)
+            await pods.advance(60)
+            assert (await pods.get_container())["restartCount"] == 0

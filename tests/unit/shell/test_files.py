@@ -96,6 +96,14 @@ def test_script_cannot_take_a_lock_in_an_unknown_volume() -> None:
     assert isinstance(advance(start("mkdir /data/lock", container, is_main=True)).status, NotSimulated)
 
 
+def test_script_cannot_wait_for_an_unknown_writer_to_remove_a_file() -> None:
+    volume = Volume(Budget())
+    volume.has_unknown_writer = True
+    script = "touch /data/wait; while [ -f /data/wait ]; do sleep 1; done"
+    session = start(script, create_container(mounts=[Mount("/data", volume)]), is_main=True)
+    assert isinstance(advance(session, until=5).status, NotSimulated)
+
+
 def test_containers_share_volume_through_sub_path_until_it_is_forgotten() -> None:
     volume = Volume(Budget())
     reader = create_container(mounts=[Mount("/all", volume)])
