@@ -36,6 +36,12 @@ async def _flatten(shell: Shell, expression: Test | Logic) -> list[str]:
 
 
 async def _expand_one(shell: Shell, word: Word) -> str:
+    if len(shell.dialects.possible) > 1:  # Bash would neither split the word nor match it against files.
+        pieces = await expand_pieces(shell, word, will_split=True)
+        unquoted = [text for text, kind in pieces if kind != "quoted"]
+        if not pieces or any(not text or has_wildcards(text) or set(text) & set(shell.separators) for text in unquoted):
+            shell.dialects.require("an unquoted value in [[")
+        return "".join(piece.text for piece in pieces)
     values = await expand_words(shell, [word])
     if len(values) != 1:
         raise unsupported("an unquoted empty value or list in BusyBox's [[")

@@ -69,10 +69,13 @@ def _parse_ranges(text: str) -> list[slice]:
 
 
 async def sort(process: Process, arguments: list[str]) -> int:
-    options, paths = parse_options(process, arguments, "nru")
+    options, paths = parse_options(process, arguments, "nruk:t:")
     check_locale(process)
     lines: list[str] = []
-    if len(paths) > 1:
+    bounds = options.get("k", "1").split(",")
+    has_simple_key = len(bounds) <= 2 and all(is_digits(bound) and int(bound) for bound in bounds)
+    is_repeated = len(options.sequence) > len(options)
+    if len(paths) > 1 or not has_simple_key or is_repeated or len(options.get("t", " ")) != 1:
         raise reject(process, arguments)
 
     async def collect(reader: Reader) -> None:
@@ -82,16 +85,24 @@ async def sort(process: Process, arguments: list[str]) -> int:
         return 2
     await process.meter.step(len(lines) // 4)
     lines = sorted(set(lines) if "u" in options else lines)
-    if "n" in options:
-        numbers = {}
+    if options.has_any("nk"):
+        keys: dict[str, tuple[int, str]] = {}
         for line in lines:
             await process.meter.step()
-            numbers[line] = _read_leading_number(line)
-        lines.sort(key=numbers.__getitem__)
-        if "u" in options and len(set(numbers.values())) < len(lines):
-            raise unsupported("sort -nu with different lines that have the same number")
+            key = _select_fields(line, options.get("t"), *map(int, bounds)) if "k" in options else line
+            keys[line] = (_read_leading_number(key), "") if "n" in options else (0, key)
+        lines.sort(key=keys.__getitem__)
+        if "u" in options and len(set(keys.values())) < len(lines):
+            raise unsupported("sort -u with different lines that have the same key")
     await process.write("".join(line + "\n" for line in (reversed(lines) if "r" in options else lines)))
     return 0
+
+
+def _select_fields(line: str, separator: str | None, first: int, last: int | None = None) -> str:
+    fields = line.split(separator or " ")
+    if not all(fields) or not fields[first - 1 : last] or (separator is None and "\t" in line):
+        raise unsupported(f"sort -k with empty or missing fields, as in {quote(line)},")
+    return (separator or " ").join(fields[first - 1 : last])
 
 
 def _read_leading_number(line: str) -> int:

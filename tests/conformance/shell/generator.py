@@ -80,7 +80,7 @@ _RULES = {
     "translation": "a-z A-Z ¦ -d '\\n' ¦ -s ' a' ¦ -cd 0-9 ¦ '[:lower:]' '[:upper:]' ¦ abc x ¦ -s a-c _ ¦ -c a-z -"
     " ¦ -d '[:space:]'",
     "counting": "-l ¦ -c ¦ -w ¦ -lw ¦ ",
-    "sorting": " ¦ -r ¦ -u ¦ -n ¦ -rn",
+    "sorting": " ¦ -r ¦ -u ¦ -n ¦ -rn ¦ -k2 ¦ -t: -k1,1",
     "merging": " ¦ -c ¦ -d ¦ -u",
     "cutting": "-c1-2 ¦ -d: -f2 ¦ -d' ' -f2- ¦ -d: -f1,3 ¦ -sd: -f-2 ¦ -b3- ¦ -d: -f7 ¦ -d: -f2-",
     "matching": " ¦ -v ¦ -c ¦ -i ¦ -o ¦ -n ¦ -q ¦ -x ¦ -w ¦ -F ¦ -m1 ¦ -l ¦ -vc ¦ -H",
