@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from datetime import UTC, datetime
+from functools import lru_cache
 
 from kube32_sim.shell.errors import quote, unsupported
 from kube32_sim.shell.system.processes import Process
@@ -13,6 +15,7 @@ _LAST_SECOND = 253_402_300_799  # the end of the year 9999
 _DAYS = ("Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday")
 _MONTHS = "January February March April May June July August September October November December".split()  # noqa: SIM905
 _NUMERIC_FIELDS = "YmdHIMSyj"  # Python formats these alike on every host.
+_NUMERIC_FORMAT = " ".join(f"%{letter}" for letter in _NUMERIC_FIELDS)
 _ALIASES = {"F": "%Y-%m-%d", "T": "%H:%M:%S", "R": "%H:%M", "D": "%m/%d/%y", "h": "%b"}
 _CONSTANTS = {"%": "%", "n": "\n", "t": "\t", "Z": "UTC", "z": "+0000"}
 _NAMED_FORMATS = {
@@ -29,22 +32,29 @@ def check_time_zone(process: Process) -> None:
         raise unsupported("a time zone other than UTC")
 
 
-def format_time(process: Process, template: str, time: float) -> str:
-    if not 0 <= time <= _LAST_SECOND:
-        raise unsupported("a date before 1970 or after 9999")
-    moment = datetime.fromtimestamp(time, UTC)
+@lru_cache(maxsize=16)  # The replicas of a workload all print the same time.
+def _format_fields(second: int) -> Mapping[str, str]:
+    moment = datetime.fromtimestamp(second, UTC)
     day, month = _DAYS[moment.weekday()], _MONTHS[moment.month - 1]
-    fields = {
+    return {
         **_CONSTANTS,
+        **dict(zip(_NUMERIC_FIELDS, moment.strftime(_NUMERIC_FORMAT).split(), strict=True)),
         "a": day[:3],
         "A": day,
         "b": month[:3],
         "B": month,
         "e": f"{moment.day:2}",
         "p": "AM" if moment.hour < 12 else "PM",
-        "s": str(int(moment.replace(microsecond=0).timestamp())),
+        "s": str(second),
         "u": str(moment.isoweekday()),
     }
+
+
+def format_time(process: Process, template: str, time: float) -> str:
+    if not 0 <= time <= _LAST_SECOND:
+        raise unsupported("a date before 1970 or after 9999")
+    second, microsecond = divmod(round(time * 1e6), 1_000_000)
+    fields = _format_fields(second)
     output = []
     position = 0
     while (start := template.find("%", position)) >= 0:
@@ -56,11 +66,9 @@ def format_time(process: Process, template: str, time: float) -> str:
             output.append(fields[letter])
         elif letter in _ALIASES:
             output.append(format_time(process, _ALIASES[letter], time))
-        elif letter and letter in _NUMERIC_FIELDS:
-            output.append(moment.strftime(f"%{letter}"))
         elif template.startswith(("%N", "%3N"), start):
             require(process, "%N", "gnu")
-            output.append(f"{moment.microsecond:06}000"[: 3 if letter == "3" else 9])
+            output.append(f"{microsecond:06}000"[: 3 if letter == "3" else 9])
             position += letter == "3"
         else:
             raise unsupported(f"the date format {quote('%' + letter)}")
