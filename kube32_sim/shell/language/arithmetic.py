@@ -201,7 +201,10 @@ class _Parser:
             if symbol in _ASSIGNMENTS:
                 left = _Update(self._require_variable(left), symbol[:-1], self._parse_binary(level))
             elif symbol == "?":
-                left = _Operation(symbol, (left, self._parse_until(":"), self._parse_binary(level)))
+                chosen = self._parse_until(":")
+                if isinstance(chosen, _Operation) and chosen.symbol == "?":  # Some versions of BusyBox reject it.
+                    self._dialects.require("a conditional between ? and :", "dash", "bash")
+                left = _Operation(symbol, (left, chosen, self._parse_binary(level)))
             else:
                 left = _Operation(symbol, (left, self._parse_binary(level if symbol == "**" else level + 1)))
             if (

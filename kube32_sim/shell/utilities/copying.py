@@ -106,7 +106,10 @@ async def tail(process: Process, arguments: list[str]) -> int:
         if follows:
             await _follow(process, reader)
 
-    return await read_inputs(process, paths, copy)
+    status = await read_inputs(process, paths, copy)
+    if status and not count:  # Some versions of GNU's tail do not open the file.
+        require(process, "a count of 0 with an unreadable file", "busybox")
+    return status
 
 
 async def _read_ending(reader: Reader, count: int, *, is_bytes: bool) -> str:
