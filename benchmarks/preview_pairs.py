@@ -15,9 +15,15 @@ from pathlib import Path
 
 import orjson
 
-from benchmarks.bodies import build_pod
+from benchmarks.bodies import build_config_map
 from benchmarks.measurement import Bench
-from benchmarks.previews import measure_preview, populate
+from benchmarks.previews import (
+    SMALL_CLUSTER_OPTIONS,
+    measure_kestrel_pod,
+    measure_new_pods,
+    measure_simulated_pod,
+    populate,
+)
 from benchmarks.processes import ROOT, ProcessManager, build_environment, find_interpreter
 from kube32_sim.apimachinery.types import JsonObject
 
@@ -25,8 +31,7 @@ NODES = 1000
 REPLICAS = 30  # of each Deployment in the export
 CREATED = "2026-01-01T00:00:00Z"
 READY = [{"type": "Ready", "status": "True", "lastTransitionTime": CREATED}]
-SINGLE_POD_LIMIT = 1.2
-ROLLOUT_LIMIT = 2.0
+LIMIT = 1.2  # for the ratio to the baseline; it allows for noise
 
 
 def build_object(api_version: str, kind: str, name: str, metadata: JsonObject, **fields: JsonObject) -> JsonObject:
@@ -89,54 +94,51 @@ async def measure_command(root: Path, *arguments: str) -> float:
     return 1000 * (after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime)
 
 
-async def compare(title: str, limit: float, runs: int, measurements: Sequence[Callable[[], Awaitable[float]]]) -> bool:
-    """Alternate between this checkout and the baseline, print the best times, and return whether `limit` is met."""
+async def compare(title: str, runs: int, measurements: Sequence[Callable[[], Awaitable[float]]]) -> bool:
+    """Alternate between this checkout and the baseline, print the best times, and return whether `LIMIT` is met."""
     results = [[await measure() for measure in measurements] for _ in range(runs)]
     current, baseline = map(min, zip(*results, strict=True))
     ratio = current / baseline
-    print(f"{title:<52} {current:9.1f} ms {baseline:9.1f} ms {ratio:6.2f} {limit:6.2f}", flush=True)
-    return bool(ratio <= limit)
+    print(f"{title:<52} {current:9.1f} ms {baseline:9.1f} ms {ratio:6.2f} {LIMIT:6.2f}", flush=True)
+    return bool(ratio <= LIMIT)
 
 
-async def compare_servers(roots: list[Path], folder: Path, runs: int) -> list[bool]:
-    pod = {"apiVersion": "v1", "kind": "Pod", **build_pod("wanted")}
-    for container in pod["spec"]["containers"]:
-        container["resources"] = {"requests": {"memory": "20Ki"}}
-    manifest = write_objects(folder / "small-pod.yaml", pod)
-    requests = []
-    commands = []
+async def compare_servers(roots: list[Path], runs: int) -> list[bool]:
+    simulated = []
+    kestrel = []
+    many = []
     async with AsyncExitStack() as stack:
         for root in roots:
             bench = Bench(quick=True, processes=ProcessManager(root))
             stack.push_async_callback(bench.close)
-            server = await stack.enter_async_context(bench.run_server())
-            await populate(bench, server)
-            requests.append(partial(measure_preview, bench, server, "kube32", "20Ki", 0))
-            commands.append(
-                partial(measure_command, root, "-f", manifest, "--server", f"http://127.0.0.1:{server.port}")
-            )
+            small = await stack.enter_async_context(bench.run_server(*SMALL_CLUSTER_OPTIONS))
+            large = await stack.enter_async_context(bench.run_server())
+            await populate(bench, large)
+            simulated.append(partial(measure_simulated_pod, bench, large))
+            kestrel.append(partial(measure_kestrel_pod, bench, large))
+            many.append(partial(measure_new_pods, bench, small))
         return [
-            await compare("one pod, 1,000 boards, API (server)", SINGLE_POD_LIMIT, runs, requests),
-            await compare("one pod, 1,000 boards, command with --server", SINGLE_POD_LIMIT, runs, commands),
+            await compare("one pod, 1,000 boards, simulated", runs, simulated),
+            await compare("one pod, 1,000 boards, Kestrel", runs, kestrel),
+            await compare("2,000 new pods, 30 nodes", min(runs, 2), many),
         ]
 
 
 async def compare_files(roots: list[Path], folder: Path, runs: int) -> list[bool]:
-    def build_commands(manifest: JsonObject, deployments: int) -> list[Callable[[], Awaitable[float]]]:
+    def build_commands(deployments: int, *manifests: JsonObject) -> list[Callable[[], Awaitable[float]]]:
         export = write_objects(folder / "export.yaml", *generate_export(deployments))
-        path = write_objects(folder / "manifest.yaml", manifest)
+        path = write_objects(folder / "manifest.yaml", *manifests)
         return [partial(measure_command, root, "-f", path, "--nodes", export) for root in roots]
 
     spec = build_workload_spec({"app": "app-0"}, "app:2")
     pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "wanted"}, "spec": spec["template"]["spec"]}
     update = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "app-0"}, "spec": spec}
     return [
-        await compare("one pod, export of 1,000 nodes", SINGLE_POD_LIMIT, runs, build_commands(pod, 0)),
+        await compare("one pod, export of 1,000 nodes", runs, build_commands(0, pod, build_config_map("unrelated"))),
         await compare(
             "rolling update, export of 1,000 nodes, 30,000 pods",
-            ROLLOUT_LIMIT,
             min(runs, 2),
-            build_commands(update, 30_000 // REPLICAS),
+            build_commands(30_000 // REPLICAS, update),
         ),
     ]
 
@@ -144,14 +146,14 @@ async def compare_files(roots: list[Path], folder: Path, runs: int) -> list[bool
 async def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.preview_pairs", description=__doc__)
     parser.add_argument("--baseline", type=Path, metavar="DIR", required=True, help="the other checkout")
-    parser.add_argument("--runs", type=int, default=7, help="runs of each checkout, of which the best counts")
+    parser.add_argument("--runs", type=int, default=3, help="runs of each checkout, of which the best counts")
     arguments = parser.parse_args()
     if not (arguments.baseline / "kube32_sim").is_dir():
         parser.error(f"--baseline: {arguments.baseline} is not a checkout of kube32-sim")
     roots = [ROOT, arguments.baseline.resolve()]
     print(f"{'CPU time':<52} {'measured':>12} {'baseline':>12} {'ratio':>6} {'limit':>6}")
     with tempfile.TemporaryDirectory(prefix="benchmarks-") as folder:
-        met = await compare_servers(roots, Path(folder), arguments.runs)
+        met = await compare_servers(roots, arguments.runs)
         met += await compare_files(roots, Path(folder), arguments.runs)
     return 0 if all(met) else 1
 

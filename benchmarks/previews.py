@@ -1,4 +1,4 @@
-"""Benchmark the preview API for one pod on 1,000 nodes, with per-node results."""
+"""Benchmark the preview API for a small change to a large cluster, and for a large change to a small one."""
 
 from __future__ import annotations
 
@@ -7,14 +7,19 @@ from collections.abc import Iterator
 import orjson
 
 from benchmarks.bodies import CONFIG_MAPS, NODES, PODS, build_config_map, build_pod, encode_create_request
+from benchmarks.clock import build_deployment
 from benchmarks.load import drive, encode_request, send_request
 from benchmarks.measurement import Bench, Measurement
 from benchmarks.processes import Process
+from kube32_sim.apimachinery.types import JsonObject
 
 PREVIEWS = "/apis/sim.kube32.io/v1alpha1/schedulingpreviews"
 BOARDS = 1000
 EXISTING_PODS = 2000  # of many sizes, so that few nodes are in the same state
-GOAL = 10.0
+NEW_PODS = 2000
+SMALL_CLUSTER_OPTIONS = ("--profile", "kubernetes", "--nodes", "30")
+ONE_POD_GOAL = 200.0  # CPU milliseconds
+MANY_PODS_GOAL = 4000.0
 
 
 def generate_node_requests() -> Iterator[bytes]:
@@ -36,26 +41,35 @@ def generate_pod_requests() -> Iterator[bytes]:
         yield encode_create_request(PODS, obj)
 
 
-def encode_preview_request(run: int, number: int, profile: str, memory: str) -> bytes:
-    obj = build_pod(f"wanted-{run}-{number}")
-    for container in obj["spec"]["containers"]:
-        container["resources"] = {"requests": {"memory": memory}}
-    spec = {"profile": profile, "pods": [obj]}
+def build_wanted_pod() -> JsonObject:
+    pod = {"apiVersion": "v1", "kind": "Pod", **build_pod("wanted")}
+    for container in pod["spec"]["containers"]:
+        container["resources"] = {"requests": {"memory": "20Ki"}}
+    return pod
+
+
+async def measure_preview(bench: Bench, server: Process, spec: JsonObject, node_results: int, count: int) -> float:
+    """Return the CPU milliseconds per preview, after checking that it places its pods and has `node_results`."""
     body = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "SchedulingPreview", "spec": spec}
-    return encode_request("POST", PREVIEWS, orjson.dumps(body))
+    request = encode_request("POST", PREVIEWS, orjson.dumps(body))
+    response = await send_request(server.port, request)
+    if response.count(b'"feasible"') != node_results or b'"node":null' in response:
+        raise RuntimeError(f"the preview did not place every pod with its node results: {response[:500]!r}")
+    return (await bench.measure_requests(server, lambda run: [request] * count, 1)).cpu_per_op
 
 
-async def measure_preview(bench: Bench, server: Process, profile: str, memory: str, usual: int) -> float:
-    """Return the CPU milliseconds per preview."""
-    count = bench.scale_count(usual)
-    response = await send_request(server.port, encode_preview_request(0, 0, profile, memory))
-    if response.count(b'"feasible"') != BOARDS:
-        raise RuntimeError(f"the response does not include every node: {response[:500]!r}")
+async def measure_simulated_pod(bench: Bench, server: Process) -> float:
+    # Without a second object, versions before 0.3 would skip the simulation, and could not serve as a baseline.
+    spec = {"pods": [build_wanted_pod()], "objects": [build_config_map("unrelated")]}
+    return await measure_preview(bench, server, spec, BOARDS, 3)
 
-    def build_requests(run: int) -> Iterator[bytes]:
-        return (encode_preview_request(run, number, profile, memory) for number in range(count))
 
-    return (await bench.measure_requests(server, build_requests, 1)).cpu_per_op
+async def measure_kestrel_pod(bench: Bench, server: Process) -> float:
+    return await measure_preview(bench, server, {"profile": "kestrel", "pods": [build_wanted_pod()]}, BOARDS, 20)
+
+
+async def measure_new_pods(bench: Bench, server: Process, pods: int = NEW_PODS) -> float:
+    return await measure_preview(bench, server, {"objects": [build_deployment(pods)], "limit": 1}, pods, 1)
 
 
 async def populate(bench: Bench, server: Process) -> None:
@@ -68,9 +82,14 @@ async def populate(bench: Bench, server: Process) -> None:
 async def measure_previews(bench: Bench) -> list[Measurement]:
     async with bench.run_server() as server:
         await populate(bench, server)
-        fits = await measure_preview(bench, server, "kube32", "20Ki", 400)
-        unschedulable = await measure_preview(bench, server, "kube32", "200Ki", 400)
-        kestrel = await measure_preview(bench, server, "kestrel", "20Ki", 100)
-    title = f"preview of one pod, {BOARDS:,} nodes in varied states"
-    note = f"unschedulable {unschedulable:.1f} ms; kestrel profile {kestrel:.1f} ms"
-    return [Measurement("preview-api", title, fits, "ms", GOAL, note=note)]
+        simulated = await measure_simulated_pod(bench, server)
+        kestrel = await measure_kestrel_pod(bench, server)
+    pods = bench.scale_count(NEW_PODS)
+    async with bench.run_server(*SMALL_CLUSTER_OPTIONS) as server:
+        await bench.settle(1.0)
+        many = await measure_new_pods(bench, server, pods)
+    title = f"simulated preview of one pod, {BOARDS:,} nodes in varied states"
+    return [
+        Measurement("preview-api", title, simulated, "ms", ONE_POD_GOAL, note=f"kestrel profile {kestrel:.1f} ms"),
+        Measurement("preview-many", f"preview of {pods:,} new pods, 30 nodes", many, "ms", MANY_PODS_GOAL),
+    ]
