@@ -140,7 +140,7 @@ class PreviewControlPlane:
             registry.ids,
             nodes=(),
             heartbeat_config=self._options.heartbeat,
-            rules=self._profile.kubelet,
+            rules=self._profile.kubelet._replace(reports_progress=False),
             runtime=runtime,
         )
 
@@ -243,8 +243,10 @@ class _ScopedControllerManager(ControllerManager):
             return scope.list_active(group_resource)
 
         def list_observed(resource: Resource) -> Iterable[Any]:
+            if not scope.needs_pods(row.name):
+                return ()
             if resource == PODS:
-                return scope.list_indexed_pods() if scope.needs_pods(row.name) else ()
+                return scope.list_indexed_pods()
             is_indexed = resource.plural in _INDEXED_RESOURCES and row.name != "node-lifecycle"
             return store.list(resource.group_resource) if is_indexed else ()
 

@@ -273,8 +273,11 @@ class PodManager:
     def _apply(self, entry: PodEntry, result: AdvanceResult) -> bool:
         """Adopt a pod's new state and carry out its effects. Return whether a script ended as soon as it started."""
         entry.state = result.state
-        entry.pending_events.extend(result.events)
-        entry.checkpoints = (entry.checkpoints + result.checkpoints)[-MAX_CHECKPOINTS:]
+        if self._rules.reports_progress:
+            entry.pending_events.extend(result.events)
+            entry.checkpoints = (entry.checkpoints + result.checkpoints)[-MAX_CHECKPOINTS:]
+        else:
+            entry.pending_events.extend(event for event in result.events if event.type == "Warning")
         if not _holds_resources(result.state):
             self._set_grant(entry, None)
         running = {container.name for container in result.state.all_containers if container.running is not None}

@@ -108,6 +108,7 @@ class KubeletRules(NamedTuple):
         node_ttl: The TTL annotation with which a node registers, which saves the `ttl` controller a write per node.
         pod_start_latency: Seconds from a pod's arrival on a Linux node until its first container can start.
         pod_stop_latency: Seconds from the end of a deleted pod's last container until a Linux node removes the pod.
+        reports_progress: Intermediate pod statuses and Normal events are written. Only a preview omits them.
     """
 
     loads_modules: bool = False
@@ -117,6 +118,7 @@ class KubeletRules(NamedTuple):
     node_ttl: int | None = None
     pod_start_latency: float = 0.0
     pod_stop_latency: float = 0.0
+    reports_progress: bool = True
 
 
 DEFAULT_KUBELET_RULES = KubeletRules()

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from heapq import nsmallest
 from typing import NamedTuple
 
@@ -165,16 +165,15 @@ class Prediction:
         return [*problems, *self.failures]
 
 
-def limit_results(placement: Placement, limit: int) -> Placement:
-    """Return the placement with only its `limit` best node results, ranking the selected node first.
+def select_best_nodes(nodes: Iterable[str], scores: Mapping[str, int], selected: str, limit: int) -> list[str]:
+    """Return the `limit` best nodes, starting with the selected one. `scores` holds only the feasible nodes."""
+    return nsmallest(limit, nodes, key=lambda node: (node != selected, node not in scores, -scores.get(node, 0), node))
 
-    The placement is returned unchanged if `limit` is 0 or is not exceeded.
-    """
-    if not 0 < limit < len(placement.node_results):
-        return placement
 
-    def rank(result: NodeResult) -> tuple[bool, bool, int, str]:
-        return result.node != placement.node, not result.is_feasible, -(result.score or 0), result.node
-
-    best = nsmallest(limit, placement.node_results, key=rank)
-    return replace(placement, node_results=tuple(best), omitted=len(placement.node_results) - limit)
+def limit_results(results: tuple[NodeResult, ...], selected: str, limit: int) -> tuple[NodeResult, ...]:
+    """Return the results of the `limit` best nodes, or all results in their order if `limit` is 0 or not exceeded."""
+    if not 0 < limit < len(results):
+        return results
+    by_node = {result.node: result for result in results}
+    scores = {result.node: result.score or 0 for result in results if result.is_feasible}
+    return tuple(by_node[node] for node in select_best_nodes(by_node, scores, selected, limit))

@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Emit, Lister, ReconcileResult
-from kube32_sim.features.preview.results import CandidatePod, NodeResult, Placement, limit_results
+from kube32_sim.features.preview.results import NodeResult
 from kube32_sim.features.preview.scheduling.node_results import NodeEvaluator, PluginEvaluator
 from kube32_sim.scheduler.cache import PodInfo
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
@@ -198,9 +198,9 @@ class ChangeLog:
         if not decision.node and not decision.victims:
             # Its creator gets this reason in the response. Boards report other amounts once earlier pods have started.
             if is_first and not self.algorithm.event_driven and get_controller_ref(pod) is None:
-                self.refusals[info.uid] = self.evaluate(pod, info, "", None, decision.message)
+                self.refusals[info.uid] = self.evaluate(info, "", None, decision.message)
             return
-        record = self.evaluate(pod, info, decision.node or decision.nominated, decision.score, decision.message)
+        record = self.evaluate(info, decision.node or decision.nominated, decision.score, decision.message)
         victims = (self.store.get(PODS.group_resource, key) for key in decision.victims)
         record.victims = [victim.get_object() for victim in victims if victim is not None]
         self.decisions[info.uid] = record
@@ -210,7 +210,7 @@ class ChangeLog:
                 self.preemptors[uid] = f"{pod['metadata']['namespace']}/{pod['metadata']['name']}"
                 self._unreplaced[find_workload(self.store, victim)].append(uid)
 
-    def evaluate(self, pod: JsonObject, info: PodInfo, node: str, score: int | None, message: str) -> SchedulingRecord:
+    def evaluate(self, info: PodInfo, node: str, score: int | None, message: str) -> SchedulingRecord:
         """Describe a decision, including the result of each node in the scheduler's current state."""
         spec = info.requirements.spec
         record = SchedulingRecord(node, score, message)
@@ -219,8 +219,6 @@ class ChangeLog:
         if self.details and not self.algorithm.find_unsupported_reason(info):
             if self._evaluator is None:
                 self._evaluator = (PluginEvaluator if self.algorithm.event_driven else NodeEvaluator)(self.algorithm)
-            full = Placement(CandidatePod(pod), node, score, message, node_results=self._evaluator.evaluate(spec))
-            limited = limit_results(full, self.limit)
-            record.node_results = limited.node_results
-            record.omitted = limited.omitted
+            record.node_results = self._evaluator.evaluate(spec, node, self.limit)
+            record.omitted = len(self.algorithm.cache.table.nodes) - len(record.node_results)
         return record

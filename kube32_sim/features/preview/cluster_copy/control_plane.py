@@ -46,7 +46,7 @@ class RunScope:
         list_active: Lists the objects that controllers examine when they start. Others wait for their next change.
         list_indexed_pods: Lists the pods that controllers must know even at rest: orphans, and users of claims.
         is_frozen: Returns whether kubelets must leave a pod alone.
-        needs_pods: Returns whether the controller with the given name must see the existing pods when it starts.
+        needs_pods: Returns whether the controller with the given name must see existing pods and nodes at its start.
         may_reconcile: Returns whether the controller with the given name may act on a key.
         monitors_nodes: Missing heartbeats are noticed.
         runs_scripts: Containers run their commands, and no controller runs.

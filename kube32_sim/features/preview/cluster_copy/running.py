@@ -59,9 +59,11 @@ QUIET_PERIOD = 20.0  # without a change; longer than the interval of any control
 RETRY_PERIOD = 65.0  # longer than a controller's backoff after an error
 STARTUP_PERIOD = 600.0  # for a pod to become ready or to stop; a Deployment's default progress deadline
 
-_KINDS_BY_CONTROLLER = {  # Without an object of these kinds, the controller has no use for existing pods.
+_KINDS_BY_CONTROLLER = {  # Without an object of these kinds, the controller has no use for existing pods and nodes.
     "daemonset": ("DaemonSet",),
     "deployment": ("Deployment",),
+    "disruption": ("PodDisruptionBudget",),
+    "job": ("Job",),
     "replicaset": ("Deployment", "ReplicaSet"),
     "replicationcontroller": ("ReplicationController",),
     "statefulset": ("StatefulSet",),

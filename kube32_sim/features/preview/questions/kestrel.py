@@ -159,7 +159,9 @@ def place_pods(
     placer = create_placer(KestrelAlgorithm.name, state, pods, translator)
     placements = []
     for pod in pods:
-        placements.append(limit_results(placer.place(pod, details=details), limit))
+        placement = placer.place(pod, details=details)
+        best = limit_results(placement.node_results, placement.node, limit)
+        placements.append(replace(placement, node_results=best, omitted=len(placement.node_results) - len(best)))
         progress(1)
     placements = placer.finalize(placements)
     unplaced = [placement.pod.obj for placement in placements if not placement.node or placement.note]

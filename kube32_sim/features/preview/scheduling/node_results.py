@@ -7,7 +7,7 @@ from functools import lru_cache
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.features.preview.results import NodeResult
+from kube32_sim.features.preview.results import NodeResult, limit_results, select_best_nodes
 from kube32_sim.kestrel.filters import (
     REASON_NODE_SELECTOR,
     REASON_TAINT,
@@ -36,8 +36,8 @@ class NodeEvaluator:
         self._position = 0
         self._results: dict[str, NodeResult] = {}
 
-    def evaluate(self, spec: PodSpec) -> tuple[NodeResult, ...]:
-        """Return the results of all nodes, sorted by name."""
+    def evaluate(self, spec: PodSpec, selected: str = "", limit: int = 0) -> tuple[NodeResult, ...]:
+        """Return the results of all nodes, sorted by name, or those that `limit_results` keeps."""
         algorithm = self._algorithm
         table = self._algorithm.cache.table
         request = spec.request
@@ -72,7 +72,7 @@ class NodeEvaluator:
                 self._results[node.name] = NodeResult(node.name, reason, score, free, detail)
         self._request = request if reusable else None
         self._position = table.position
-        return tuple(self._results.values())
+        return limit_results(tuple(self._results.values()), selected, limit)
 
     def _compute_percentages(self, request: Request, node: Node) -> tuple[tuple[str, int], ...]:
         first, second = compute_free_percentages(self._model.policy, request, node)
@@ -98,18 +98,20 @@ class NodeEvaluator:
 class PluginEvaluator(NodeEvaluator):
     """A `NodeEvaluator` for the kubernetes profile that also reports each scheduler plugin's score."""
 
-    def evaluate(self, spec: PodSpec) -> tuple[NodeResult, ...]:
+    def evaluate(self, spec: PodSpec, selected: str = "", limit: int = 0) -> tuple[NodeResult, ...]:
         nodes = self._algorithm.cache.table.nodes
         rejected = self._algorithm.run_filters(spec, nodes.values())
         scores = self._algorithm.compute_plugin_scores(spec)
+        totals = {name: sum(by_node[name] for by_node in scores.values()) for name in nodes if not rejected.get(name)}
         results = []
-        for name, node in sorted(nodes.items()):
+        for name in select_best_nodes(nodes, totals, selected, limit) if 0 < limit < len(nodes) else sorted(nodes):
+            node = nodes[name]
             if reason := rejected.get(name):
                 results.append(NodeResult(name, reason, detail=self._describe_rejection(reason, spec.request, node)))
                 continue
             plugins = {plugin: by_node[name] for plugin, by_node in scores.items()}
             free = self._compute_percentages(spec.request, node)
-            results.append(NodeResult(name, "", sum(plugins.values()), free, plugins=tuple(plugins.items())))
+            results.append(NodeResult(name, "", totals[name], free, plugins=tuple(plugins.items())))
         return tuple(results)
 
     def _describe_rejection(self, reason: str, request: Request, node: Node) -> str:

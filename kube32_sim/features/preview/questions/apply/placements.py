@@ -138,9 +138,7 @@ class PlacementReporter:
                 self.warnings.append(f"the scheduler {pod['spec'].get('schedulerName')} is not simulated")
             return SchedulingRecord("", None, get_skip_reason(pod, scheduler.cache.model))
         message = scheduler.algorithm.schedule(info).message or get_scheduled_condition(pod).get("message", "")
-        return self._log.evaluate(
-            pod, info, "", None, message or "the pod's volumes or devices would not be provisioned"
-        )
+        return self._log.evaluate(info, "", None, message or "the pod's volumes or devices would not be provisioned")
 
     def _describe_victim(self, victim: JsonObject) -> Victim:
         log = self._log
