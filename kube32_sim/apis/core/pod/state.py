@@ -17,6 +17,11 @@ def is_finished(pod: JsonObject) -> bool:
     return (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed")
 
 
+def list_container_statuses(status: JsonObject) -> list[JsonObject]:
+    """Return the statuses of a pod's init containers and regular containers, given the pod's status."""
+    return [*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())]
+
+
 def is_pending_or_waiting(status: JsonObject) -> bool:
     """Return whether a pod status is Pending or has a waiting container.
 
@@ -24,11 +29,7 @@ def is_pending_or_waiting(status: JsonObject) -> bool:
     """
     if status.get("phase", "Pending") == "Pending":
         return True
-    statuses: list[JsonObject] = [
-        *(status.get("containerStatuses") or ()),
-        *(status.get("initContainerStatuses") or ()),
-    ]
-    return any("waiting" in (container.get("state") or ()) for container in statuses)
+    return any("waiting" in (container.get("state") or ()) for container in list_container_statuses(status))
 
 
 def list_running_containers(pod: JsonObject) -> list[str]:

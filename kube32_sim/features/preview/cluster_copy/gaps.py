@@ -35,7 +35,7 @@ class LoadedState:
         indexed_pods: The keys of the pods for which `is_indexed_pod` is true.
         frozen_pods: The node of each pod, by UID, that keeps its status until it is deleted or leaves that node.
         down_nodes: Names of the nodes that are not Ready, and therefore get no kubelet.
-        unhealthy_nodes: These nodes and those under pressure. Their taints must stay, whatever a kubelet reports.
+        unhealthy_nodes: The nodes that are tainted for their health. The taints must stay, whatever a kubelet reports.
         unknown_owners: UIDs of owners that were not loaded.
         unmanaged_pods: The keys of the unfinished pods whose controller is a custom resource or was not loaded.
         paused_workloads: The controller, namespace and name of each workload whose pods would be deleted, because

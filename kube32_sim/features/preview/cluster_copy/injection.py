@@ -59,6 +59,10 @@ def repeat_injection(sample: Sample, spec: JsonObject, *, is_pinned: bool) -> Js
             result[field] = containers
     if spec.get("runtimeClassName") != template.get("runtimeClassName"):
         return result  # The old class may have added the sample's selector and tolerations.
+    if "runtimeClassName" not in spec:  # Otherwise, the class as it is now determines the overhead.
+        result |= {field: running[field] for field in ("runtimeClassName", "overhead") if field in running}
+    if "resources" in running and "resources" not in template and "resources" not in spec:
+        result["resources"] = running["resources"]
     for field in () if is_pinned else _PLACEMENT_FIELDS:
         if spec.get(field) == template.get(field) and field in running:
             result[field] = running[field]

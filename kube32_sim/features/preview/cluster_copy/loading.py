@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import EPOCH, format_rfc3339, parse_optional_time, yield_to_loop
 from kube32_sim.apis import conversion
 from kube32_sim.apis.core.node_state import reports_free_resources
-from kube32_sim.apis.core.pod.state import is_finished, is_terminating
+from kube32_sim.apis.core.pod.state import is_finished, is_terminating, list_container_statuses
 from kube32_sim.apis.core.quota_usage import find_group_resource
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client.manifests import Manifest
@@ -191,8 +191,10 @@ class StateLoader:
         is_ready = any((item.get("type"), item.get("status")) == ("Ready", "True") for item in get_conditions(node))
         if not is_ready or FAULT in (node["metadata"].get("annotations") or ()):
             self._result.down_nodes.add(get_name(node))
-        taints = (taint.get("key", "") for taint in node["spec"].get("taints") or ())
-        if not is_ready or any(key.endswith(("-pressure", "/network-unavailable")) for key in taints):
+        taints = [taint.get("key", "") for taint in node["spec"].get("taints") or ()]
+        # A handwritten node that is not Ready may lack its taint, which the controller must then be free to add.
+        is_tainted = any(key.startswith("node.kubernetes.io/") for key in taints)
+        if (is_tainted and not is_ready) or any(key.endswith(("-pressure", "/network-unavailable")) for key in taints):
             self._result.unhealthy_nodes.add(get_name(node))
         return node
 
@@ -261,6 +263,7 @@ class StateLoader:
         # Existing workloads evidently have what they need, and so do the pods that are replaced without a template.
         existing = [workload for kind in WORKLOAD_KINDS for workload in self._objects[kind].values()]
         existing += (self._objects["Pod"][key.partition("/")[::2]] for key in sorted(self._result.unmanaged_pods))
+        existing += (sample.pod for sample in self._result.samples.values())
         for obj in existing:
             namespace = obj["metadata"]["namespace"]
             for reference in iter_references(get_nested(obj, "spec.template.spec") or obj["spec"]):
@@ -382,7 +385,7 @@ def _is_frozen(pod: JsonObject) -> bool:
     status = pod["status"]
     if not pod["spec"].get("nodeName") or is_terminating(pod):
         return False
-    statuses = (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ()))
+    statuses = list_container_statuses(status)
     return status["phase"] == "Running" or any(
         get_nested(item, "state.waiting.reason") not in _SIMULATED_WAITS for item in statuses
     )

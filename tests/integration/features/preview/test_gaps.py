@@ -103,8 +103,10 @@ def test_drain_waits_for_finalizers_that_no_controller_removes(preview_files, ph
         {"initContainers": requesting("2", name="proxy", restartPolicy="Always")},
         {"containers": requesting("3")},
         {"nodeSelector": {"kubernetes.io/hostname": "a"}},
+        {"runtimeClassName": "kata", "overhead": {"cpu": "2"}},
+        {"resources": {"requests": {"cpu": "3"}}},
     ],
-    ids=["sidecar", "requests", "selector"],
+    ids=["sidecar", "requests", "selector", "runtime class", "pod requests"],
 )
 def test_replacement_gets_what_a_matching_or_unknown_webhook_added(preview_files, injected, webhooks, code):
     resident = named_pod("resident", nodeName="b", containers=requesting("2"))
@@ -117,6 +119,25 @@ def test_new_template_gets_the_sidecar_but_keeps_its_own_requests(preview_files)
     existing = replicas({"containers": requesting("500m")}, "a", initContainers=sidecar, containers=requesting("100m"))
     larger = {**web(3, containers=requesting("2")), "kind": "ReplicaSet"}
     assert nodes_of(preview_files([*MACHINES, INJECTOR, *existing], [larger])[1]) == ["b", None]
+
+
+def test_replacement_runs_with_an_injected_runtime_class_that_was_not_exported(preview_files):
+    assert drain(preview_files, *replicas({}, "a", runtimeClassName="gvisor"))[0] == 0
+
+
+def test_how_many_counts_the_sidecar_of_an_existing_workload(preview_files):
+    sidecar = requesting("2", name="proxy", restartPolicy="Always")
+    existing = replicas({"containers": requesting("1")}, "a", initContainers=sidecar)
+    out = preview_files([*MACHINES, INJECTOR, *existing], existing[:1], "--how-many", output="table")[1]
+    assert out.splitlines()[1].split() == ["ReplicaSet/web", "1"]
+
+
+@pytest.mark.parametrize("ready", ["False", "Unknown"])
+def test_handwritten_node_that_is_not_ready_gets_no_pods(preview_files, ready):
+    down = machine("a")
+    down["status"]["conditions"] = [{"type": "Ready", "status": ready}]
+    code, status, _ = preview_files([down, machine("b")], [web(2)])
+    assert (code, nodes_of(status)) == (0, ["b", "b"])
 
 
 @pytest.mark.parametrize(("value", "code"), [("True", 0), ("False", 1)])

@@ -18,6 +18,7 @@ from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.cli import main
 from kube32_sim.client import PODS, Resource
 from tests.integration.features.preview.helpers import HOSTNAME, budget, machine, named_pod, requesting, web
+from tests.integration.features.preview.test_boards import board
 from tests.support import objects
 from tests.support.kubectl import Kubectl
 from tests.support.seeds import choose_size, seeds
@@ -236,6 +237,10 @@ POD_SPECS = (
     {"readinessGates": [{"conditionType": "example.com/never"}]},
     {"runtimeClassName": "absent"},
 )
+BOARD_POD_SPECS = tuple(
+    {"containers": [objects.container(resources={"requests": requests})]}
+    for requests in ({"memory": "20Ki"}, {"memory": "150Ki"}, {"memory": "250Ki"}, {"esp32.io/i2c": "2"})
+)
 UNRELATED = (
     objects.config_map_manifest("unrelated"),
     {**objects.manifest("ConfigMap", ""), "metadata": {"name": "settings", "namespace": "kube-public"}},
@@ -251,21 +256,24 @@ UNRELATED = (
 
 
 @pytest.mark.parametrize("seed", seeds(range(choose_size(24, long=200))))
-def test_unrelated_object_never_changes_the_verdict(preview_files, seed):
+@pytest.mark.parametrize("profile", ["kubernetes", "kube32"])
+def test_unrelated_object_never_changes_the_verdict(preview_files, profile, seed):
     rng = random.Random(seed)
-    specs = [POD_SPECS[seed % len(POD_SPECS)], *rng.sample(POD_SPECS[:4], rng.choice((0, 0, 1, 2)))]
+    choices = POD_SPECS if profile == "kubernetes" else (*BOARD_POD_SPECS, *POD_SPECS)
+    specs = [choices[seed % len(choices)], *rng.sample(choices[:4], rng.choice((0, 0, 1, 2)))]
     manifests = [named_pod(f"p{number}", **spec) for number, spec in enumerate(specs)]
     if rng.random() < 0.3:
-        manifests.insert(0, web(1, **rng.choice(POD_SPECS)))
+        manifests.insert(0, web(1, **rng.choice(choices)))
     extended = list(manifests)
     extended.insert(rng.randint(0, len(manifests)), rng.choice(UNRELATED))
-    existing = [machine("a"), objects.manifest("Namespace", "kube-public")]
+    nodes = [machine("a")] if profile == "kubernetes" else [objects.with_kind("Node", board(name)) for name in "ab"]
+    existing = [*nodes, objects.manifest("Namespace", "kube-public")]
     existing += rng.sample(
         [objects.config_map_manifest("other"), objects.manifest("ServiceAccount", "other")], rng.randint(0, 2)
     )
 
     def judge(items):
-        code, status, _ = preview_files(existing, items, "--profile", "kubernetes")
+        code, status, _ = preview_files(existing, items, "--profile", profile)
         return code, [(item["pod"], item["node"], "note" in item) for item in (status or {}).get("placements", ())]
 
     assert judge(extended) == judge(manifests)

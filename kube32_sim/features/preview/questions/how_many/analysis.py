@@ -112,6 +112,10 @@ class CapacityAnalysis:
         name = manifest.name.rstrip("-")
         if Applier(self._cluster).find_existing(manifest) is not None:
             name = f"{name}-more"
+            # Webhooks would treat the additional pods like the running ones.
+            samples = self._cluster.loaded.samples
+            if sample := samples.get((manifest.namespace, f"{manifest.kind}/{manifest.name}")):
+                samples[manifest.namespace, f"{manifest.kind}/{name}"] = sample
         obj = deepcopy(manifest.obj)
         if manifest.kind == "Pod":
             names = (name if not index else f"{name}-{index}" for index in range(count))
