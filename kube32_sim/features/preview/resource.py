@@ -32,11 +32,7 @@ from kube32_sim.features.preview.questions.kestrel import admit_pods, is_kestrel
 from kube32_sim.features.preview.results import Prediction, PreviewError
 from kube32_sim.features.preview.scheduling.placer import MAX_NODE_RESULTS
 from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, PROFILES
-from kube32_sim.features.preview.source.live import (
-    CapturedState,
-    MayList,
-    TranslationCache,
-)
+from kube32_sim.features.preview.source.live import CapturedState, MayList, TranslationCache
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.options.values import ConfigDocument
 from kube32_sim.storage.gc_pause import pause_gc

@@ -55,6 +55,10 @@ class ObservedScheduler(Scheduler):
         return super().reconcile(key, lister, now)
 
 
+def without_node(pod: JsonObject) -> JsonObject:
+    return {**pod, "spec": {name: value for name, value in pod["spec"].items() if name != "nodeName"}}
+
+
 def find_workload(store: Store, pod: JsonObject) -> Workload:
     """Return the Deployment or other workload that controls a pod, or the pod itself."""
     metadata = pod["metadata"]
@@ -178,7 +182,7 @@ class ChangeLog:
     def _add(self, stored: StoredObject) -> None:
         pod = stored.get_object()
         if stored.uid in self._attempted:  # It was bound while it was created.
-            pod = {**pod, "spec": {name: value for name, value in pod["spec"].items() if name != "nodeName"}}
+            pod = without_node(pod)
         workload = find_workload(self.store, pod)
         self.created[stored.uid] = PodRecord(pod, stored, workload, has_old_template(self.store, pod))
         if victims := self._unreplaced.get(workload):

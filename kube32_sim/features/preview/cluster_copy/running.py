@@ -23,7 +23,7 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.node_state import reports_free_resources
-from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
+from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating, list_container_statuses
 from kube32_sim.apiserver.admission.request import AdmissionRequest
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.client.manifests import Manifest
@@ -34,6 +34,7 @@ from kube32_sim.features.preview.cluster_copy.change_log import (
     Workload,
     find_workload,
     has_old_template,
+    without_node,
 )
 from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneFactory, ControlPlaneSpec, RunScope
 from kube32_sim.features.preview.cluster_copy.gaps import LoadedState
@@ -278,7 +279,7 @@ class ClusterCopy:
         """Put a pod like `original` on a node, where it counts as ready."""
         uid = self.registry.ids.generate_uid()
         self.loaded.frozen_pods[uid] = node
-        pod = _build_twin(original)
+        pod = build_twin(original)
         pod["metadata"]["name"] = name
         pod["spec"]["nodeName"] = node
         pod["status"] = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
@@ -379,7 +380,7 @@ class ClusterCopy:
         key = get_pod_key(pod)
         self.experiment.failed_pods[key] += 1  # Something may delete every replacement at once.
         if self.store.get(PODS, key) is None and self.experiment.failed_pods[key] <= MAX_FAILED_PODS:
-            await self.create_unchecked(PODS, _build_twin(pod))
+            await self.create_unchecked(PODS, build_twin(pod))
 
     async def _set_readiness_gates(self, key: str) -> None:
         if (stored := self.store.get(PODS, key)) is None:
@@ -569,12 +570,11 @@ class ClusterCopy:
             self._changing_pods[stored.key] = node, max(STARTUP_PERIOD, grace_period + QUIET_PERIOD)
 
 
-def _build_twin(pod: JsonObject) -> JsonObject:
+def build_twin(pod: JsonObject) -> JsonObject:
     """Return a pod as its controller would create it again: pending, and without a node."""
     kept = ("name", "namespace", "labels", "annotations", "ownerReferences")
     metadata = {name: value for name, value in pod["metadata"].items() if name in kept}
-    spec = {name: value for name, value in pod["spec"].items() if name != "nodeName"}
-    return {"metadata": metadata, "spec": spec, "status": {"phase": "Pending"}}
+    return {"metadata": metadata, "spec": without_node(pod)["spec"], "status": {"phase": "Pending"}}
 
 
 def get_scale_target(autoscaler: JsonObject) -> str:
@@ -584,8 +584,7 @@ def get_scale_target(autoscaler: JsonObject) -> str:
 
 def _keeps_failing(pod: JsonObject) -> bool:
     """Return whether a container is waiting to retry a failed pull, or to restart after repeated exits."""
-    status = pod["status"]
-    for container in (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())):
+    for container in list_container_statuses(pod["status"]):
         reason = get_nested(container, "state.waiting.reason")
         if reason == "ImagePullBackOff" or (reason and container.get("restartCount", 0) >= MAX_RESTARTS):
             return True

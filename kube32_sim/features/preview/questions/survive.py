@@ -20,10 +20,7 @@ from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import RETRY_PERIOD, UNSETTLED_MESSAGE, ClusterCopy
-from kube32_sim.features.preview.questions.apply.placements import (
-    describe_startup_problem,
-    explain_missing_pods,
-)
+from kube32_sim.features.preview.questions.apply.placements import describe_startup_problem, explain_missing_pods
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.scheduler.cache import ZONE_LABEL, get_pod_key

@@ -43,29 +43,19 @@ def copy_nodes_without_pods(
     Each board that runs any of `pods` is copied at `revision`, and the pods' requests are added back to the copy's
     allocatable. Other nodes are returned unchanged.
     """
-    freed = group_reported_pods_by_node(pods)
+    freed: dict[str, list[JsonObject]] = {}
+    for pod in pods:
+        if not is_finished(pod) and _is_running(pod):  # A board's report includes no other pods.
+            freed.setdefault(pod["spec"].get("nodeName", ""), []).append(pod)
     return [
-        copy_node_without_pods(node, freed[name], revision)
+        _copy_node_without_pods(node, freed[name], revision)
         if (name := node["metadata"]["name"]) in freed and reports_free_resources(node)
         else node
         for node in nodes
     ]
 
 
-def group_reported_pods_by_node(pods: Iterable[JsonObject]) -> dict[str, list[JsonObject]]:
-    """Group pods by node name, keeping only those whose usage a board's status may already reflect.
-
-    Unscheduled, finished and not yet started pods are omitted.
-    """
-    by_node: dict[str, list[JsonObject]] = {}
-    for pod in pods:
-        node = pod["spec"].get("nodeName", "")
-        if node and not is_finished(pod) and not is_pending_or_waiting(pod.get("status") or {}):
-            by_node.setdefault(node, []).append(pod)
-    return by_node
-
-
-def copy_node_without_pods(node: JsonObject, pods: Iterable[JsonObject], revision: int) -> JsonObject:
+def _copy_node_without_pods(node: JsonObject, pods: Iterable[JsonObject], revision: int) -> JsonObject:
     """Return a copy of a node at `revision`, with the requests of `pods` added back to its allocatable."""
     from kube32_sim.kubelet.admission import compute_board_usage
 

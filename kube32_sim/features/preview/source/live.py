@@ -7,13 +7,10 @@ from collections.abc import Callable, Iterable, Sequence
 from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.client import BLOBS
 from kube32_sim.client.manifests import Manifest
-from kube32_sim.features.preview.scheduling.boards import (
-    copy_nodes_without_pods,
-)
+from kube32_sim.features.preview.scheduling.boards import copy_nodes_without_pods
 from kube32_sim.features.preview.source.reading import (
     ListRequest,
     StateBuilder,
@@ -108,8 +105,7 @@ class TranslationCache(Translator):
     def _release_pods(self, nodes: list[JsonObject]) -> list[JsonObject]:
         pods_by_node: dict[str, list[JsonObject]] = {}
         for pod in self.pods:
-            if not is_finished(pod):
-                pods_by_node.setdefault(pod["spec"].get("nodeName", ""), []).append(pod)
+            pods_by_node.setdefault(pod["spec"].get("nodeName", ""), []).append(pod)
         empty_nodes: dict[str, tuple[tuple[int, ...], JsonObject]] = {}
         for node in nodes:
             name = node["metadata"]["name"]

@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
-from kube32_sim.apis.core.pod.state import is_ready
+from kube32_sim.apis.core.pod.state import is_ready, list_container_statuses
 from kube32_sim.apis.sim.annotations import is_job_or_hook_pod
 from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload
 from kube32_sim.features.preview.cluster_copy.running import MAX_RESTARTS, STARTUP_PERIOD, ClusterCopy
@@ -62,7 +62,7 @@ def _iter_problems(workload: Workload, pod: JsonObject, warning: str, *, is_hook
     is_awaited = is_hook or pod["spec"].get("restartPolicy", "Always") == "Always"
     period = format_duration(STARTUP_PERIOD)
     has_exited = False
-    for container in (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())):
+    for container in list_container_statuses(status):
         ended = get_nested(container, "state.terminated") or get_nested(container, "lastState.terminated")
         restarts = container.get("restartCount", 0)
         if not ended or not (ended["exitCode"] or restarts):

@@ -11,13 +11,14 @@ from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.meta import get_labels, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names, pluralize
-from kube32_sim.apis.core.pod.state import is_active, is_finished, is_ready
+from kube32_sim.apis.core.pod.state import is_active, is_finished, is_ready, list_container_statuses
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.change_log import (
     SchedulingRecord,
     Workload,
     find_workload,
     list_workload_pods,
+    without_node,
 )
 from kube32_sim.features.preview.cluster_copy.running import MAX_FAILED_PODS, ClusterCopy
 from kube32_sim.features.preview.results import CandidatePod, Placement, Victim
@@ -73,9 +74,7 @@ class PlacementReporter:
 
     def describe_existing(self, pod: StoredObject) -> Placement:
         """Return the placement of a pod that was pending when the cluster was copied."""
-        obj = pod.get_object()
-        spec = {name: value for name, value in obj["spec"].items() if name != "nodeName"}
-        return self._describe({**obj, "spec": spec}, pod)
+        return self._describe(without_node(pod.get_object()), pod)
 
     def _iter_previously_pending(self) -> Iterator[StoredObject]:
         """Yield the existing pods of the applied workloads that had no node."""
@@ -227,7 +226,7 @@ def describe_startup_problem(pod: JsonObject, warning: str = "") -> str:
         return ""
     if status.get("reason"):
         return f"{status['reason']}: {status.get('message', '')}"
-    for container in (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())):
+    for container in list_container_statuses(status):
         waiting = get_nested(container, "state.waiting") or {}
         if waiting.get("message"):
             return f"{waiting.get('reason')}: {waiting['message']}"

@@ -20,7 +20,7 @@ from kube32_sim.client import PRIORITY_CLASSES, REPLICA_SETS, Resource
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.new_nodes import add_nodes
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
-from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.cluster_copy.running import ClusterCopy, build_twin
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter
 from kube32_sim.features.preview.questions.explain.pod_changes import ProposedChange
 from kube32_sim.features.preview.results import Placement
@@ -86,15 +86,13 @@ class SuggestionTrials:
     async def _replace_pod(self, pod: JsonObject) -> None:
         """Pass the changed pod through admission. Its controller does not run in between, and so does not notice."""
         cluster = self._cluster
-        kept = ("name", "namespace", "labels", "annotations", "ownerReferences")
         resolved = ("priority", "preemptionPolicy", "overhead")
         spec = {name: value for name, value in pod["spec"].items() if name not in resolved}
         if pod["spec"].get("priority") != self._pod["spec"].get("priority"):
             spec["priorityClassName"] = "suggested"
             priority_class = {"metadata": {"name": "suggested"}, "value": pod["spec"]["priority"]}
             await cluster.client.create(PRIORITY_CLASSES, "", priority_class)
-        new = {"metadata": {name: value for name, value in pod["metadata"].items() if name in kept}, "spec": spec}
-        new = orjson.loads(orjson.dumps(new))
+        new = orjson.loads(orjson.dumps({"metadata": build_twin(pod)["metadata"], "spec": spec}))
         unmerge_label_keys(new)
         await cluster.store.delete(PODS, get_pod_key(pod), lambda current: None)
         await self._release_quotas(pod["metadata"]["namespace"])
