@@ -14,7 +14,7 @@ from __future__ import annotations
 import ctypes
 import json
 import os
-import select
+import selectors
 import shutil
 import signal
 import subprocess
@@ -44,6 +44,10 @@ class _Supervisor:
         self._is_disconnected = False
         self._signals, wakeup = os.pipe()
         os.set_blocking(wakeup, False)
+        # The socket keeps the number that it has in the server, which may be too high for `select.select`.
+        self._selector = selectors.DefaultSelector()
+        for descriptor in (self._channel, self._signals):
+            self._selector.register(descriptor, selectors.EVENT_READ)
         signal.set_wakeup_fd(wakeup)
         for number in (signal.SIGCHLD, signal.SIGHUP, signal.SIGINT, signal.SIGTERM):
             signal.signal(number, lambda number, frame: None)
@@ -91,7 +95,7 @@ class _Supervisor:
 
     def read_signals(self) -> bytes:
         """Wait briefly, and return the signals that are due to the program. SIGKILL means that it is time to end."""
-        ready, _, _ = select.select([self._channel, self._signals], [], [], _PARENT_POLL_SECONDS)
+        ready = [key.fd for key, _ in self._selector.select(_PARENT_POLL_SECONDS)]
         numbers = b""
         if self._channel in ready:
             with suppress(ConnectionError):
