@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import resource
 import signal
 import ssl
 import sys
@@ -11,6 +12,7 @@ import tempfile
 import urllib.error
 import urllib.request
 from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
@@ -25,6 +27,7 @@ from kube32_sim.options import OptionError
 from kube32_sim.storage.logs import DEFAULT_LOG_LIMITS
 from kube32_sim.testing import Kube32
 from kube32_sim.testing.report import describe_cluster
+from tests.support.etcd import Etcd
 from tests.support.local_programs import FAMILY, IMAGE, build_local_pod, is_alive
 from tests.support.waiting import until
 
@@ -269,6 +272,16 @@ def test_number_of_programs_is_limited(cluster: Kube32, monkeypatch: pytest.Monk
     assert "already running, which is the limit" in wait_for_exit(cluster)["message"]
 
 
+def test_program_runs_in_a_server_with_many_open_files(cluster: Kube32) -> None:
+    limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with ExitStack() as stack:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (max(limits[0], 2048), limits[1]))
+        stack.callback(resource.setrlimit, resource.RLIMIT_NOFILE, limits)
+        for _ in range(1024):
+            stack.callback(os.close, os.open(os.devnull, os.O_RDONLY))
+        assert run(cluster, build_local_pod("echo done")) == "done\n"
+
+
 def test_log_is_limited(cluster: Kube32) -> None:
     log = run(cluster, build_local_pod("head -c 9000000 /dev/zero; echo end"))
     assert log.endswith("end\n")
@@ -371,6 +384,12 @@ def test_rules_require_authentication(tmp_path: Path) -> None:
         open_cluster.run_locally(image=IMAGE)
     with pytest.raises(OptionError, match=r"--local-programs requires authentication.*--tls-self-signed"):
         Cluster(local_programs=tmp_path / "rules.yaml")
+
+
+def test_rules_are_refused_with_etcd(etcd: Etcd) -> None:
+    store = f"etcd://127.0.0.1:{etcd.port}/local-programs"
+    with Cluster(tls_self_signed=True, store=store) as shared, pytest.raises(OptionError, match="with etcd"):
+        shared.run_locally(image=IMAGE)
 
 
 def test_anonymous_request_starts_no_process_whatever_rbac_grants(temporary: Path) -> None:
