@@ -77,6 +77,7 @@ class _Run:
         self._tree.kill()
         if not self._has_exited:
             os.kill(self._pid, signal.SIGKILL)  # It may not lead its process group yet.
+            self._has_exited = True  # After Ctrl-C, this method is called again.
             os.waitpid(self._pid, 0)
         self.connection.close()
         shutil.rmtree(self._directory, ignore_errors=True)
