@@ -59,6 +59,7 @@ class ChildRun:
         self._connection = connection
         self._directory = directory
         self._outcome = Outcome()
+        self._reports: list[pytest.TestReport] = []
         self._test = TestObserver(inspect.unwrap(item.function).__code__)
         self._fixture: BlockingCluster | None = None
         self._cluster: ExploredCluster | None = None
@@ -70,16 +71,20 @@ class ChildRun:
         watchdog = threading.Thread(target=self._obey_parent, name="kube32-sim watchdog", daemon=True)
         watchdog.start()
         config = self._item.config
+        # Only the parent may report to the terminal, a JUnit file or xdist. Subtests would do so from here.
+        log_report = config.hook.pytest_runtest_logreport
+        for implementation in log_report.get_hookimpls():
+            log_report._remove_plugin(implementation.plugin)
         config.pluginmanager.register(self, RUN_PLUGIN)
         self._count_logged_errors()
         imported = set(sys.modules)
         with warnings.catch_warnings(record=True) as caught:
-            reports = runtestprotocol(self._item, log=False, nextitem=None)
+            runtestprotocol(self._item, nextitem=None)
         result = RunResult(self._outcome, modules=tuple(name for name in list(sys.modules) if name not in imported))
         if self._plan.is_shown:
             serialize = config.hook.pytest_report_to_serializable
             result = result._replace(
-                reports=tuple(serialize(config=config, report=report) for report in reports),
+                reports=tuple(serialize(config=config, report=report) for report in self._reports),
                 warnings=tuple(map(_serialize_warning, caught)),
             )
             sys.stdout.flush()
@@ -175,6 +180,11 @@ class ChildRun:
         if call.when == "call" and self._cluster is not None and self._fixture and not self._fixture.is_closed:
             self._fixture.run(self._cluster.finish_test())
         return report
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        is_subtest = type(report) is not pytest.TestReport
+        if report.failed or not is_subtest:
+            self._reports.append(report)
 
     def pytest_enter_pdb(self) -> None:
         self._send(inf)

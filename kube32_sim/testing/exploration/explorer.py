@@ -166,11 +166,12 @@ class Explorer:
             pytest.TestReport(item.nodeid, item.location, {}, "passed", None, when)
             for when in ("setup", "call", "teardown")
         ]
-        for test_report in reports:
-            if test_report.when == "call" and result.failures:
-                test_report.outcome = "failed"
-                test_report.longrepr = "\n\n".join(result.failures)
-                test_report.sections = []  # They belong to the run without faults.
+        if result.failures:
+            call = reports[-2]  # The last report is that of the teardown.
+            call.outcome = "failed"
+            call.longrepr = "\n\n".join(result.failures)
+            call.sections = []  # They belong to the run without faults.
+            vars(call).pop("wasxfail", None)  # With this, pytest would exit with 0.
         if not any(test_report.skipped for test_report in reports):
             setattr(reports[-1], SUMMARY, result.summary)
         for test_report in reports:

@@ -15,6 +15,8 @@ from contextlib import contextmanager
 from itertools import takewhile
 from types import CodeType, FrameType
 
+import pytest
+
 from kube32_sim.testing.exploration.outcome import AFTER_TEST, BEFORE_TEST, Failure
 
 Frames = Sequence[tuple[FrameType, int]]  # with their line numbers, outermost first
@@ -101,6 +103,8 @@ class TestObserver:
         text = f"{type(error).__name__}: {error}"
         summary = " ".join(" ".join(text.splitlines()[:2]).split())[:MAX_TEXT_LENGTH]
         failure = Failure("error", summary, _locate(frames), step, line)
+        if isinstance(error, pytest.skip.Exception | pytest.xfail.Exception):
+            return failure._replace(kind="skip")
 
         callees = [frame for frame, _ in frames if not _is_tool(frame)][1:]  # The first is the test or a fixture.
         libraries = [frame for frame in callees if _get_package(frame) in CLIENT_LIBRARIES]

@@ -113,10 +113,11 @@ class Failure(NamedTuple):
     Attributes:
         kind: `error` was raised by the code under test, and `own-request` by a request that the test itself sent.
             `check` is a failed assertion, `timeout` a wait of the test that timed out, and `hang` a run that was ended.
+            `skip` is a call of `pytest.skip` or `pytest.xfail`.
         where: The innermost function outside of libraries, as `file:line in function`.
     """
 
-    kind: Literal["error", "own-request", "check", "timeout", "hang"]
+    kind: Literal["error", "own-request", "check", "timeout", "hang", "skip"]
     text: str
     where: str = ""
     step: int = 0

@@ -80,7 +80,7 @@ def _decide(fault: Fault, baseline: Outcome, outcome: Outcome) -> tuple[Verdict,
 
 def _is_inconclusive(fault: Fault, outcome: Outcome, failure: Failure) -> bool:
     """Return whether a failure is due to the test and not to the code under test."""
-    if failure.kind == "own-request":
+    if failure.kind in ("own-request", "skip"):
         return True
     if failure.kind in ("check", "timeout") and outcome.was_still_working:
         return True  # The test did not wait for a retry.

@@ -108,6 +108,34 @@ def test_tests_that_cannot_be_explored_are_reported_as_such(suite: Suite) -> Non
 
 
 @pytest.mark.slow
+def test_finding_in_a_test_that_is_marked_xfail_sets_the_exit_status(suite: Suite) -> None:
+    write_tests(suite, "@pytest.mark.xfail" + IGNORES_ERRORS)
+    assert suite.run(*FIRST_FAULT).ret == pytest.ExitCode.TESTS_FAILED
+
+
+@pytest.mark.slow
+def test_test_that_skips_itself_after_a_fault_has_given_up(suite: Suite) -> None:
+    write_tests(suite, "def test_skips(kube32): send(kube32) == 200 or pytest.skip()")
+    suite.run(*FIRST_FAULT).stdout.fnmatch_lines(["*test_skips: 1 fault: 1 gave up"])
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(pytest.version_tuple < (9,), reason="subtests were added in pytest 9")
+def test_subtest_that_fails_without_faults_fails_the_test(suite: Suite) -> None:
+    write_tests(
+        suite,
+        """
+        def test_parts(kube32, subtests):
+            with subtests.test():
+                assert send(kube32) == 123
+        """,
+    )
+    result = suite.run(*FIRST_FAULT)
+    assert result.ret == pytest.ExitCode.TESTS_FAILED
+    result.stdout.fnmatch_lines(["E * assert 200 == 123", "*test_parts: not explored: it does not pass without faults"])
+
+
+@pytest.mark.slow
 def test_failures_that_are_due_to_the_test_are_not_findings(suite: Suite) -> None:
     write_tests(
         suite,
