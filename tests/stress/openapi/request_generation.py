@@ -106,7 +106,7 @@ class OpenAPIFuzzer:
 
     def fuzz_document(self, path: str, round_number: int = 0) -> None:
         """Fuzz every operation of a document. `round_number` selects which fields of large types to generate."""
-        document = allow_null_times(self._session.get(self._url + path, timeout=WAIT_TIMEOUT).json())
+        document = allow_upstream_nulls(self._session.get(self._url + path, timeout=WAIT_TIMEOUT).json())
         self._document_inputs.clear()
         full = {(op.path, op.method): op for op in operations(document, self._url)}
         reduced = {(op.path, op.method): op for op in operations(prune_schemas(document, round_number), self._url)}
@@ -188,11 +188,14 @@ def generate_inputs(operation: Any, mode: GenerationMode) -> list[JsonObject]:
     return inputs
 
 
-def allow_null_times(document: JsonObject) -> JsonObject:
-    """Mark timestamps as nullable. Go writes null for an unset time, although upstream does not document it."""
+def allow_upstream_nulls(document: JsonObject) -> JsonObject:
+    """Mark the fields as nullable for which kube-apiserver writes null, although its documents do not say so."""
     for name, schema in document.get("components", {}).get("schemas", {}).items():
         if name in TIMES:
             schema["nullable"] = True
+        elif name == "io.k8s.api.discovery.v1.EndpointSlice":  # Its lists lack Go's `omitempty`.
+            schema["properties"]["endpoints"]["nullable"] = True
+            schema["properties"]["ports"]["nullable"] = True
     return document
 
 
