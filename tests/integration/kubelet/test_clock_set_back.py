@@ -26,6 +26,9 @@ class AdjustableClock(VirtualClock):
     def call_at(self, when: float, callback: Callable[[], None]) -> Callable[[], None]:
         return super().call_at(when + self.behind, callback)
 
+    def call_for_routine_work(self, when: float, callback: Callable[[], None], work: object) -> Callable[[], None]:
+        return self.call_at(when, callback)  # `RealClock` skips nothing either.
+
     def call_periodically(self, first: float, *arguments: Any) -> Callable[[], None]:
         return super().call_periodically(first + self.behind, *arguments)
 
