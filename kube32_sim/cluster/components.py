@@ -7,30 +7,21 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
-from kube32_controllers.common.scheduler import Scheduler, build_creation_events
-
-from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.group_resources import CRDS
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import build_service_account_user
-from kube32_sim.apimachinery.util.metrics import ClusterMetrics
-from kube32_sim.apis.builtin import enable_leniency, remove_kube32_types
-from kube32_sim.apiserver.admission.request import WebhookStandIn
 from kube32_sim.apiserver.bootstrap import create_rules_writer
 from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.custom_types import CRDController
-from kube32_sim.apiserver.registry.kinds.pods import PodBindingHook
-from kube32_sim.apiserver.registry.rbac import AGGREGATION_MANAGER, ClusterRoleAggregator, build_authorizer
+from kube32_sim.apiserver.registry.rbac import AGGREGATION_MANAGER, ClusterRoleAggregator
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.apiserver.registry.write import KindHook
 from kube32_sim.apiserver.server.handler import ApiHandler
-from kube32_sim.client.runtime.recorder import EventRecorder
-from kube32_sim.cluster.controller_manager import MeteredBinder, create_recorder, create_scheduler
+from kube32_sim.cluster.backend import ApiBackend, build_backend
+from kube32_sim.cluster.controller_manager import create_scheduler
 from kube32_sim.cluster.dependencies import ClusterDependencies
 from kube32_sim.cluster.handler_factory import build_handlers
 from kube32_sim.cluster.profile import Profile
-from kube32_sim.cluster.registry_factory import build_registry
 from kube32_sim.cluster.wiring import (
     ExclusiveRunner,
     ForkFactory,
@@ -45,7 +36,6 @@ from kube32_sim.kubelet.runtime.exec import ContainerExecutor
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.interface import Store
-from kube32_sim.storage.watch import WatchBroadcaster
 
 if TYPE_CHECKING:
     from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlane, ControlPlaneSpec
@@ -59,19 +49,6 @@ class ClusterCallbacks:
     run_exclusive: ExclusiveRunner
     is_ready: Callable[[], bool]
     is_leader: Callable[[], bool | None]
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ApiBackend:
-    """The registry, and the parts that use it without HTTP. `scheduler` is None if scheduling is disabled."""
-
-    registry: Registry
-    broadcaster: WatchBroadcaster
-    http_broadcaster: WatchBroadcaster
-    client: LocalClient
-    recorder: EventRecorder
-    scheduler: Scheduler | None
-    metrics: ClusterMetrics
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -149,71 +126,6 @@ async def build_components(
         crd_controller=_build_crd_controller(registry, handler),
         role_aggregator=_build_role_aggregator(deps.store, backend.client),
     )
-
-
-def build_backend(
-    options: ServeOptions,
-    profile: Profile,
-    deps: ClusterDependencies,
-    scheduler: Scheduler | None,
-    *,
-    extra_hooks: Sequence[KindHook] = (),
-    instead_of_webhooks: WebhookStandIn | None = None,
-    runs_locally: Callable[[JsonObject, JsonObject], bool] = lambda pod, container: False,
-) -> ApiBackend:
-    """Build the API of a cluster or of a preview's copy. See `build_registry` for the keyword arguments."""
-    store = deps.store
-    if not profile.api.kube32_group:
-        remove_kube32_types(deps.table)
-    if profile.api.lenient:
-        enable_leniency(deps.table)
-    broadcaster = WatchBroadcaster(store, deps.clock.task_counter)
-    http_broadcaster = broadcaster
-    if store.defers_durability:  # HTTP clients must not see a write that can still be rolled back.
-        http_broadcaster = WatchBroadcaster(store, deps.clock.task_counter, durable_only=True)
-    metrics = ClusterMetrics(scheduler)
-
-    def record_scheduling_events(pod: JsonObject) -> None:
-        # The recorder writes through the registry, so it is created after this hook.
-        for event in build_creation_events(pod):
-            recorder.record(event)
-
-    pod_binding = None
-    if scheduler is not None and not scheduler.algorithm.event_driven:
-        pod_binding = PodBindingHook(store, MeteredBinder(scheduler, metrics.scheduling), record_scheduling_events)
-    registry = build_registry(
-        options=options,
-        profile=profile,
-        deps=deps,
-        authorizer=_build_authorizer(options, deps),
-        broadcasters={broadcaster, http_broadcaster},
-        pod_binding=pod_binding,
-        has_scheduler=scheduler is not None,
-        runs_locally=runs_locally,
-        extra_hooks=extra_hooks,
-        instead_of_webhooks=instead_of_webhooks,
-    )
-    client = LocalClient(registry, broadcaster)
-    recorder = create_recorder(client, deps.clock)
-    return ApiBackend(
-        registry=registry,
-        broadcaster=broadcaster,
-        http_broadcaster=http_broadcaster,
-        client=client,
-        recorder=recorder,
-        scheduler=scheduler,
-        metrics=metrics,
-    )
-
-
-def _build_authorizer(options: ServeOptions, deps: ClusterDependencies) -> Authorizer:
-    """Build the authorizer that `--authorization-mode` selects.
-
-    If that option is not set, users with a static token or a client certificate have full access.
-    """
-    allow_all = not options.authorization_mode
-    superusers = [user.name for user in (deps.credentials.users_by_token or {}).values()] if allow_all else []
-    return build_authorizer(options.authorization_modes, deps.store, superusers, allow_certificates=allow_all)
 
 
 def _build_runtime(

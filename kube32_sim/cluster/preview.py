@@ -23,7 +23,7 @@ from kube32_sim.apiserver.registry.custom_types import CRDController
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import Controller
 from kube32_sim.client.runtime.runner import ControllerRunner
-from kube32_sim.cluster.components import build_backend
+from kube32_sim.cluster.backend import build_backend
 from kube32_sim.cluster.controller_descriptor import ControllerContext, ControllerDescriptor
 from kube32_sim.cluster.controller_manager import ControllerManager
 from kube32_sim.cluster.dependencies import ClusterDependencies
