@@ -90,7 +90,8 @@ def test_guide_finds_and_fixes_the_bugs_of_its_example(suite: Suite) -> None:
     assert quoted_test in test
 
     suite.write(launcher=launcher, test_launcher=test)
-    output = suite.run("--kube32-explore", "--kube32-explore-timeout=5s").stdout.str()
+    # If the variable CI is set, pytest's short summary would repeat the whole report.
+    output = suite.run("-rN", "--kube32-explore", "--kube32-explore-timeout=5s").stdout.str()
     heading = re.compile(r"^[A-Z][a-z ]+: \S+:\S+ \(.*\)$", re.M)
     assert heading.findall(output) == heading.findall(blocks(guide, "text")[0]) != []
 

@@ -117,7 +117,8 @@ async def test_pod_security_checks_one_pod_of_each_owner_first(monkeypatch):
 
 async def test_namespace_controller_counts_finalizers_in_batches(monkeypatch):
     monkeypatch.setattr(namespace_controller, "DELETE_BATCH_SIZE", 100)
-    async with large_namespace(finalizers=["example.com/f"], **TERMINATING) as cluster:
+    # Like upstream, the `kubernetes` profile reports no finalizers while pods remain.
+    async with large_namespace("kube32", finalizers=["example.com/f"], **TERMINATING) as cluster:
         await run_in_small_steps(cluster, cluster.client.delete(NAMESPACES, "", "large"), wait=10)
         conditions = (await cluster.client.get(NAMESPACES, "", "large"))["status"]["conditions"]
         assert conditions[-1]["message"].endswith(f"example.com/f in {COUNT} resource instances")

@@ -160,6 +160,12 @@ class Kube32Rollouts(Rollouts):
         await super().set_up()
         for name in self.MOVED_PODS:
             await self._create(PODS, pod(name))
+        # This takes several requests, so on a slow machine a crash can interrupt every later attempt.
+        await self._roll_out_firmware("first", "v0")
+
+    async def _roll_out_firmware(self, name: str, version: str) -> None:
+        digest = await stage_firmware(self.url, version)
+        await self._create(FIRMWARE_ROLLOUTS, {"metadata": {"name": name}, "spec": {"sha256": digest}}, "")
 
     async def change(self, number: int) -> None:
         metadata = {"name": f"n{number:04}"}
@@ -174,8 +180,7 @@ class Kube32Rollouts(Rollouts):
             case 2:
                 await self._roll(DEPLOYMENTS if number % 2 else DAEMONSETS, number)
             case 3 if not any(map(is_rollout_active, (await self.client.list(FIRMWARE_ROLLOUTS)).items)):
-                digest = await stage_firmware(self.url, f"v{number}")
-                await self._create(FIRMWARE_ROLLOUTS, {"metadata": metadata, "spec": {"sha256": digest}}, "")
+                await self._roll_out_firmware(metadata["name"], f"v{number}")
 
     def find_unfinished(self, state: State) -> Iterator[str]:
         yield from super().find_unfinished(state)
