@@ -109,6 +109,7 @@ class Explorer:
         if fault is None:
             valid = "".join(f"\n  {name}" for name in sorted(faults)) or " none"
             result.failures.append(f"Unknown fault ID {self._options.kube32_fault!r}. Valid for this test:{valid}")
+            result.summary.append(f"it has no fault {self._options.kube32_fault}")
             return
         judgment = exploration.repeat(fault)
         result.summary += [report.format_heading(judgment), report.format_ending(judgment.outcome, exploration.limit)]

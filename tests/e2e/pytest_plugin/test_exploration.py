@@ -372,3 +372,4 @@ def test_unknown_fault_lists_the_valid_ones(suite: Suite) -> None:
     result = suite.run("--kube32-fault", "get-pods-1:500")
     result.assert_outcomes(failed=1)
     result.stdout.fnmatch_lines(["Unknown fault ID 'get-pods-1:500'.*", "  list-secrets-1:429", "  list-secrets-1:500"])
+    result.stdout.no_fnmatch_line("no test was explored*")
