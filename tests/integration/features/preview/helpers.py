@@ -12,12 +12,31 @@ from kube32_sim.features.preview.cluster_copy.running import open_copy
 from kube32_sim.features.preview.questions.apply.prediction import predict
 from kube32_sim.features.preview.results import Prediction
 from kube32_sim.features.preview.source.state import ClusterState
+from kube32_sim.kubelet.node_object import build_node_labels, format_amounts
+from kube32_sim.kubelet.node_types import get_builtin_node_types
 from tests.support import objects
 from tests.support.objects import with_kind
 
 PREVIEWS = Resource("sim.kube32.io", "v1alpha1", "schedulingpreviews")
+S3 = get_builtin_node_types()["esp32-s3"]
 HOSTNAME = "kubernetes.io/hostname"
 WEB = {"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": {"app": "web"}}}
+
+
+def board(name: str, revision: int = 5, **free: str) -> JsonObject:
+    """Build an ESP32-S3 node. Keyword arguments override its reported free resources."""
+    return {
+        "metadata": {"name": name, "labels": dict(build_node_labels(name, S3)), "resourceVersion": str(revision)},
+        "spec": {},
+        "status": {
+            "capacity": format_amounts(S3.compute_capacity()),
+            "allocatable": {
+                **format_amounts(S3.compute_allocatable()),
+                **{f"esp32.io/{k}" if k != "memory" else k: v for k, v in free.items()},
+            },
+            "conditions": [{"type": "Ready", "status": "True"}],
+        },
+    }
 
 
 def machine(name, **spec):

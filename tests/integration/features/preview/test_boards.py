@@ -7,28 +7,8 @@ from kube32_sim.features.preview.results import CandidatePod
 from kube32_sim.features.preview.scheduling.boards import release_pods
 from kube32_sim.features.preview.scheduling.placer import create_placer
 from kube32_sim.features.preview.source.state import ClusterState
-from kube32_sim.kubelet.node_object import build_node_labels, format_amounts
-from kube32_sim.kubelet.node_types import get_builtin_node_types
-from tests.integration.features.preview.helpers import simulate, to_manifests
+from tests.integration.features.preview.helpers import board, simulate, to_manifests
 from tests.support import objects
-
-S3 = get_builtin_node_types()["esp32-s3"]
-
-
-def board(name: str, revision: int = 5, **free: str) -> JsonObject:
-    """Build an ESP32-S3 node. Keyword arguments override its reported free resources."""
-    return {
-        "metadata": {"name": name, "labels": dict(build_node_labels(name, S3)), "resourceVersion": str(revision)},
-        "spec": {},
-        "status": {
-            "capacity": format_amounts(S3.compute_capacity()),
-            "allocatable": {
-                **format_amounts(S3.compute_allocatable()),
-                **{f"esp32.io/{k}" if k != "memory" else k: v for k, v in free.items()},
-            },
-            "conditions": [{"type": "Ready", "status": "True"}],
-        },
-    }
 
 
 def pod(name: str, node: str = "", revision: int = 1, phase: str = "Running", **amounts: str) -> JsonObject:

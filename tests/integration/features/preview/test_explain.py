@@ -66,7 +66,7 @@ def random_case(seed: int, profile: str) -> tuple[ClusterState, CandidatePod]:
 @pytest.mark.parametrize("profile", PROFILES)
 async def test_every_suggested_change_makes_pod_fit(profile: str) -> None:
     kinds: Counter[str] = Counter()
-    for seed in (*range(choose_size(30, long=250)), 183):  # Uncordoning rarely helps under Kestrel.
+    for seed in (*range(choose_size(30, long=250)), 142, 169):  # Uncordoning rarely helps under Kestrel.
         original, candidate = random_case(seed, profile)
         # The scheduler alone cannot tell what a board reports once its pending pods have started.
         original = replace(original, pods=[{**pod, "status": {"phase": "Running"}} for pod in original.pods])
