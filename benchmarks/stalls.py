@@ -336,6 +336,7 @@ def _iter_script_cases(bench: Bench) -> Iterator[Case]:
         "prints large blocks": "while true; do seq 100000; done",
         "allocates": "a=x; while true; do a=$a$a; done",
         "doubles its arguments": 'set -- a; while true; do set -- "$@" "$@"; done',
+        "replaces text with 100 KB": "x=$(seq -s, 18000); while true; do echo a | sed s/a/$x/ >/dev/null; done",
         "creates files": "i=0; while true; do i=`expr $i + 1`; seq 999 > /tmp/$i; done",
     }
     for index, (action, script) in enumerate(scripts.items()):

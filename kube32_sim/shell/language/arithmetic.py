@@ -131,13 +131,12 @@ def _read(shell: Shell, name: str, index: int | None) -> int:
 
 
 def _parse_number(text: str) -> int | None:
-    if text.startswith(("0x", "0X")):
-        digits, allowed, base = text[2:], string.hexdigits, 16
-    elif text.startswith("0"):
-        digits, allowed, base = text, string.octdigits, 8
-    else:
-        digits, allowed, base = text, string.digits, 10
-    if not 0 < len(digits) < _BITS or digits.strip(allowed):
+    digits = text.lower()
+    base = 8 if digits.startswith("0") else 10
+    if digits.startswith("0x"):
+        digits = digits[2:]
+        base = 16
+    if not 0 < len(digits) < _BITS or digits.strip(string.hexdigits[:base]):
         return None
     value = int(digits, base)
     return value if value < 1 << _BITS - 1 else None

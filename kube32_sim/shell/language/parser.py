@@ -250,7 +250,9 @@ class Parser(WordParser):
         self._skip_blanks()
         if self.is_at("((") and self.dialects.choose("for ((", ash=False, dash=False, bash=True):
             self.accept("((")
-            start, condition, step = self.read_arithmetic(";"), self.read_arithmetic(";"), self.read_arithmetic("))")
+            start = self.read_arithmetic(";")
+            condition = self.read_arithmetic(";")
+            step = self.read_arithmetic("))")
             self._skip_blanks()
             self.accept(";")
             return syntax.ArithmeticFor(start, condition, step, self._parse_loop_body())

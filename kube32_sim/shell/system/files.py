@@ -26,6 +26,12 @@ OpenMode = Literal["read", "write", "append"]
 _SET_GROUP_ID = 0o2000
 _STICKY = 0o1000
 _KERNEL_DIRECTORIES = ("dev", "proc", "sys")
+# A script may create an unknown directory, but many images have these already.
+_USUAL_DIRECTORIES = (
+    *("/app", "/bin", "/etc/ssl", "/home", "/lib", "/media", "/mnt", "/opt", "/root", "/run", "/sbin", "/srv", "/usr"),
+    *("/usr/bin", "/usr/lib", "/usr/local", "/usr/local/bin", "/usr/share"),
+    *("/var", "/var/cache", "/var/lib", "/var/log", "/var/run", "/var/tmp"),
+)
 
 
 class Stat(NamedTuple):
@@ -239,8 +245,9 @@ class Files(NamedTuple):
         if location.node is None:
             is_empty = location.is_known or (not may_exist and is_temporary(location.path))
             # Scripts take locks with mkdir, and only in a volume could another container have taken one.
-            may_be_lock = not may_exist and self.access.is_main and not self._is_in_image(location)
-            if not is_empty and (may_be_lock or not self._may_change_parent(location)):
+            may_be_lock = self.access.is_main and not self._is_in_image(location)
+            may_fail = not may_exist and (may_be_lock or location.path in _USUAL_DIRECTORIES)
+            if not is_empty and (may_fail or not self._may_change_parent(location)):
                 raise unknown_path(location.path)
             self._create(location, Node("directory", permission & ~self.umask, is_complete=is_empty))
         elif not may_exist or location.node.kind != "directory":

@@ -131,11 +131,12 @@ async def touch(process: Process, arguments: list[str]) -> int:
 
 async def mktemp(process: Process, arguments: list[str]) -> int:
     options, operands = parse_options(process, arguments, "dtp:", gnu_names={"directory": "d"})
-    length = 6 if process.toolset == "busybox" else 10
-    template = operands[0] if operands else "tmp." + "X" * length
+    template = operands[0] if operands else "tmp.XXXXXX" if process.toolset == "busybox" else "tmp.XXXXXXXXXX"
+    if len(operands) > 1 or not template.endswith("XXXXXX"):
+        raise reject(process, arguments)
     length = 6 if process.toolset == "busybox" else len(template) - len(template.rstrip("X"))
     has_directory = options.has_any("tp") or not operands
-    if len(operands) > 1 or not template.endswith("XXXXXX") or (has_directory and "/" in template):
+    if has_directory and "/" in template:
         raise reject(process, arguments)
     directory = (options.get("p") or process.environment.get("TMPDIR") or "/tmp") if has_directory else ""
     alphabet = string.ascii_letters + string.digits

@@ -112,9 +112,8 @@ class _Parser:
             command.is_anchored = pattern.startswith("^") and "|" not in pattern
             command.replacement = self._parse_replacement(replacement, command.pattern.groups)
         self._take(" \t")
-        if self._script[self._position : self._position + 1] not in ";\n" or len(set(command.flags)) < len(
-            command.flags
-        ):
+        has_repeated_flag = len(set(command.flags)) < len(command.flags)
+        if has_repeated_flag or self._script[self._position : self._position + 1] not in ";\n":
             raise self._reject()
         return command
 
@@ -133,34 +132,36 @@ class _Parser:
 
     def _read_delimited(self, delimiter: str) -> str:
         """Read up to a delimiter, and replace the escapes that stand for a delimiter, newline or tab."""
-        text = ""
+        characters: list[str] = []
         while delimiter and (character := self._script[self._position : self._position + 1]) not in "\n":
             self._position += 1
             if character == delimiter:
-                return text
+                return "".join(characters)
             if character == "\\":
                 escaped = self._script[self._position : self._position + 1]
                 self._position += 1
                 if escaped == delimiter and delimiter in "|+":
                     break
                 character = {delimiter: delimiter, "n": "\n", "t": "\t"}.get(escaped, "\\" + escaped)
-            text += character
+            characters.append(character)
         raise self._reject()
 
     def _parse_replacement(self, text: str, groups: int) -> tuple[str | int, ...]:
-        pieces: list[str | int] = [""]
+        pieces: list[str | int] = []
+        literal: list[str] = []
         characters = iter(text)
         for character in characters:
             escaped = next(characters) if character == "\\" else ""
             if character == "&" or (is_digits(escaped) and int(escaped) <= groups):
-                pieces += [int(escaped or 0), ""]
+                pieces += ["".join(literal), int(escaped or 0)]
+                literal.clear()
             elif escaped.isalnum():
                 raise self._reject()
             else:
-                pieces[-1] = f"{pieces[-1]}{escaped or character}"
-        if len(pieces) > 64:
+                literal.append(escaped or character)
+        if len(pieces) >= 64:
             raise self._reject()
-        return tuple(pieces)
+        return (*pieces, "".join(literal))
 
 
 async def sed(process: Process, arguments: list[str]) -> int:
