@@ -101,6 +101,8 @@ _REASON_BY_FIELD = {
 
 def _describe_update(entry: JournalEntry) -> tuple[str, str]:
     fields = [detail.field for detail in entry.details]
+    if entry.group_resource == PODS and fields == [FAULT] and (fault := entry.details[0].after):
+        return "FaultInjected", f"{fault.replace('@', ' in container ')}, injected by {format_client(entry)}"
     reason = next((_REASON_BY_FIELD[field] for field in fields if field in _REASON_BY_FIELD), "Changed")
     if any(field.startswith(TEMPLATE) for field in fields):
         reason = "TemplateChanged"
@@ -138,7 +140,10 @@ def format_score(placement: Placement) -> str:
     return f"score {score}, ahead of {runner_up[1]} with {runner_up[0]}"
 
 
-RECORDED, EVENT, OBJECT = "Recorded", "Event", "Object"  # link sources: journal, Event, Pod object
+# The sources of links: the journal, an Event, or the Pod object.
+RECORDED = "Recorded"
+EVENT = "Event"
+OBJECT = "Object"
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,13 +176,13 @@ class _LinkKey(NamedTuple):
     part: int
 
 
-def build_causal_chain(index: JournalIndex, uid: str) -> list[CausalLink]:
-    """Return the recorded history of a pod and all of its causes, oldest first.
+def build_causal_chain(index: JournalIndex, uid: str, others: Sequence[IndexedEntry] = ()) -> list[CausalLink]:
+    """Return the recorded history of a pod, the writes in `others`, and all of their causes, oldest first.
 
     The pod's own links have `about.uid == uid`. The result is empty if the journal has no entry for the pod.
     """
     parts: dict[_LinkKey, IndexedEntry] = {}
-    stack = list(index.list_by_uid(uid))
+    stack = [*index.list_by_uid(uid), *others]
     seen: set[int] = set()
     while stack:
         indexed = stack.pop()

@@ -25,6 +25,7 @@ from kube32_sim.apimachinery.group_resources import (
     REPLICATION_CONTROLLERS,
     STATEFUL_SETS,
 )
+from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.causes import CURRENT_CAUSE, Cause, Placement, pop_placement
 from kube32_sim.apimachinery.util.clock import Clock
@@ -163,7 +164,7 @@ class Journal:
         if node == previous_node and cause is None:
             if request.subresource in ("binding", "eviction"):
                 return
-            details = _diff_spec(previous.get_object(), stored.get_object())
+            details = _diff_pod(previous.get_object(), stored.get_object())
             if not details:
                 return
         self._append(request, CHANGED, stored, node=node, previous_node=previous_node, details=details)
@@ -183,11 +184,17 @@ def _diff_spec(old: JsonObject, new: JsonObject) -> tuple[FieldChange, ...]:
     return tuple(islice(_diff_leaves("spec", before, after), MAX_FIELD_CHANGES))
 
 
+def _diff_fault(old: JsonObject, new: JsonObject) -> tuple[FieldChange, ...]:
+    change = FieldChange(FAULT, get_annotations(old).get(FAULT, ""), get_annotations(new).get(FAULT, ""))
+    return () if change.before == change.after else (change,)
+
+
+def _diff_pod(old: JsonObject, new: JsonObject) -> tuple[FieldChange, ...]:
+    return _diff_fault(old, new) + _diff_spec(old, new)
+
+
 def _diff_node(old: JsonObject, new: JsonObject) -> tuple[FieldChange, ...]:
-    changes = []
-    faults = [(node["metadata"].get("annotations") or {}).get(FAULT, "") for node in (old, new)]
-    if faults[0] != faults[1]:
-        changes.append(FieldChange(FAULT, *faults))
+    changes = list(_diff_fault(old, new))
     specs = [node.get("spec") or {} for node in (old, new)]
     cordoned = [bool(spec.get("unschedulable")) for spec in specs]
     if cordoned[0] != cordoned[1]:
@@ -208,7 +215,7 @@ def _skip_diff(old: JsonObject, new: JsonObject) -> tuple[FieldChange, ...]:
 
 
 TRACKED_RESOURCES = {
-    PODS: _diff_spec,
+    PODS: _diff_pod,
     NODES: _diff_node,
     NAMESPACES: _skip_diff,
     DEPLOYMENTS: _diff_spec,

@@ -25,7 +25,7 @@ from kube32_sim.apimachinery.group_resources import (
 )
 from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
-from kube32_sim.apis.sim.annotations import FAULT
+from kube32_sim.apis.sim.annotations import FAULT, LINUX_FAULT_KINDS
 from kube32_sim.features.why.journal import CHANGED, CREATED, DELETED, REMOVED, JournalEntry
 
 KUBELET = "kubelet"  # field manager of simulated kubelets
@@ -91,6 +91,15 @@ class JournalIndex:
     def collect_pod_names(self, namespace: str) -> set[str]:
         """Return the names of all recorded pods in a namespace."""
         return {name for group_resource, ns, name in self._by_name if group_resource == PODS and ns == namespace}
+
+    def list_node_disruptions(self, uid: str) -> list[IndexedEntry]:
+        """Return the writes that injected pressure or a shutdown into a pod's node, unless it had ended by the bind."""
+        bind = next((item for item in self.list_by_uid(uid) if item.entry.node), None)
+        if bind is None:
+            return []
+        changes = [item for item in self.list_by_name(NODES, "", bind.entry.node) if _is_fault_change(item.entry)]
+        earlier = sum(item.position < bind.position for item in changes)
+        return [item for item in changes[max(0, earlier - 1) :] if item.entry.details[0].after in LINUX_FAULT_KINDS]
 
     def find_causes(self, write: IndexedEntry) -> list[IndexedEntry]:
         """Return the earlier writes that directly caused `write`."""

@@ -11,6 +11,7 @@ from typing import Any, Protocol
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.group_resources import EVENTS, NODES, PODS
+from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.causes import ObjectRef, build_object_ref
@@ -366,7 +367,9 @@ class ExplanationResource:
     def _build_links(
         self, pod_ref: ObjectRef, pod: JsonObject | None, index: JournalIndex
     ) -> tuple[list[CausalLink], list[str]]:
-        links = build_causal_chain(index, pod_ref.uid)
+        # The journal omits status writes, so nothing links a pod that its kubelet ended to the node's fault.
+        is_disrupted = get_nested(pod, "status.reason") in ("Evicted", "Terminated", "NodeShutdown")
+        links = build_causal_chain(index, pod_ref.uid, index.list_node_disruptions(pod_ref.uid) if is_disrupted else ())
         creation = next((item for item in index.list_by_uid(pod_ref.uid) if item.entry.action == CREATED), None)
         if creation is not None:
             cause = creation.entry.cause

@@ -169,3 +169,29 @@ def test_evicted_pod_shows_the_eviction_instead_of_its_exit_code(cluster: Cluste
     assert status["summary"].endswith(" (Evicted)")
     (problem,) = status["problems"]
     assert problem.startswith("Failed: Evicted: The node was low on resource: memory")
+
+
+def list_faults(cluster: Cluster, name: str) -> list[str]:
+    links = explain(cluster, "Pod", name)["causes"]
+    return [link["message"] for link in links if link["reason"].startswith("Fault")]
+
+
+def test_history_lists_the_faults_of_a_pod(cluster: Cluster) -> None:
+    run_pod(cluster, with_container())
+    cluster.fault("pod/p", "crash:3")
+    cluster.fault("pod/p", "evict")
+    assert [text.partition(", injected by ")[0] for text in list_faults(cluster, "p")] == [
+        "crash:3 in container c",
+        "evict",
+    ]
+
+
+def test_history_lists_the_node_fault_that_ended_or_rejected_a_pod(cluster: Cluster) -> None:
+    cluster.fault("linux-0", "memory-pressure")
+    cluster.heal("linux-0")
+    run_pod(cluster, {"nodeName": "linux-0"})
+    cluster.fault("linux-0", "disk-pressure")
+    cluster.client.create(PODS, "default", pod("rejected", spec={"nodeName": "linux-0"}))
+    cluster.advance(5)
+    for name in ("p", "rejected"):
+        assert [text.rpartition(" -> ")[2] for text in list_faults(cluster, name)] == ["disk-pressure"]
