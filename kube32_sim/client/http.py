@@ -10,7 +10,7 @@ import io
 import logging
 import os
 import ssl
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from functools import partial
@@ -22,6 +22,7 @@ import orjson
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.warning_headers import parse_warning_headers
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apis.sim import VERSION as SIM_API_VERSION
 from kube32_sim.client import PATCHES, ListResult, Resource, UnreachableError, WatchEvent
@@ -47,11 +48,19 @@ class HttpClient:
         timeout: Seconds to wait for each response, or None for no limit.
         log_reachability: Log when the server becomes unreachable and when it recovers.
         program: The name in the User-Agent header, which becomes the field manager.
+        warn: Receives the text of each Warning header.
     """
 
     def __init__(
-        self, access: Access, *, timeout: float | None = 60, log_reachability: bool = False, program: str = "kube32-sim"
+        self,
+        access: Access,
+        *,
+        timeout: float | None = 60,
+        log_reachability: bool = False,
+        program: str = "kube32-sim",
+        warn: Callable[[str], None] = lambda text: None,
     ) -> None:
+        self._warn = warn
         self._base = access.server.rstrip("/")
         self._access = access
         self._plugin_tls: dict[bytes, ssl.SSLContext] = {}
@@ -198,6 +207,8 @@ class HttpClient:
             content = await _read_body(response)
         finally:
             response.release()
+        for text in parse_warning_headers(response.headers.getall("Warning", ())):
+            self._warn(text)
         if response.status >= 300:
             raise _parse_error(response, content)
         obj = _parse_object(content)

@@ -5,7 +5,6 @@ The log includes reads, and requests that were rejected before they reached the 
 
 from __future__ import annotations
 
-import re
 from collections import deque
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, nullcontext
@@ -21,12 +20,12 @@ from kube32_sim.apimachinery.paths import RequestInfo
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.serializer import field_validation, jsontext, negotiation, yamltext
 from kube32_sim.apimachinery.util.clock import Clock, RealClock
+from kube32_sim.apimachinery.util.warning_headers import parse_warning_headers
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.request_context import sanitize_text
 
 MAX_REQUESTS = 100_000
 MAX_BODY_BYTES = 64 << 20  # in total
-_WARNING_HEADER = re.compile(r'299 - "(.*)"')
 
 
 @dataclass(slots=True, kw_only=True)
@@ -200,8 +199,7 @@ class RequestLog:
         request.code = response.status
         if response.status >= 400:
             request.message = _read_error_message(response)
-        headers = (_WARNING_HEADER.fullmatch(value) for value in response.headers.getall(hdrs.WARNING, ()))
-        request.warnings = tuple(re.sub(r"\\(.)", r"\1", match[1]) for match in headers if match)
+        request.warnings = parse_warning_headers(response.headers.getall(hdrs.WARNING, ()))
         for text in request.warnings:
             self.add_warning(str(request), text)
 

@@ -7,6 +7,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.util.terminal import print_stderr
 from kube32_sim.client import Client, UnreachableError
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
@@ -34,7 +35,7 @@ def call_server(
     """
 
     async def run() -> T:
-        async with HttpClient(access, timeout=timeout) as client:
+        async with HttpClient(access, timeout=timeout, warn=lambda text: print_stderr(f"Warning: {text}")) as client:
             return await call(client)
 
     try:

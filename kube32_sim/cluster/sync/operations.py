@@ -347,7 +347,8 @@ class ClusterOperations:
         if not isinstance(target, str):
             raise TypeError(f'node must be the name of a node, such as "esp32-node-02", not {type(target).__name__}')
         await self._wait_until_idle()
-        client = self.cluster.client.with_identity(FIELD_MANAGER)  # Not strict, so that a full store accepts faults.
+        # The client is not strict, so that a full store accepts faults.
+        client = self.cluster.client.with_identity(FIELD_MANAGER, warn=self._warn)
         reference = self._parse_reference(target if "/" in target else f"node/{target}", namespace)
         kind = reference.resource_type.kind
         if kind == "Pod" and fault is not None:

@@ -27,7 +27,10 @@ SenderFinder = Callable[[Store, RequestContext], Awaitable[str]]
 
 
 class UnsupportedFaultHook(KindHook):
-    """Hook that rejects the faults that a node's kubelet cannot carry out."""
+    """Hook that rejects the faults that a node's kubelet cannot carry out, and warns if the scheduler ignores one."""
+
+    def __init__(self, *, ignores_pressure: bool) -> None:
+        self._ignores_pressure = ignores_pressure
 
     def applies_to(self, resource_type: ResourceType) -> bool:
         return resource_type.group_resource == NODES
@@ -40,6 +43,11 @@ class UnsupportedFaultHook(KindHook):
         if fault is not None and (reason := find_fault_obstacle(write.obj, fault)):
             cause = errors.invalid_value(f"metadata.annotations[{FAULT}]", text, reason)
             raise errors.invalid("", "Node", write.request.name, [cause])
+        if self._ignores_pressure and text.endswith("-pressure"):
+            write.warnings.append(
+                "kube32 does not taint a node under pressure, so pods are still scheduled to it, and may be rejected "
+                "there; use --profile kubernetes to simulate Kubernetes"
+            )
 
 
 def wrap_with_node_faults(store: Store, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget) -> HandlerFunc:

@@ -11,8 +11,10 @@ import pytest
 import yaml
 
 from kube32_sim.cli import main
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.faults import SCENARIO, rule, scenario
 from tests.support.http import Http
+from tests.support.objects import pod
 from tests.support.servers import Server, running_server
 from tests.support.waiting import until
 
@@ -103,6 +105,46 @@ def test_boards_refuse_node_pressure(faults: Callable[..., CommandResult], http:
     code, _, stderr = faults("node", "esp32-node-01", "disk-pressure")
     assert (code, "cannot inject disk-pressure into node esp32-node-01: it is a board" in stderr) == (1, True)
     assert get_node_fault(http, 0) is None
+
+
+@pytest.mark.parametrize(
+    ("arguments", "output", "reason"),
+    [
+        (["pod", "p", "evict"], "pod/p evict\n", "Evicted"),
+        (["node", "linux-0", "memory-pressure"], "node/linux-0 memory-pressure\n", "Evicted"),
+        (["node", "linux-0", "disk-pressure"], "node/linux-0 disk-pressure\n", "Evicted"),
+        (["node", "linux-0", "shutdown"], "node/linux-0 shutdown\n", "Terminated"),
+    ],
+)
+def test_linux_fault_ends_a_pod(
+    arguments: list[str], output: str, reason: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with Cluster(profile="kubernetes", nodes=1, clock="virtual") as cluster:
+        cluster.create({"apiVersion": "v1", "kind": "Pod", **pod("p")})
+        cluster.advance(1)
+        assert main.run(["faults", *arguments, "--server", cluster.url]) == 0
+        assert capsys.readouterr() == (output, "")
+        cluster.advance(1)
+        status = cluster.get("pod/p")["status"]
+        assert (status["phase"], status["reason"]) == ("Failed", reason)
+
+
+def test_pressure_warns_that_kube32_taints_no_node(capsys: pytest.CaptureFixture[str]) -> None:
+    with Cluster(nodes="linux=1", clock="virtual") as cluster:
+        assert main.run(["faults", "node", "linux-0", "disk-pressure", "--server", cluster.url]) == 0
+        assert capsys.readouterr().err.startswith("Warning: kube32 does not taint a node under pressure")
+        warnings = cluster.cluster.log_requests()
+        warnings.pop_warnings()
+        cluster.fault("linux-0", "memory-pressure")
+        assert ["does not taint" in text for text in warnings.pop_warnings()] == [True]
+
+
+def test_set_warns_about_a_resource_that_is_not_served(
+    faults: Callable[..., CommandResult], http: Http, file: Path
+) -> None:
+    file.write_text(json.dumps(scenario(rule(match={"resources": ["podz"]}))))
+    code, _, stderr = faults("set", str(file))
+    assert (code, stderr.startswith('Warning: no resource "podz" is served')) == (0, True)
 
 
 def test_unknown_fault_is_rejected(faults: Callable[..., CommandResult]) -> None:
