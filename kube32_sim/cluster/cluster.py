@@ -336,7 +336,7 @@ class Cluster:
         """Run matching containers on the host from now on. This implements `run_locally` and `local_programs`.
 
         Raises:
-            OptionError: The cluster requires no authentication, is stored in etcd, or is a fork.
+            OptionError: The cluster requires no authentication, is strict, is stored in etcd, or is a fork.
         """
         from kube32_sim.kubelet.runtime.local.manager import LocalPrograms  # Most clusters have no rules.
 
@@ -345,6 +345,11 @@ class Cluster:
                 "local programs require authentication, or any user of this machine could run programs as you; start "
                 "the cluster with tls_self_signed=True (--tls-self-signed), as in "
                 "@pytest.mark.kube32(tls_self_signed=True)"
+            )
+        if self.options.strict:
+            raise OptionError(
+                "local programs cannot be used with --strict, because real boards load only Wasm modules, and kube32 "
+                "has no ServiceAccount tokens; start the cluster without it"
             )
         if self.options.store_config.kind == "etcd":
             raise OptionError(

@@ -215,6 +215,13 @@ def test_user_is_warned_that_a_program_misses_the_writes_of_a_script(cluster: Ku
     assert 'does not see what the simulated container helper writes to the volume "work"' in warning
 
 
+def test_user_is_warned_that_a_read_only_mount_is_writable(cluster: Kube32) -> None:
+    mounts = {"volumeMounts": [{"name": "work", "mountPath": "/work", "readOnly": True}]}
+    run(cluster, build_local_pod("true", container=mounts, volumes=[{"name": "work", "emptyDir": {}}]))
+    [warning] = cluster.cluster.log_requests().pop_warnings()
+    assert "it can write to /work, because readOnly is not enforced" in warning
+
+
 def test_mount_paths_and_host_paths_do_not_reach_the_host(cluster: Kube32, tmp_path: Path) -> None:
     host = tmp_path / "host"
     host.mkdir()
@@ -384,6 +391,11 @@ def test_rules_require_authentication(tmp_path: Path) -> None:
         open_cluster.run_locally(image=IMAGE)
     with pytest.raises(OptionError, match=r"--local-programs requires authentication.*--tls-self-signed"):
         Cluster(local_programs=tmp_path / "rules.yaml")
+
+
+def test_rules_are_refused_in_strict_mode() -> None:
+    with Cluster(tls_self_signed=True, strict=True) as boards, pytest.raises(OptionError, match="with --strict"):
+        boards.run_locally(image=IMAGE)
 
 
 def test_rules_are_refused_with_etcd(etcd: Etcd) -> None:

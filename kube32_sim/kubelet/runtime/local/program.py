@@ -162,12 +162,15 @@ class LocalProgram:
 
     def _open_volumes(self, workspace: Workspace) -> dict[str, Path]:
         """Return the directory of each writable volume that the container mounts, by name."""
+        pod = self._owner.pod
         volumes = {}
         for mount in self._spec.get("volumeMounts") or ():
             name = mount["name"]
             if location := self._owner.find_writable_volume(name):
                 if not location.volume.is_known and not workspace.has_volume(location.volume):
                     self._warn(f'its volume "{name}" may lack files, because the contents are unknown')
+                if mount.get("readOnly") or get_nested(find_volume(pod, name), "persistentVolumeClaim.readOnly"):
+                    self._warn(f"it can write to {mount['mountPath']}, because readOnly is not enforced on the host")
                 for writer in self._list_simulated_writers(name):
                     self._warn(f'it does not see what the simulated container {writer} writes to the volume "{name}"')
                 volumes[name] = join_inside(workspace.open_volume(location.volume), location.sub_path)
