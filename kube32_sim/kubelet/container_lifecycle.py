@@ -137,7 +137,8 @@ class ContainerLifecycle:
         attempt = Attempt(container.name, restarts, now, self.runtime.derive_container_id(container.name, restarts))
         self.effects.starts.append(attempt)
         self.record("Normal", "Created", "Container created")
-        self.record("Normal", "Started", "Container started")
+        if self._get_plan(attempt).reason != START_ERROR:
+            self.record("Normal", "Started", "Container started")
         hook = get_hook(self.spec, "postStart")
         started = ContainerState(
             container.name,
@@ -147,7 +148,7 @@ class ContainerLifecycle:
             backoff=container.backoff,
             image=self.spec.get("image", ""),
             probes=probes.create_probe_states(self.spec),
-            in_post_start="exec" in hook or "sleep" in hook,
+            in_post_start=bool(hook),
         )
         return started if started.in_post_start else self._begin_probing(started, attempt, now)
 
@@ -216,12 +217,15 @@ class ContainerLifecycle:
         exited = container.end_attempt(terminated)
         if container.stop is not None and container.stop.restart:
             return container.wait_for_restart(terminated, terminated.finished, backoff=None)
-        if not self.should_restart(terminated.code):
+        delay = compute_next_backoff(container.backoff, terminated)
+        # After a failed probe, upstream restarts a container whatever its exit code, unless the back-off defers that.
+        is_unhealthy = container.stop is not None and not container.in_post_start
+        is_replaced = is_unhealthy and not delay and self.should_restart(EXIT_SIGTERM)
+        if not is_replaced and not self.should_restart(terminated.code):
             return exited
         if find_restart_action(self.spec, terminated.code) == "RestartAllContainers":
             message = "RestartAllContainers is not simulated; only this container restarts"
             self.record("Warning", "NotSimulated", message)
-        delay = compute_next_backoff(container.backoff, terminated)
         if delay:
             self.effects.events.append(build_backoff_event(self.pod, container.name, self._field_path))
         if start_error := self._find_start_error(container, terminated):  # Upstream reports it instead of the exit.
@@ -262,7 +266,7 @@ class ContainerLifecycle:
 
     def _build_stop(self, since: float, grace: float) -> Stop:
         pre_stop = get_hook(self.spec, "preStop")
-        if "exec" in pre_stop and grace > 0:
+        if pre_stop and "sleep" not in pre_stop and grace > 0:
             return Stop(signal_at=since + grace, deadline=since + grace, in_pre_stop=True)
         sleep = float((pre_stop.get("sleep") or {}).get("seconds") or 0)
         return Stop(signal_at=since + min(sleep, grace), deadline=since + grace)

@@ -141,6 +141,7 @@ class Kubelet:
         self._work_due_at = inf  # the time of the next pod sync, reset or firmware step
         self._fault = NO_FAULT
         self._fault_since = 0.0
+        self._missed_events: dict[str, WatchEvent] = {}  # the latest for each pod's UID, during a partition
         self._resets = ResetSchedule()
         self._firmware = FirmwareUpdater(client, clock, self._recorder, self._node, self._reboot)
         self._disruptions = NodeDisruptions(clock, self._node, self._pods.list_active_pods)
@@ -263,11 +264,16 @@ class Kubelet:
 
     async def _watch_pods(self) -> None:
         async def on_list(pods: list[JsonObject]) -> None:
+            self._missed_events.clear()
             self._pods.replace_all(pods)
             self._wake.set()
 
         def on_event(event: WatchEvent) -> None:
             self._status.note_activity()
+            if self._fault.kind == "partitioned":
+                self._missed_events[event.object["metadata"]["uid"]] = event
+                if event.type != "DELETED":  # A removed pod ends at once, because a new one may take its name and log.
+                    return
             if self._pods.on_event(event):
                 self._wake.set()
 
@@ -299,6 +305,9 @@ class Kubelet:
         since = self._fault_since
         self._fault = fault
         self._fault_since = self._clock.now()
+        for event in self._missed_events.values():
+            self._pods.on_event(event)
+        self._missed_events.clear()
         if before.kind == "stopped":
             self._pods.power_cycle(since)
             self._firmware.on_reset()

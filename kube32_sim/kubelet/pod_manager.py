@@ -11,6 +11,7 @@ from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.core.pod.state import (
     is_finished,
     is_terminating,
+    list_all_container_statuses,
     list_running_containers,
 )
 from kube32_sim.apis.sim.annotations import (
@@ -221,8 +222,9 @@ class PodManager:
         if entry is None:
             entry = self._entries[_get_pod_key(pod)] = PodEntry(PodRuntime(self._node_handle, cached))
         elif is_finished(pod) and entry.state is not None and not entry.state.is_terminal:
-            # Another client finished the pod. Unless it left containers running, the next sync adopts its status.
-            entry.owes_final_status = not self._on_board and bool(list_running_containers(pod))
+            # Another client finished the pod. If it also ended the containers, the next sync adopts its status.
+            kept_states = list_all_container_statuses(pod) == list_all_container_statuses(entry.pod)
+            entry.owes_final_status = not self._on_board and (kept_states or bool(list_running_containers(pod)))
             entry.state = entry.state if entry.owes_final_status else None
             self._set_grant(entry, None)
         elif not self._on_board and entry.pod["spec"] != pod["spec"]:

@@ -70,14 +70,15 @@ class PodReporter:
 
     async def _write_status(self, entry: PodEntry, state: PodState) -> None:
         pod = entry.pod
-        if is_finished(pod) and not (entry.owes_final_status and state.is_terminal):
+        if is_finished(pod) and not entry.owes_final_status:
             return
         old = pod.get("status") or {}
         effective_pod = board_lifecycle.trim_pod_for_board(pod) if state.on_board else pod
         new = generate_pod_status(effective_pod, state, entry.runtime.host_ip, entry.runtime.pod_ip)
         if changes := build_status_patch(old, new):
             await self._patch(entry, {"status": changes})
-        entry.owes_final_status = False
+        if state.is_terminal:
+            entry.owes_final_status = False
 
     async def remove_fault(self, entry: PodEntry) -> None:
         """Remove the annotation that injects a fault into a pod."""

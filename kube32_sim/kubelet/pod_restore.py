@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_optional_time
-from kube32_sim.apis.core.pod.state import is_finished, is_terminating
+from kube32_sim.apis.core.pod.state import is_finished, is_terminating, list_all_container_statuses
 from kube32_sim.kubelet.admission import (
     CONFIG_ERROR,
     CONTAINER_CREATING,
@@ -27,8 +27,6 @@ from kube32_sim.kubelet.restarts import INITIAL_BACKOFF, compute_nth_backoff, sh
 from kube32_sim.kubelet.runtime.container_ids import format_imported_id, is_imported
 from kube32_sim.kubelet.runtime.interface import Attempt, is_sidecar, iter_containers
 
-_STATUS_FIELDS = ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses")
-
 
 def restore_pod_state(pod: JsonObject, now: float, *, on_board: bool = False) -> PodState | None:
     """Rebuild a pod's state from its status, or return None if no kubelet has reported on the pod.
@@ -38,7 +36,7 @@ def restore_pod_state(pod: JsonObject, now: float, *, on_board: bool = False) ->
     status = pod.get("status") or {}
     if status.get("phase") not in ("Running", "Succeeded", "Failed") and not status.get("containerStatuses"):
         return None
-    statuses = {entry.get("name"): entry for field in _STATUS_FIELDS for entry in status.get(field) or ()}
+    statuses = {entry.get("name"): entry for entry in list_all_container_statuses(pod)}
     state = create_pod_state(pod, now, on_board=on_board)._replace(started=_parse_time_or(status.get("startTime"), now))
     init_specs = pod["spec"].get("initContainers") or ()
     containers = [

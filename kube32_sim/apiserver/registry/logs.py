@@ -18,14 +18,13 @@ from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339_micro, parse_time
 from kube32_sim.apis.core.node_state import reports_free_resources
-from kube32_sim.apis.core.pod.state import is_finished
+from kube32_sim.apis.core.pod.state import is_finished, list_all_container_statuses
 from kube32_sim.apis.sim.annotations import LOG, get_node_fault
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.storage.logs import AttemptLog, LogChunk, select_last_lines
 
 CONTAINER_FIELDS = ("initContainers", "containers", "ephemeralContainers")
-STATUS_FIELDS = ("containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses")
 _WAITING_DESCRIPTIONS = {
     "ErrImagePull": "image can't be pulled",
     "ImagePullBackOff": "trying and failing to pull image",
@@ -190,9 +189,7 @@ def resolve_container(pod: JsonObject, pod_name: str, requested: str) -> str:
 
 
 def _get_container_status(pod: JsonObject, container: str) -> JsonObject:
-    status = pod.get("status") or {}
-    statuses = (entry for key in STATUS_FIELDS for entry in status.get(key) or () if entry.get("name") == container)
-    return next(statuses, {})
+    return next((entry for entry in list_all_container_statuses(pod) if entry.get("name") == container), {})
 
 
 def _select_attempt(pod: JsonObject, container: str, previous: bool) -> tuple[int, dict[str, Any]]:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from kube32_sim.apimachinery.remote_command import ProcessStreams
 from kube32_sim.apimachinery.util.timers import Callback, do_nothing
-from kube32_sim.kubelet.runtime import commands, sources
+from kube32_sim.kubelet.runtime import commands, sources, unsimulated
 from kube32_sim.kubelet.runtime.interface import HookKind, HookResult, ProbeKind, ProbeResult, get_hook
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
 from kube32_sim.kubelet.runtime.program import SIGTERM, Program, ProgramExit
@@ -40,6 +40,8 @@ class AttemptOwner(PodHandle, Protocol):
     def handle_given_up(self, record: AttemptRecord) -> None: ...
 
     def report_assumed_success(self, name: str, subject: str, command: Sequence[str], obstacle: str) -> None: ...
+
+    def add_notice(self, name: str, subject: str, notice: str) -> None: ...
 
     def wake(self) -> None: ...
 
@@ -78,6 +80,10 @@ class AttemptRuntime:
             from kube32_sim.kubelet.runtime.scripts.container_shell import ContainerShell
 
             self._shell = ContainerShell(self._owner, self.record, self._owner.get_script_runner(), self)
+            image = self._owner.get_container_spec(self.name).get("image", "")
+            if commands.lacks_shell(image) and not sources.has_script(self.record.behavior):
+                self._owner.add_notice(self.name, "image", unsimulated.format_missing_shell_notice(image))
+                self._owner.wake()
         return self._shell
 
     def start(self) -> None:
@@ -193,7 +199,7 @@ class AttemptRuntime:
         self._owner.wake()
 
     def start_hook(self, kind: HookKind) -> None:
-        """Start an exec or sleep hook, at most once. The kubelet is woken when it has ended."""
+        """Start a hook, at most once. The kubelet is woken when it has ended."""
         if kind not in self._tasks and kind not in self.record.hooks:
             self._tasks[kind] = self._owner.clock.spawn(self._run_hook(kind), f"{kind} hook")
 
@@ -202,6 +208,8 @@ class AttemptRuntime:
         success = True
         if "sleep" in hook:
             await self._owner.clock.sleep(hook["sleep"].get("seconds") or 0)
+        elif "exec" not in hook:
+            self._owner.add_notice(self.name, f"{kind} hook", unsimulated.format_network_hook_notice(kind))
         elif command := hook["exec"].get("command"):
             success = await self._run_hook_command(kind, command)
         self.record.hooks = {**self.record.hooks, kind: HookResult(success, self._owner.clock.now())}

@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kubelet.runtime.stock_images import DEFAULT_PATH, find_stock_image
 
 _PAUSE_IMAGE = re.compile(r"(?:.*/)?(?:mirrored-)?pause(?:-amd64|-arm64)?(?:[:@][^/]*)?")
+_DISTROLESS_IMAGE = re.compile(r"gcr\.io/distroless/[^:@]*(?::(?!debug).*)?")
 # Without `command`, these words in `args` are more likely to be subcommands of the image's entrypoint.
 _COMMON_SUBCOMMANDS = frozenset({"diff", "find", "kill", "sort", "sync", "test"})
 
@@ -20,6 +21,11 @@ _COMMON_SUBCOMMANDS = frozenset({"diff", "find", "kill", "sort", "sync", "test"}
 def is_pause_container(spec: JsonObject) -> bool:
     """Return whether a container runs the program of a `pause` image, which waits until it is stopped."""
     return (spec.get("command") or ["/pause"]) == ["/pause"] and bool(_PAUSE_IMAGE.fullmatch(spec.get("image", "")))
+
+
+def lacks_shell(image: str) -> bool:
+    """Return whether an image's name shows that it has neither a shell nor the standard utilities."""
+    return image == "scratch" or bool(_PAUSE_IMAGE.fullmatch(image) or _DISTROLESS_IMAGE.fullmatch(image))
 
 
 def find_command(spec: JsonObject) -> list[str] | None:
@@ -51,15 +57,17 @@ def find_program_obstacle(spec: JsonObject, program: str) -> str:
     return f'the program "{program}" is not simulated'
 
 
-def find_start_error(spec: JsonObject, program: str) -> str:
-    """Return runc's error if the manifest shows that a program does not exist, or "".
+def find_start_error(spec: JsonObject) -> str:
+    """Return runc's error if the manifest shows that a container's program does not exist, or "".
 
     The shell would find that out too, but only after the container had been reported as running.
     """
     from kube32_sim.shell import is_never_a_program
 
-    if _may_be_provided(spec, program):
+    command = find_command(spec)
+    if command is None or _may_be_provided(spec, command[0]):
         return ""
+    program = command[0]
     image = find_stock_image(spec.get("image", ""))
     if not is_never_a_program(program) and not (image is not None and image.lacks_shell(program)):
         return ""

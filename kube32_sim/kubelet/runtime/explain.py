@@ -7,12 +7,13 @@ from typing import Literal, NamedTuple
 
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import list_all_container_statuses
 from kube32_sim.apis.sim.annotations import EXIT_CODE, LOG, READY_AFTER_SECONDS, RUN_SECONDS
 from kube32_sim.apis.sim.container_behaviors import ContainerBehavior
 from kube32_sim.kubelet.admission import is_wasm_container
 from kube32_sim.kubelet.runtime import commands, sources, unsimulated
 from kube32_sim.kubelet.runtime.container_ids import is_imported
-from kube32_sim.kubelet.runtime.interface import ContainerKind, find_container
+from kube32_sim.kubelet.runtime.interface import ContainerKind, find_container, iter_containers
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.runtime.pod_runtime import PodRuntime
 from kube32_sim.kubelet.runtime.records import PodRecord
@@ -33,11 +34,8 @@ class ContainerExplanation(NamedTuple):
 
 def explain_containers(pod: JsonObject, runtime: ContainerRuntime) -> list[ContainerExplanation]:
     """Explain each container for which a pod's status has an entry."""
-    status = pod.get("status") or {}
-    fields = ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses")
-    names = {spec["name"] for field in fields for spec in pod["spec"].get(field.replace("Statuses", "s")) or ()}
-    entries = (entry for field in fields for entry in status.get(field) or ())
-    return [_explain(pod, entry, runtime) for entry in entries if entry.get("name") in names]
+    names = {spec["name"] for spec, _ in iter_containers(pod)}
+    return [_explain(pod, entry, runtime) for entry in list_all_container_statuses(pod) if entry.get("name") in names]
 
 
 def list_skipped_commands(pod: JsonObject, runtime: ContainerRuntime) -> list[str]:

@@ -7,7 +7,7 @@ from typing import Protocol
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.client import Client
-from kube32_sim.kubelet.runtime.records import PodRecord
+from kube32_sim.kubelet.runtime.records import AttemptRecord, PodRecord
 from kube32_sim.kubelet.runtime.volumes import VolumeLocation
 
 
@@ -41,6 +41,9 @@ class PodHandle(Protocol):
 
     def warn(self, text: str) -> None:
         """Tell the user about a limit of the simulation that affects the pod."""
+
+    def report_network_probes(self, record: AttemptRecord) -> None:
+        """Tell the user about the network probes that succeed, although the container's script listens on no port."""
 
     def notify_files_changed(self) -> None:
         """Report that files have changed, so that exec probes and the disk usage may have changed too."""

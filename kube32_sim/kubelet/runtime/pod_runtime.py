@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 from math import inf
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol, get_args
 
 from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.quantity import is_quantity, parse_value
@@ -20,6 +20,7 @@ from kube32_sim.kubelet.runtime.attempt import AttemptRuntime
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
 from kube32_sim.kubelet.runtime.container_ids import format_container_id, is_imported
 from kube32_sim.kubelet.runtime.interface import (
+    START_ERROR,
     Attempt,
     AttemptPlan,
     ContainerKind,
@@ -34,7 +35,7 @@ from kube32_sim.kubelet.runtime.interface import (
     iter_containers,
 )
 from kube32_sim.kubelet.runtime.job_attempts import count_earlier_failures, find_job
-from kube32_sim.kubelet.runtime.program import ProgramExit
+from kube32_sim.kubelet.runtime.program import RUNC_ERROR_PREFIX, START_ERROR_EXIT_CODE, ProgramExit
 from kube32_sim.kubelet.runtime.records import AttemptRecord, EnvironmentSources, PodRecord
 from kube32_sim.kubelet.runtime.stock_images import find_stock_image
 from kube32_sim.kubelet.runtime.volumes import PersistentVolumes, VolumeLocation, locate_volume
@@ -241,8 +242,12 @@ class PodRuntime:
             record.obstacle = sources.find_command_obstacle(
                 self.pod, spec, kind, record.behavior, strict=runtime.strict
             )
-        if record.obstacle and not lacks_history:
+        if lacks_history:
+            return record
+        if record.obstacle:
             self._fail_if_required(record, attempt.started_at)
+        elif error := sources.find_start_error(spec, record):
+            record.exit = ProgramExit(START_ERROR_EXIT_CODE, attempt.started_at, START_ERROR, RUNC_ERROR_PREFIX + error)
         return record
 
     def _get_run(self, record: AttemptRecord) -> AttemptBehavior:
@@ -334,7 +339,7 @@ class PodRuntime:
             self.running[request.name].start_probe(request.kind, request.due)
 
     def run_hook(self, name: str, kind: HookKind) -> None:
-        """Start a running container's exec or sleep hook, at most once. The kubelet is woken when it has ended."""
+        """Start a running container's hook, at most once. The kubelet is woken when it has ended."""
         if name in self.running:
             self.running[name].start_hook(kind)
 
@@ -440,12 +445,23 @@ class PodRuntime:
             if not is_news or sources.is_end_described(pod, kind, self._get_run(record)):
                 return
             outcome = unsimulated.describe_assumed_duration(duration)
-        self._add_notice(spec["name"], unsimulated.COMMAND, unsimulated.format_command_notice(spec, record, outcome))
+        self.add_notice(spec["name"], unsimulated.COMMAND, unsimulated.format_command_notice(spec, record, outcome))
 
     def report_assumed_success(self, name: str, subject: str, command: Sequence[str], obstacle: str) -> None:
-        self._add_notice(name, subject, unsimulated.format_exec_notice(subject, command, obstacle))
+        self.add_notice(name, subject, unsimulated.format_exec_notice(subject, command, obstacle))
 
-    def _add_notice(self, name: str, subject: str, notice: str) -> None:
+    def report_network_probes(self, record: AttemptRecord) -> None:
+        name = record.attempt.name
+        spec = self.get_container_spec(name)
+        for kind in () if self._node.on_board else get_args(ProbeKind):
+            probe = spec.get(f"{kind}Probe")
+            is_described = record.behavior is not None and kind in record.behavior.probes
+            if probe and "exec" not in probe and not is_described and _check_probe_port(spec, probe).success:
+                self.add_notice(name, f"{kind} probe", unsimulated.format_network_probe_notice(kind))
+                self.wake()
+
+    def add_notice(self, name: str, subject: str, notice: str) -> None:
+        """Tell the user what is assumed about a container, once for each subject, such as "preStop hook"."""
         is_new = (name, subject) not in self.record.notices
         self.record.notices[name, subject] = notice
         if is_new:

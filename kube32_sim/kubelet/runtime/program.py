@@ -9,6 +9,10 @@ from kube32_sim.storage.logs import Stream
 
 SIGTERM = 15
 START_ERROR_EXIT_CODE = 128
+RUNC_ERROR_PREFIX = (
+    "failed to create containerd task: failed to create shim task: OCI runtime create failed: runc create failed: "
+    "unable to start container process: "
+)
 
 
 class ProgramExit(NamedTuple):

@@ -72,7 +72,7 @@ def resolve_plan(
         reason="" if overrides_exit_code else reason,
         ready_after=_first(annotated.ready_after, behavior.ready_after if behavior else None, default=0.0),
         stop_after=_first(behavior.stop_after if behavior else None, default=own.stop_after),
-        handles_sigterm=commands.is_pause_container(spec) and not _has_script(behavior) and not record.local_rule,
+        handles_sigterm=commands.is_pause_container(spec) and not has_script(behavior) and not record.local_rule,
     )
 
 
@@ -99,8 +99,14 @@ def _get_time_since_sigterm(record: AttemptRecord, time: float) -> float:
 
 def runs_program(spec: JsonObject, record: AttemptRecord) -> bool:
     """Return whether an attempt needs a `Program`. A pause container is simulated without one."""
-    has_stand_in = record.local_rule is not None or _has_script(record.behavior)
+    has_stand_in = record.local_rule is not None or has_script(record.behavior)
     return not record.obstacle and (has_stand_in or not commands.is_pause_container(spec))
+
+
+def find_start_error(spec: JsonObject, record: AttemptRecord) -> str:
+    """Return runc's error if an attempt runs the container's own command, and its program cannot exist, or ""."""
+    has_stand_in = record.local_rule is not None or has_script(record.behavior)
+    return "" if has_stand_in or commands.is_pause_container(spec) else commands.find_start_error(spec)
 
 
 def is_ended_by_annotation(pod: JsonObject, kind: ContainerKind) -> bool:
@@ -131,7 +137,7 @@ def find_command_obstacle(
     """Return why a container's command is not run, or "" if it is simulated as far as the manifest shows."""
     if is_ended_by_annotation(pod, kind):
         return "the pod has a run-seconds or exit-code annotation"
-    if _has_script(behavior) and not strict:
+    if has_script(behavior) and not strict:
         return ""
     if obstacle := find_shell_obstacle(pod, spec, strict=strict):
         return obstacle
@@ -146,11 +152,11 @@ def may_exit_by_itself(
 ) -> bool:
     """Return whether a regular container of a pod without an owner may exit because of its command."""
     if not find_command_obstacle(pod, spec, "container", behavior, strict=strict):
-        return _has_script(behavior) or not commands.is_pause_container(spec)
+        return has_script(behavior) or not commands.is_pause_container(spec)
     return fails_unsimulated and not is_wasm_container(pod, spec) and unsimulated.is_task(pod, spec, "container")
 
 
-def _has_script(behavior: ContainerBehavior | None) -> bool:
+def has_script(behavior: ContainerBehavior | None) -> bool:
     return behavior is not None and behavior.script is not None
 
 

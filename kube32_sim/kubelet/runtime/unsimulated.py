@@ -87,6 +87,24 @@ def format_exec_notice(subject: str, command: Sequence[str], obstacle: str) -> s
     )
 
 
+def format_network_probe_notice(kind: str) -> str:
+    return (
+        f"its {kind} probe is not run: there is no pod network; by default it succeeds, although the container's "
+        f"script listens on no port; to describe it, set probes.{kind} in a ContainerBehavior"
+    )
+
+
+def format_network_hook_notice(kind: str) -> str:
+    return f"its {kind} hook is not run: there is no pod network; by default it succeeds"
+
+
+def format_missing_shell_notice(image: str) -> str:
+    return (
+        f'its image "{image}" is not run: the simulated shell provides its commands, but the image has no shell and '
+        "no utilities, so they would fail to start on a real node; use an image that has them, such as busybox"
+    )
+
+
 def format_message(container: str, notice: str) -> str:
     """Return the text that the Event, the status, the log, `why` and pytest all show."""
     return f"Container {container}: {notice}"

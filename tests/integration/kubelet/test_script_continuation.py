@@ -210,6 +210,17 @@ async def test_restart_during_a_post_start_hook_repeats_no_container(tmp_path: P
         assert "postStart hook `sleep 20` is not run" in notice
 
 
+async def test_pre_stop_hook_begins_again_after_a_restart_as_upstream(tmp_path: Path) -> None:
+    store = f"sqlite:{tmp_path / 'cluster.db'}"
+    async with running_pod_cluster(store=store) as pods:
+        await pods.create(container(lifecycle={"preStop": {"exec": {"command": ["sleep", "10"]}}}), metadata=KEEP)
+        await pods.delete()
+        await pods.advance(5)
+    async with running_pod_cluster(store=store) as pods:
+        await pods.advance(60)
+        assert (await pods.get_container())["state"]["terminated"]["finishedAt"] == "2026-01-01T00:00:15Z"
+
+
 @pytest.mark.parametrize("work", ["true", "[ $((n += 1)) -lt 3 ] || curl db"])
 async def test_probe_ignores_the_heartbeat_of_a_script_that_was_given_up(tmp_path: Path, work: str) -> None:
     check = "test $(($(date +%s) - $(cat /tmp/heartbeat))) -lt 5"

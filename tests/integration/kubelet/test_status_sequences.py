@@ -9,6 +9,7 @@ import pytest
 
 from kube32_sim.client import PODS, Resource
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
+from tests.support.scripts import KEEP, script
 
 CREATING = "Pending ContainerCreating"
 HTTP = {"httpGet": {"port": 80}}
@@ -270,8 +271,52 @@ async def test_pod_that_a_client_marks_as_succeeded_is_stopped_and_keeps_that_ph
     await pods.advance(1)
     await pods.client.patch(PODS, "default", "p", {"status": {"phase": "Succeeded"}}, subresource="status")
     await pods.advance(60)
-    assert pods.list_statuses()[2:] == ["Succeeded Running Ready", "Succeeded Error:143"]
+    assert pods.list_statuses()[2:] == ["Succeeded Running Ready", "Succeeded Running", "Succeeded Error:143"]
     assert (await pods.get_container())["state"]["terminated"]["finishedAt"] == "2026-01-01T00:00:06Z"
+
+
+async def test_pod_that_a_client_fails_before_it_starts_gets_an_unknown_container_status(pods: PodCluster) -> None:
+    await pods.create()
+    await pods.client.patch(PODS, "default", "p", {"status": {"phase": "Failed"}}, subresource="status")
+    await pods.advance(60)
+    assert pods.list_statuses() == [CREATING, "Failed ContainerCreating", "Failed ContainerStatusUnknown:137"]
+
+
+async def test_partitioned_node_learns_of_a_new_pod_only_once_it_is_healed(pods: PodCluster) -> None:
+    await pods.fault("linux-0", "partitioned")
+    await pods.create(script("sleep 5"), restartPolicy="Never")
+    await pods.create(name="removed")
+    await pods.advance(20)
+    await pods.delete("removed", gracePeriodSeconds=0)
+    await pods.heal("linux-0")
+    await pods.advance(1)
+    assert pods.list_statuses() == [CREATING, "Running Running Ready"]
+    assert await pods.count_events("removed") == {}
+
+
+async def test_partitioned_node_stops_a_deleted_pod_only_once_it_is_healed(pods: PodCluster) -> None:
+    await pods.create(script("trap 'date +%T; exit' TERM; sleep 999 & wait"), metadata=KEEP)
+    await pods.advance(1)
+    await pods.fault("linux-0", "partitioned")
+    await pods.delete()
+    await pods.advance(40)
+    await pods.heal("linux-0")
+    assert await pods.read_log() == "00:00:41\n"
+
+
+async def test_unhealthy_container_that_exits_with_0_is_restarted_on_failure(pods: PodCluster) -> None:
+    probe = {"exec": {"command": ["false"]}, "initialDelaySeconds": 10, "failureThreshold": 1}
+    await pods.create(script("trap 'exit 0' TERM; sleep 999 & wait", livenessProbe=probe), restartPolicy="OnFailure")
+    await pods.advance(15)
+    assert pods.list_statuses() == [CREATING, "Running Running Ready", "Running Running(1) Ready"]
+    assert (await pods.get_container())["lastState"]["terminated"]["exitCode"] == 0
+
+
+async def test_container_that_cannot_start_has_no_started_event(pods: PodCluster) -> None:
+    await pods.create(container(image="alpine", command=["bash"]), restartPolicy="Never")
+    await pods.advance(1)
+    assert pods.list_statuses()[-1] == "Failed StartError:128"
+    assert [text.partition(":")[0] for text in await pods.count_events()] == ["Pulled", "Created", "Failed"]
 
 
 async def test_unreachable_node_serves_no_logs_and_later_reports_only_the_latest_status(pods: PodCluster) -> None:

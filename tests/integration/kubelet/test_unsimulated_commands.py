@@ -199,3 +199,41 @@ async def test_notice_says_what_a_matching_behavior_lacks(pods: PodCluster, beha
     await pods.advance(2)
     (notice,) = await list_notices(pods)
     assert remedy in notice
+
+
+@pytest.mark.parametrize(
+    ("image", "has_shell"),
+    [
+        ("gcr.io/distroless/static-debian12:nonroot", False),
+        ("registry.k8s.io/pause:3.10", False),
+        ("gcr.io/distroless/base:debug-nonroot", True),
+    ],
+)
+async def test_command_in_an_image_without_a_shell_gets_an_event(image: str, has_shell: bool) -> None:
+    async with running_pod_cluster() as pods:
+        await pods.create(container(image=image, command=["sh", "-c", "sleep 60"]))
+        assert ["the image has no shell" in notice for notice in await list_notices(pods)] == [True] * (not has_shell)
+
+
+async def test_http_hooks_succeed_with_an_event() -> None:
+    request = {"httpGet": {"port": 80}}
+    async with running_pod_cluster() as pods:
+        await pods.create(container(lifecycle={"postStart": request, "preStop": request}))
+        await pods.delete()
+        assert pods.list_statuses()[1:] == ["Running Running Ready", "Failed Error:143", "deleted"]
+        post_start, pre_stop = await list_notices(pods)
+        assert "its postStart hook is not run" in post_start
+        assert "its preStop hook is not run" in pre_stop
+
+
+async def test_network_probe_gets_an_event_only_if_nothing_can_listen() -> None:
+    probes = {"readinessProbe": {"httpGet": {"port": 80}}, "livenessProbe": {"tcpSocket": {"port": 80}}}
+    async with running_pod_cluster() as pods:
+        await pods.set_behavior(probes={"liveness": True})
+        await pods.create(
+            script("sleep 60", **probes), script("exec httpd -f", "web", **probes), container("c", **probes)
+        )
+        assert sorted(notice.partition(" is not run")[0] for notice in await list_notices(pods)) == [
+            "Container main: its readiness probe",
+            "Container web: its command",
+        ]

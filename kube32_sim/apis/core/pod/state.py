@@ -29,15 +29,21 @@ def is_pending_or_waiting(status: JsonObject) -> bool:
     """
     if status.get("phase", "Pending") == "Pending":
         return True
-    return any("waiting" in (container.get("state") or ()) for container in list_container_statuses(status))
+    return any("waiting" in (container.get("state") or ()) for container in list_all_container_statuses(status))
+
+
+def list_all_container_statuses(pod: JsonObject) -> list[JsonObject]:
+    """Return the statuses of a pod's init, regular and ephemeral containers, in that order."""
+    status = pod.get("status") or {}
+    fields = ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses")
+    return [entry for field in fields for entry in status.get(field) or ()]
 
 
 def list_running_containers(pod: JsonObject) -> list[str]:
-    """Return the names of the regular, init and ephemeral containers that a pod's status shows as running."""
-    status = pod.get("status") or {}
-    fields = ("containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses")
-    entries = (entry for field in fields for entry in status.get(field) or ())
-    return [entry.get("name", "") for entry in entries if "running" in (entry.get("state") or ())]
+    """Return the names of the containers that a pod's status shows as running."""
+    return [
+        entry.get("name", "") for entry in list_all_container_statuses(pod) if "running" in (entry.get("state") or ())
+    ]
 
 
 def get_default_container(pod: JsonObject) -> str:

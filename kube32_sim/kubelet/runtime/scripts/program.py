@@ -11,7 +11,7 @@ from kube32_sim.kubelet.runtime import commands
 from kube32_sim.kubelet.runtime.interface import START_ERROR
 from kube32_sim.kubelet.runtime.pod_data import expand_references, find_unknown_reference
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
-from kube32_sim.kubelet.runtime.program import START_ERROR_EXIT_CODE, ProgramExit, ProgramListener
+from kube32_sim.kubelet.runtime.program import RUNC_ERROR_PREFIX, START_ERROR_EXIT_CODE, ProgramExit, ProgramListener
 from kube32_sim.kubelet.runtime.records import AttemptRecord
 from kube32_sim.kubelet.runtime.scripts.container_shell import ContainerShell, forward_input
 from kube32_sim.kubelet.runtime.scripts.runner import ScheduledSession
@@ -20,10 +20,6 @@ from kube32_sim.shell import HistoryLost, NotSimulated, Session, StartError
 
 MAX_CATCH_UP_STEPS = 5000  # to repeat a script's past after a restart
 LOST_HISTORY = "what it did before the server restarted or the snapshot was taken is unknown"
-_START_ERROR_PREFIX = (
-    "failed to create containerd task: failed to create shim task: OCI runtime create failed: runc create failed: "
-    "unable to start container process: "
-)
 
 
 class ShellProgram:
@@ -39,6 +35,7 @@ class ShellProgram:
         self._starting: asyncio.Task[None] | None = None
         self._scheduled: ScheduledSession | None = None
         self._early_signals: tuple[int, ...] = ()
+        self._has_unreported_probes = False
 
     @property
     def _stand_in(self) -> str | None:
@@ -54,10 +51,8 @@ class ShellProgram:
             words = [*(spec.get("command") or ["sh"]), *(spec.get("args") or ())]
         else:
             words = commands.find_command(spec) or []
-        if self._stand_in is None and not record.lacks_history and (error := commands.find_start_error(spec, words[0])):
-            self._fail_to_start(error)
-        else:
-            self._starting = self._owner.clock.spawn(self._start(words), f"script of {record.attempt.name}")
+            self._has_unreported_probes = not record.lacks_history and any(field.endswith("Probe") for field in spec)
+        self._starting = self._owner.clock.spawn(self._start(words), f"script of {record.attempt.name}")
 
     def signal(self, number: int) -> None:
         if self._scheduled is None:
@@ -125,15 +120,14 @@ class ShellProgram:
         session = self._scheduled.session
         result = session.result
         if isinstance(result, StartError):
-            self._fail_to_start(str(result))
+            started_at = self._record.attempt.started_at
+            message = f"{RUNC_ERROR_PREFIX}{result}"
+            self._listener.report_exit(ProgramExit(START_ERROR_EXIT_CODE, started_at, START_ERROR, message))
         elif isinstance(result, NotSimulated):
             self._owner.record.has_lost_state |= isinstance(result, HistoryLost)
             self._listener.give_up(str(result))
         elif result is not None:
             self._listener.report_exit(ProgramExit(result, session.time))
-
-    def _fail_to_start(self, error: str) -> None:
-        started_at = self._record.attempt.started_at
-        self._listener.report_exit(
-            ProgramExit(START_ERROR_EXIT_CODE, started_at, START_ERROR, _START_ERROR_PREFIX + error)
-        )
+        elif self._has_unreported_probes:  # Only now, because many scripts go on to start a real server.
+            self._has_unreported_probes = False
+            self._owner.report_network_probes(self._record)
