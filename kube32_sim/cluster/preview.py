@@ -182,10 +182,9 @@ class PreviewControlPlane:
 
 
 def _derive_options(spec: ControlPlaneSpec, parent: ServeOptions | None) -> ServeOptions:
-    options = ServeOptions(
-        port=0, nodes=0, clock="virtual", profile=spec.profile, scheduler_profile=spec.scheduler.algorithm.name
-    )
-    options = replace(options, pod_start_latency=0, pod_stop_latency=0)  # A preview reports only where things end up.
+    # A preview reports only where things end up, so it needs no latencies.
+    options = ServeOptions(port=0, nodes=0, clock="virtual", pod_start_latency=0, pod_stop_latency=0)
+    options = replace(options, profile=spec.profile, scheduler_profile=spec.scheduler.algorithm.name)
     if not spec.is_simulator and spec.profile == KUBERNETES.name:
         return replace(options, storage_provisioners=("*",))
     if parent is None or resolve_profile(parent).name != spec.profile:

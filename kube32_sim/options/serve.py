@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeAlias, TypedDict, Unpack
+from typing import TYPE_CHECKING, Any, Literal, TypeAlias, TypedDict, Unpack, get_args
 
 from kube32_sim.apimachinery.util.hosts import is_loopback
 from kube32_sim.options.admission import parse_admission_plugins
@@ -67,7 +67,12 @@ from kube32_sim.options.values import (
     Time,
 )
 
-SCHEDULER_PROFILES = ("kube32", "kestrel", "kubernetes")
+ProfileName: TypeAlias = Literal["kube32", "kubernetes"]
+SchedulerName: TypeAlias = Literal["kube32", "kestrel", "kubernetes"]
+ClockMode: TypeAlias = Literal["real", "virtual", "ticking"]
+UnsimulatedMode: TypeAlias = Literal["assume", "fail"]
+
+SCHEDULER_PROFILES = get_args(SchedulerName)
 KUBECONFIG = Path("~/.kube/kube32-sim")  # default path that `serve` writes to
 
 DurationLike: TypeAlias = float | str | timedelta
@@ -158,6 +163,7 @@ class ServeOptions(OptionSet):
         "it, or a quarter with --profile kubernetes.",
         default_text="5s, or 10s with --profile kubernetes",
         section=Section.NODES,
+        common=True,
     ).field()
     node_lease_duration_seconds: int | None = Option(
         Integer(minimum=1, maximum=2**31 - 1),  # The Lease's field is an int32.
@@ -199,7 +205,7 @@ class ServeOptions(OptionSet):
         common=True,
     ).field()
     clock: str = Option(
-        Choice(("real", "virtual", "ticking"), "MODE"),
+        Choice(get_args(ClockMode), "MODE"),
         help="Clock mode: real, virtual or ticking. A virtual clock moves only when it is advanced, for example by "
         "`clock advance`. A ticking clock moves by itself and can also be advanced.",
         default="real",
@@ -240,7 +246,7 @@ class ServeOptions(OptionSet):
         inherited=False,
     ).field()
     on_unsimulated: str = Option(
-        Choice(("assume", "fail"), "MODE"),
+        Choice(get_args(UnsimulatedMode), "MODE"),
         help="What a container of a Job, a Helm test or a pod with restartPolicy Never does if its command is not "
         "simulated: assume that it works, or fail with exit code 127. The pytest fixtures default to fail.",
         default="assume",
@@ -288,6 +294,7 @@ class ServeOptions(OptionSet):
         help="Interval between scheduling retries and between runs of the workload controllers.",
         default=1.0,
         section=Section.CONTROLLERS,
+        common=True,
     ).field()
     lease_check_interval: float = Option(
         Duration(minimum="10ms"),
@@ -301,12 +308,14 @@ class ServeOptions(OptionSet):
         "duration takes precedence, and this is the Lease duration of simulated nodes unless a Lease option is set.",
         default_text="15s, or 50s with --profile kubernetes",
         section=Section.NODE_FAILURE,
+        common=True,
     ).field()
     eviction_timeout: float | None = Option(
         Kube32Duration(),
         help="Time until a failed node is tainted NoExecute, including the not-ready timeout.",
         default_text="30s, or the not-ready timeout with --profile kubernetes",
         section=Section.NODE_FAILURE,
+        common=True,
     ).field()
     default_toleration_seconds: int = Option(
         Integer(minimum=0, maximum=2**63 - 1),  # The toleration's field is an int64.
@@ -557,18 +566,18 @@ class OptionKeywords(TypedDict, total=False):
     pod_start_latency: DurationLike | None
     pod_stop_latency: DurationLike | None
     node_status_update_frequency: DurationLike
-    profile: str | None
+    profile: ProfileName | None
     strict: bool
-    clock: str
+    clock: ClockMode
     clock_speed: float
     start_time: str | datetime | None
     seed: int | None
     faults: PathLike | None
     container_behaviors: PathLike | None
     local_programs: PathLike | None
-    on_unsimulated: str
+    on_unsimulated: UnsimulatedMode
     controllers: str
-    scheduler_profile: str | None
+    scheduler_profile: SchedulerName | None
     storage_provisioners: Sequence[str]
     scheduler_config: PathLike | dict[str, Any] | None
     reconcile_interval: DurationLike

@@ -5,7 +5,7 @@ import subprocess
 import sys
 from datetime import timedelta
 from pathlib import Path
-from typing import Any, get_type_hints
+from typing import Any, get_args, get_type_hints
 
 import pytest
 
@@ -24,7 +24,7 @@ from kube32_sim.options import (
 )
 from kube32_sim.options.declaration import Option, get_options
 from kube32_sim.options.serve import DurationLike, PathLike
-from kube32_sim.options.values import Boolean, ConfigFile, Duration, File, Group
+from kube32_sim.options.values import Boolean, Choice, ConfigFile, Duration, File, Group
 from kube32_sim.testing.options import build_options
 
 ALL_OPTIONS = [
@@ -128,6 +128,9 @@ def test_option_keywords_list_every_option_with_its_type() -> None:
         elif isinstance(option.type, Duration | File):
             accepted = DurationLike if isinstance(option.type, Duration) else PathLike
             assert keywords[name] == (accepted | None if option.default is None else accepted), name
+        elif isinstance(option.type, Choice):
+            literal = get_args(keywords[name])[0] if option.default is None else keywords[name]
+            assert get_args(literal) == option.type.choices, name
         else:
             assert keywords[name] | stored == keywords[name], name  # accepts at least the stored type
 
@@ -140,6 +143,8 @@ Cluster(ServeOptions(reconcile_interval="1s"), strict=True)
 Cluster(nodez=3)
 Cluster(strict="false")
 ServeOptions(nodez=3)
+Cluster(profile="k8s")
+Cluster(profile="kubernetes", clock="virtual")
 """
 
 
@@ -150,7 +155,7 @@ def test_mypy_reports_misspelled_and_mistyped_keywords(tmp_path: Path) -> None:
     command = [sys.executable, "-m", "mypy", "--follow-imports=silent", str(program)]
     output = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False).stdout
     errors = [line.partition("program.py:")[2] for line in output.splitlines() if ": error: " in line]
-    assert [error.partition(":")[0] for error in errors] == ["5", "6", "7"], output
+    assert [error.partition(":")[0] for error in errors] == ["5", "6", "7", "8"], output
     assert 'did you mean "nodes"?' in errors[0]
 
 
@@ -163,6 +168,7 @@ def list_flags_in_help(argument: str, capsys: pytest.CaptureFixture[str]) -> set
 def test_help_shows_the_common_options_and_help_all_the_rest(capsys: pytest.CaptureFixture[str]) -> None:
     common = list_flags_in_help("--help", capsys)
     assert {"--help-all", "--port", "--nodes", "--profile"} <= common
+    assert {"--reconcile-interval", "--lease-interval", "--not-ready-timeout", "--eviction-timeout"} <= common
     assert len(common) <= 20
     assert list_flags_in_help("--help-all", capsys) == {"--help-all", *(option.flag for option in FLAGS)}
 

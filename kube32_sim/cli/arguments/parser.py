@@ -9,6 +9,7 @@ import re
 import sys
 import textwrap
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from itertools import takewhile
 from typing import TYPE_CHECKING, Any, NoReturn, TypeAlias, TypeVar
 
 from kube32_sim.apimachinery.util.terminal import escape_unprintable
@@ -22,8 +23,8 @@ PROGRAM_ENV_VAR = "KUBE32_SIM_PROGRAM"
 
 RUN_PY_COMMANDS = ("test",)
 """Commands that only `run.py` provides."""
-_SYNONYMS = {"run": "serve", "start": "serve", "status": "show", "get": "show", "step": "advance"}
-"""Command names from other tools, mapped to the command to suggest."""
+_SYNONYMS = {"run": "serve", "start": "serve", "status": "show", "get": "show", "step": "advance", "k8s": "kubernetes"}
+"""Words from other tools, mapped to the command or value to suggest."""
 
 
 class Parser(argparse.ArgumentParser):
@@ -40,7 +41,19 @@ class Parser(argparse.ArgumentParser):
         option = arguments[0].partition("=")[0] if arguments else ""
         if option in ("--context", "--kubeconfig", "--server") and (subcommands := ", ".join(self._iter_subcommands())):
             self.error(f"{option} must come after the subcommand ({subcommands})")
+        self._reject_misspelled_options(arguments)
         return super().parse_known_args(arguments, namespace)
+
+    def _reject_misspelled_options(self, arguments: Sequence[str]) -> None:
+        """Report a likely typo first, because argparse would complain about its effects, such as a missing option."""
+        known = [option for option in self._option_string_actions if option.startswith("--")]
+        ends = {"--", *self._iter_subcommands()}
+        for argument in takewhile(lambda argument: argument not in ends, arguments):
+            option = argument.partition("=")[0]
+            if option.startswith("--") and option not in known and " " not in argument:
+                # The dashes would make all short options look alike.
+                for name in difflib.get_close_matches(option[2:], [option[2:] for option in known], 1, cutoff=0.7):
+                    self.error(f"unrecognized arguments: {argument}; did you mean --{name}?")
 
     def print_help(self, file: Any = None) -> None:
         # argparse ignores write errors, so the exit code for a closed pipe would depend on the length of the help.

@@ -21,6 +21,7 @@ from kube32_sim.features.preview.source.reading import add_board_types, assume_p
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.options import ServeOptions
 from kube32_sim.options.nodes import LINUX
+from kube32_sim.options.serve import SchedulerName
 
 DEFAULT_NAMESPACE = "default"
 STARTUP_SECONDS = 2.0  # simulated, until new nodes accept pods
@@ -68,7 +69,7 @@ async def _create_empty_cluster(parsed: argparse.Namespace, manifests: Sequence[
     from kube32_sim.cluster.cluster import Cluster  # slow to import
 
     only_linux = set(re.findall(r"([^=,]+)=", parsed.nodes)) == {LINUX}
-    profile = parsed.profile or ("kubernetes" if only_linux else "kube32")
+    profile: SchedulerName = parsed.profile or ("kubernetes" if only_linux else "kube32")
     cluster = Cluster(
         nodes=parsed.nodes,
         profile="kubernetes" if profile == "kubernetes" or (only_linux and profile == "kestrel") else "kube32",

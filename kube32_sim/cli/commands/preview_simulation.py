@@ -51,7 +51,7 @@ async def simulate(
     details = wants_details(parsed) and not has_question
     if details:
         check_output_size(parsed, total, len(state.nodes))
-    parent = ServeOptions(profile=state.server_profile, **state.server_options) if state.server_options else None
+    parent = ServeOptions(**{**state.server_options, "profile": state.server_profile}) if state.server_options else None
     async with open_copy(state, parsed.profile, partial(PreviewControlPlane, parent=parent), manifests) as cluster:
         if parsed.how_many:
             return _print_answer(await _count_pods(parsed, cluster, manifests))
