@@ -31,6 +31,7 @@ from kube32_sim.cluster.profile import Profile
 from kube32_sim.cluster.wiring import build_admission_config, register_metrics_api
 from kube32_sim.features.boards.deployment_counts import DeploymentCountHook
 from kube32_sim.features.boards.external_faults import UnsupportedFaultHook
+from kube32_sim.features.boards.lease_warning import LeaseWarningHook
 from kube32_sim.features.boards.pod_warnings import PodWarningHook
 from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.storage import FlashUsage, limit_events_and_logs
@@ -148,6 +149,8 @@ def _build_board_hooks(profile: Profile, deps: ClusterDependencies, *, has_sched
     if profile.api.warn_about_boards and profile.has_controllers:
         blobs = BlobStore(deps.store, deps.clock, deps.ids)
         hooks.append(PodWarningHook(deps.store, blobs, has_scheduler=has_scheduler))
+    if "node-lifecycle" in profile.controllers and not deps.is_fork:
+        hooks.append(LeaseWarningHook(deps.store))
     if profile.api.lenient and "deployment" in profile.controllers:
         hooks.append(DeploymentCountHook())
     if profile.api.strict:

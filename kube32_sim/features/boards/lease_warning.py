@@ -1,0 +1,48 @@
+"""Tell the author of a kubelet that renewing a Lease does not make a node Ready again."""
+
+from __future__ import annotations
+
+import logging
+
+from kube32_sim.apimachinery.group_resources import LEASES, NODES
+from kube32_sim.apimachinery.meta import get_conditions, get_name
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apis.core.node_state import has_simulated_kubelet
+from kube32_sim.apiserver.registry.write import KindHook, Write
+from kube32_sim.kubelet.node_object import LEASE_NAMESPACE
+from kube32_sim.storage.interface import Store
+
+_REASON = "NodeStatusUnknown"
+
+log = logging.getLogger(__name__)
+
+
+class LeaseWarningHook(KindHook):
+    """Hook that warns when an external kubelet renews the Lease of a node that was marked Unknown."""
+
+    def __init__(self, store: Store) -> None:
+        self._store = store
+        self._logged_outages: dict[str, str | None] = {}  # the start of each node's latest one
+
+    def applies_to(self, resource_type: ResourceType) -> bool:
+        return resource_type.group_resource == LEASES
+
+    async def commit(self, write: Write) -> None:
+        name = get_name(write.obj)
+        stored = self._store.get(NODES, name) if write.request.namespace == LEASE_NAMESPACE else None
+        if stored is None or _REASON.encode() not in stored.raw:  # The test spares healthy nodes from being decoded.
+            return
+        node = stored.get_object()
+        ready = next((condition for condition in get_conditions(node) if condition.get("type") == "Ready"), {})
+        if (ready.get("status"), ready.get("reason")) != ("Unknown", _REASON) or has_simulated_kubelet(node):
+            return
+        warning = (
+            f"node {name} stays NotReady: its Lease had expired, and renewing it does not restore the Ready condition; "
+            f"the kubelet must also report Ready=True to /api/v1/nodes/{name}/status"
+        )
+        if warning not in write.warnings:  # A commit is repeated after a conflict with another replica.
+            write.warnings.append(warning)
+        # Scripts rarely read Warning headers.
+        if self._logged_outages.get(name, "") != ready.get("lastTransitionTime"):
+            self._logged_outages[name] = ready.get("lastTransitionTime")
+            log.warning("%s", warning)

@@ -1,0 +1,38 @@
+"""Test the warning for an external kubelet that renews its Lease, but does not report its status again."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+import pytest
+
+from kube32_sim.cluster.cluster import Cluster
+
+
+@pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
+def test_renewal_after_an_expiry_says_that_the_node_stays_not_ready(
+    profile: Literal["kube32", "kubernetes"], caplog: pytest.LogCaptureFixture
+) -> None:
+    ready = {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
+    with Cluster(profile=profile, clock="virtual", nodes=1) as cluster:
+
+        def renew() -> list[str]:
+            spec = {"renewTime": f"{cluster.now:%Y-%m-%dT%H:%M:%S.%fZ}"}
+            lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "desk"}}
+            cluster.apply(lease | {"spec": spec}, "kube-node-lease")
+            cluster.advance(5)
+            return cluster.cluster.log_requests().pop_warnings()
+
+        (built_in,) = (node["metadata"]["name"] for node in cluster.list("nodes"))
+        cluster.create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "desk"}, **ready})
+        assert renew() == []
+        cluster.fault(built_in)
+        cluster.advance("2m")
+        cluster.heal(built_in)
+        for _ in range(2):
+            (warning,) = renew()
+            assert "node desk stays NotReady" in warning
+            assert "/api/v1/nodes/desk/status" in warning
+        assert sum(record.name.endswith("lease_warning") for record in caplog.records) == 1
+        cluster.patch("node/desk", ready, subresource="status")
+        assert renew() == []
