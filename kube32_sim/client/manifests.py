@@ -13,8 +13,10 @@ from pathlib import Path
 from textwrap import dedent
 from typing import Any, BinaryIO
 
+from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.documents import parse_documents
+from kube32_sim.client.models import Model, convert_models, infer_type_meta, is_model
 from kube32_sim.options import CommandError
 
 EXTENSIONS = (".json", ".yaml", ".yml")  # only used to filter the files in a directory
@@ -247,25 +249,34 @@ def _describe_type(value: Any) -> str:
     return f"an {kind}" if kind[0] in "ao" else f"a {kind}"
 
 
-Manifests = Mapping[str, Any] | str | Path | Sequence[Mapping[str, Any] | str | Path]
+Manifests = Mapping[str, Any] | Model | str | Path | Sequence[Mapping[str, Any] | Model | str | Path]
 """Objects, paths or text. A string is parsed as YAML or JSON if it has a newline or starts with a brace."""
 
 
-def load_objects(source: Manifests) -> Iterator[JsonObject]:
-    """Yield API objects from dictionaries, files or manifest text, expanding Lists into their items.
+def load_objects(source: Manifests, resource_types: Iterable[ResourceType]) -> Iterator[JsonObject]:
+    """Yield API objects from dictionaries, client models, files or manifest text, expanding lists into their items.
+
+    `resource_types` supply the apiVersion and kind of models that leave them unset.
 
     Raises:
         ValueError: The input is unreadable or invalid.
     """
-    if isinstance(source, Mapping):
-        yield from _flatten(dict(source))
+    if is_model(source):
+        yield from _flatten(infer_type_meta(source, resource_types) | convert_models(source))
+    elif isinstance(source, Mapping) and source.get("kind") == "List":
+        yield from load_objects(source.get("items") or (), resource_types)
+    elif isinstance(source, Mapping):
+        yield from _flatten(convert_models(source))
     elif isinstance(source, str | Path):
         yield from _load_text(source) if _is_inline(source) else _load_path(source)
     elif isinstance(source, Iterable) and not isinstance(source, bytes):
         for item in source:
-            yield from load_objects(item)
+            yield from load_objects(item, resource_types)
     else:
-        raise TypeError(f"a manifest must be a dictionary, YAML or JSON text, or a path, not {type(source).__name__}")
+        raise TypeError(
+            "a manifest must be a dictionary, a model of the official client, YAML or JSON text, or a path, "
+            f"not {type(source).__name__}"
+        )
 
 
 def _is_inline(source: str | Path) -> bool:
@@ -273,14 +284,18 @@ def _is_inline(source: str | Path) -> bool:
 
 
 def _flatten(obj: JsonObject) -> Iterator[JsonObject]:
-    if obj.get("kind") == "List":
-        for item in obj.get("items") or ():
-            yield from _flatten(dict(item))
-        return
-    for name in ("apiVersion", "kind"):
+    if "api_version" in obj:
+        raise ValueError(
+            "the manifest has Python's field names, such as api_version; pass the model, not its to_dict()"
+        )
+    for name in ("kind",) if obj.get("kind") == "List" else ("apiVersion", "kind"):
         if not isinstance(obj.get(name), str):
             raise ValueError(f"the manifest has no {name}: {obj!r:.200}")
-    yield obj
+    if _is_list(obj):
+        for item in obj.get("items") or ():
+            yield from _flatten(_inherit_type_meta(dict(item), obj))
+    else:
+        yield obj
 
 
 def _load_text(text: str | Path) -> Iterator[JsonObject]:

@@ -343,7 +343,7 @@ class Cluster:
         if not self.options.requires_authentication:
             raise OptionError(
                 "local programs require authentication, or any user of this machine could run programs as you; start "
-                "the cluster with tls_self_signed=True (--tls-self-signed), as in "
+                "the cluster with tls_self_signed=True, as in "
                 "@pytest.mark.kube32(tls_self_signed=True)"
             )
         if self.options.strict:

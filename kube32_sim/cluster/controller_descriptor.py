@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
-from difflib import get_close_matches
 from enum import Enum
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -15,6 +14,7 @@ from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.apimachinery.util.terminal import suggest
 from kube32_sim.apis.core.service_account_tokens import SigningKey
 from kube32_sim.client.runtime.controller import Controller
 from kube32_sim.options import PROFILES, OptionError, ServeOptions
@@ -169,6 +169,4 @@ def _resolve_alias(
         return name
     names = sorted({row.name for row in table})
     message = f'invalid value "{word}" for --controllers: must be one of {", ".join(names)}'
-    for similar in get_close_matches(name, names, n=1):
-        message += f'; did you mean "{similar}"?'
-    raise OptionError(message)
+    raise OptionError(message + suggest(name, names))

@@ -111,6 +111,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
 
         try:
             lines = entry.cluster.run(describe_cluster(entry.cluster.cluster, entry.first_request, report.longreprtext))
+            lines = list(map(entry.cluster.operations.reword_hints, lines))
         except Exception as error:  # An exception in this hook would abort the whole run.
             lines = [f"  cannot describe the cluster: {error!r}"]
         if lines:
@@ -122,11 +123,11 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
 def pytest_runtest_teardown(item: pytest.Item) -> None:
     """Show the API's warnings in pytest's summary, because most clients hide them."""
     clusters = item.config.stash[_CLUSTERS]
-    texts = []
+    texts: list[str] = []
     for entry in clusters:
         request_log = entry.cluster.cluster.log_requests()
         entry.first_request = request_log.count
-        texts += request_log.pop_warnings()
+        texts += map(entry.cluster.operations.reword_hints, request_log.pop_warnings())
         if entry.cluster.is_closed:  # A test whose fault was never injected passes for the wrong reason.
             texts += entry.cluster.cluster.faults.describe_unused_rules()
     clusters[:] = [entry for entry in clusters if not entry.cluster.is_closed]
@@ -162,15 +163,18 @@ def _start_cluster(
     request: pytest.FixtureRequest, markers: list[Mapping[str, Any]], kubeconfig: Path
 ) -> BlockingCluster:
     from kube32_sim.cluster.cluster import Cluster
+    from kube32_sim.storage.interface import StoreError
+    from kube32_sim.testing.hints import replace_flags, reword_hints
 
     settings = {name: str(request.config.getini(f"{NAME}_{name}")) for name in SETTINGS}
     run = request.config.pluginmanager.get_plugin(RUN_PLUGIN) if request.fixturename == NAME else None
     try:
         options = build_options(settings, markers, kubeconfig)
         cluster: BlockingCluster = Cluster(options).__enter__() if run is None else run.start_cluster(options)
-    except OptionError as error:
-        reason = str(error)
+    except (OptionError, StoreError) as error:
+        reason = replace_flags(str(error))
     else:
+        cluster.operations.reword_hints = partial(reword_hints, fixture=request.fixturename or NAME)
         request.config.stash[_CLUSTERS].append(_FixtureCluster(request.fixturename or NAME, cluster))
         return cluster
     pytest.fail(reason, pytrace=False)

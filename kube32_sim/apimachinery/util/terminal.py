@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import sys
 import unicodedata
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
+from difflib import get_close_matches
 
 
 def escape_unprintable(text: str) -> str:
@@ -57,3 +58,10 @@ def _compute_display_width(text: str) -> int:
         0 if unicodedata.category(c) in marks else 2 if unicodedata.east_asian_width(c) in ("W", "F") else 1
         for c in text
     )
+
+
+def suggest(word: str, choices: Iterable[str]) -> str:
+    """Return a clause such as `; did you mean "serve"?` for the choice that `word` resembles, or ""."""
+    by_lowercase = {choice.lower(): choice for choice in choices}
+    matches = get_close_matches(word[:100].lower(), by_lowercase, n=1)
+    return f'; did you mean "{by_lowercase[matches[0]]}"?' if matches else ""

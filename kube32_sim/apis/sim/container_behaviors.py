@@ -14,6 +14,7 @@ from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.tables import Cell
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import to_seconds
+from kube32_sim.apimachinery.util.terminal import suggest
 from kube32_sim.apimachinery.validation.names import validate_dns1123_label
 from kube32_sim.apis.base_strategies import SpecStrategy
 from kube32_sim.apis.printers.helpers import (
@@ -44,6 +45,21 @@ PLURAL = "containerbehaviors"
 OOM_KILLED = "OOMKilled"
 
 _IMPLIED_EXIT_CODES = {OOM_KILLED: 137, "Error": 1}
+# Reasons that belong to a waiting container, a pod or a Job, and how to bring each about.
+_OTHER_REASONS = {
+    ("ErrImagePull", "ImagePullBackOff"): "to fail the pull, set spec.imagePull.error (pull_error in set_behavior)",
+    ("ContainerCreating", "Pending"): "to delay the start, set spec.imagePull.duration (pull_duration in set_behavior)",
+    ("PodInitializing",): "give an init container a duration",
+    ("InvalidImageName", "ErrImageNeverPull"): "it follows from the pod's image and imagePullPolicy",
+    ("CreateContainerConfigError",): "it follows from a reference to a missing ConfigMap or Secret",
+    ("CreateContainerError", "RunContainerError"): "use the reason StartError with the exit code 128",
+    ("CrashLoopBackOff", "BackoffLimitExceeded"): "it follows from repeated failures, so set a non-zero exit code",
+    ("DeadlineExceeded",): "set a duration that exceeds the activeDeadlineSeconds of the pod or Job",
+    ("Evicted",): 'inject the pod fault evict, as in fault("pod/NAME", "evict")',
+    ("NodeLost", "NodeShutdown"): "inject the node fault stopped or shutdown",
+    ("Unschedulable", "FailedScheduling"): "it follows from a request or nodeSelector that no node satisfies",
+    ("Unhealthy",): "to fail a probe, set spec.probes",
+}
 _USER_PATTERN = r"(\d{1,9}|[A-Za-z_][\w.-]*)(:[\w.-]+)?"
 _SECONDS_BEFORE_EXIT = 1.0  # duration of a run that sets only how it exits
 
@@ -183,17 +199,6 @@ class ContainerBehaviorStrategy(SpecStrategy):
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return list(validate_spec(obj.get("spec") or {}))
 
-    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        warnings = []
-        for index, run in enumerate((obj.get("spec") or {}).get("runs") or ()):
-            reason = (run or {}).get("reason") or ""
-            if reason not in ("", "Completed", *_IMPLIED_EXIT_CODES) and run.get("exitCode") is None:
-                warnings.append(
-                    f'spec.runs[{index}].reason: "{reason}" does not make the container fail; '
-                    f"set exitCode, or use {' or '.join(_IMPLIED_EXIT_CODES)}"
-                )
-        return warnings
-
 
 def validate_spec(spec: JsonObject) -> Iterator[FieldError]:
     yield from validate_match(spec.get("match") or {}, "spec.match")
@@ -202,6 +207,7 @@ def validate_spec(spec: JsonObject) -> Iterator[FieldError]:
     for index, run in enumerate(spec.get("runs") or ()):
         yield from _validate_duration(f"spec.runs[{index}].duration", (run or {}).get("duration"))
         yield from _validate_exit_code(f"spec.runs[{index}].exitCode", (run or {}).get("exitCode"))
+        yield from _validate_reason(f"spec.runs[{index}].reason", run or {})
     if spec.get("user") is not None and not re.fullmatch(_USER_PATTERN, str(spec["user"]), re.ASCII):
         yield invalid_value("spec.user", spec["user"], "must be a user ID or name, such as 0, 1000 or nginx")
     yield from _validate_duration("spec.readyAfter", spec.get("readyAfter"))
@@ -228,6 +234,18 @@ def _validate_duration(path: str, value: str | int | None, *, allow_forever: boo
     except ValueError:
         alternative = f', or "{FOREVER}"' if allow_forever else ""
         yield invalid_value(path, value, f"must be a non-negative duration such as 500ms, 15s or 1m30s{alternative}")
+
+
+def _validate_reason(path: str, run: JsonObject) -> Iterator[FieldError]:
+    reason = run.get("reason") or ""
+    for reasons, remedy in _OTHER_REASONS.items():
+        if reason.lower() in map(str.lower, reasons):
+            yield invalid_value(path, reason, f"a container cannot exit with this reason; {remedy}")
+            return
+    known = ("Completed", *_IMPLIED_EXIT_CODES)
+    if reason and reason not in known and run.get("exitCode") is None:
+        problem = f"needs an exit code, which only {', '.join(known)} imply{suggest(reason, known)}"
+        yield invalid_value(path, reason, problem)
 
 
 def _validate_exit_code(path: str, value: int | None) -> Iterator[FieldError]:

@@ -5,9 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import timedelta
-from typing import Any, TypedDict
+from typing import Any, TypedDict, get_args, get_origin, get_type_hints, is_typeddict
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.terminal import suggest
 from kube32_sim.apis.sim import API_VERSION
 
 Duration = str | float | timedelta  # "30s", "forever", or a number of seconds
@@ -68,12 +69,21 @@ _MATCH_FIELDS = {
 }
 _PULL_FIELDS = {"pull_duration": "duration", "pull_error": "error"}
 # Examples for the arguments that are easily mistaken for a list or a dict.
-_TEXT_FIELDS = {
+_EXAMPLES = {
     "image": "etl:*",
     "command": "python app.py*",
     "labels": "app=etl",
     "script": "sleep 5; exit 1",
     "log": "first\nsecond\n",
+    "pull_error": "manifest unknown",
+    "runs": [{"exit_code": 1}, {"exit_code": 0}],
+}
+_TYPE_NAMES = {
+    str: "a string",
+    int: "an integer",
+    bool: "True or False",
+    int | str: "an integer or a string",
+    Duration: 'a duration such as "30s" or a number of seconds',
 }
 _DURATION_FIELDS = ("duration", "readyAfter", "stopAfter")
 _GENERATED_NAME = re.compile(r"behavior-(\d{6})")
@@ -83,16 +93,12 @@ def build_behavior(name: str, fields: BehaviorFields) -> JsonObject:
     """Return the ContainerBehavior for keyword arguments. The API server validates their values.
 
     Raises:
-        TypeError: An argument is unknown, or is not a string although it must be.
+        TypeError: An argument or one of its keys is unknown, or a value has the wrong type.
         ValueError: `runs` is combined with the fields of a single run.
     """
     spec: JsonObject = {}
     run: JsonObject = {}
-    for key, value in fields.items():
-        if key not in BehaviorFields.__annotations__:
-            raise TypeError(f"unknown argument {key!r}; valid arguments: {', '.join(BehaviorFields.__annotations__)}")
-        if key in _TEXT_FIELDS and not isinstance(value, str | None):
-            raise TypeError(f"{key} must be a string, such as {_TEXT_FIELDS[key]!r}, not {type(value).__name__}")
+    for key, value in _check_keys(fields, BehaviorFields, "").items():
         if key in _MATCH_FIELDS:
             spec.setdefault("match", {})[_MATCH_FIELDS[key]] = value
         elif key in _PULL_FIELDS:
@@ -106,6 +112,42 @@ def build_behavior(name: str, fields: BehaviorFields) -> JsonObject:
     if run:
         spec["runs"] = [run]
     return {"apiVersion": API_VERSION, "kind": "ContainerBehavior", "metadata": {"name": name}, "spec": _to_json(spec)}
+
+
+def _check_keys(fields: Mapping[str, Any], declared: type, path: str) -> JsonObject:
+    """Check a dict against a TypedDict, and return it with Python's spelling of its keys, such as `exit_code`."""
+    types = get_type_hints(declared)
+    names = {_to_camel_case(name): name for name in types}
+    checked = {}
+    for key, value in fields.items():
+        name = names.get(_to_camel_case(str(key)))
+        if name is None:
+            subject, noun = (f"key {key!r} in {path}", "keys") if path else (f"argument {key!r}", "arguments")
+            raise TypeError(f"unknown {subject}{suggest(str(key), types)}; valid {noun}: {', '.join(types)}")
+        if value is not None:
+            _check_value(value, types[name], f"{path}[{key!r}]" if path else key, _EXAMPLES.get(name))
+        checked[name] = value
+    return checked
+
+
+def _check_value(value: Any, declared: Any, path: str, example: object = None) -> None:
+    if is_typeddict(declared):
+        if isinstance(value, Mapping):
+            _check_keys(value, declared, path)
+            return
+        expected = f"a dict with some of the keys {', '.join(declared.__annotations__)}"
+    elif get_origin(declared) is Sequence:
+        if isinstance(value, list | tuple):
+            for index, item in enumerate(value):
+                _check_value(item, get_args(declared)[0], f"{path}[{index}]")
+            return
+        expected = "a list of dicts"
+    elif isinstance(value, declared) or (declared == Duration and isinstance(value, int)):
+        return
+    else:
+        expected = _TYPE_NAMES[declared]
+    such_as = f", such as {example!r}" if example else ""
+    raise TypeError(f"{path} must be {expected}{such_as}, not {type(value).__name__}")
 
 
 def choose_name(existing: Iterable[str]) -> str:

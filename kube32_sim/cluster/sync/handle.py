@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import atexit
+import inspect
 import shutil
 import tempfile
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Mapping, Sequence
+from contextvars import copy_context
 from datetime import UTC, datetime
 from functools import wraps
 from pathlib import Path
@@ -15,28 +17,65 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.client.kubeconfig import to_absolute_path, write_kubeconfig
+from kube32_sim.client.models import convert_models
 from kube32_sim.cluster.sync.event_loop import BackgroundLoop, acquire_loop, release_loop
 from kube32_sim.cluster.sync.operations import ClusterOperations
+from kube32_sim.cluster.sync.outcomes import CALLER_HAS_TASKS
 from kube32_sim.cluster.sync.wait import RunningCluster
 from kube32_sim.options import ServeOptions
 
 P = ParamSpec("P")
 T = TypeVar("T")
 
-EXPECTED_ERRORS = (AssertionError, TimeoutError, ApiError, ValueError)  # re-raised without the internal traceback
+# These are raised again without the internal traceback.
+EXPECTED_ERRORS = (AssertionError, TimeoutError, ApiError, ValueError, TypeError)
+
+
+def _call_operation(
+    operations: ClusterOperations, name: str, args: Sequence[Any], kwargs: Mapping[str, Any]
+) -> Coroutine[Any, Any, Any]:
+    """Return the coroutine of an operation. Raise TypeError, with the valid arguments, if the call does not fit."""
+    try:
+        coroutine: Coroutine[Any, Any, Any] = getattr(operations, name)(*args, **kwargs)
+    except TypeError as error:
+        _, *valid = inspect.signature(getattr(ClusterOperations, name)).parameters
+        problem = str(error).removeprefix(f"{ClusterOperations.__name__}.")
+        raise TypeError(f"{problem}; valid arguments: {', '.join(valid) or 'none'}") from None
+    return coroutine
+
+
+def _prepare_error(error: Exception, operations: ClusterOperations, hint: str = "") -> Exception:
+    if len(error.args) == 1 and isinstance(error.args[0], str):
+        error.args = (operations.reword_hints(error.args[0]) + hint,)
+    return error.with_traceback(None)
+
+
+def _has_other_tasks() -> bool:
+    """Return whether the calling thread runs an event loop that has tasks other than the current one."""
+    try:
+        return bool(asyncio.all_tasks() - {asyncio.current_task()})
+    except RuntimeError:
+        return False
 
 
 def _build_blocking_method(
     operation: Callable[Concatenate[ClusterOperations, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[BlockingCluster, P], T]:
+    name = operation.__name__
+    blocked_tasks_hint = (
+        f"\n  hint: {name}() blocked this thread's event loop, so its other tasks could not run; "
+        f"use `await kube32.aio.{name}(...)`"
+    )
+
     @wraps(operation)
     def method(self: BlockingCluster, *args: P.args, **kwargs: P.kwargs) -> T:
         __tracebackhide__ = True
         try:
-            bound: Callable[P, Coroutine[Any, Any, T]] = getattr(self.operations, operation.__name__)
-            return self.run(bound(*args, **kwargs))
+            result: T = self.run(_call_operation(self.operations, name, args, kwargs))
         except EXPECTED_ERRORS as error:
-            raise error.with_traceback(None) from None
+            has_blocked_tasks = isinstance(error, TimeoutError) and _has_other_tasks()
+            raise _prepare_error(error, self.operations, blocked_tasks_hint if has_blocked_tasks else "") from None
+        return result
 
     return method  # type: ignore[return-value]  # mypy treats a named `self` as a different signature
 
@@ -48,10 +87,10 @@ def _build_async_method(
     async def method(self: AsyncCluster, *args: P.args, **kwargs: P.kwargs) -> T:
         __tracebackhide__ = True
         try:
-            bound: Callable[P, Coroutine[Any, Any, T]] = getattr(self.operations, operation.__name__)
-            return await self.run(bound(*args, **kwargs))
+            result: T = await self.run(_call_operation(self.operations, operation.__name__, args, kwargs))
         except EXPECTED_ERRORS as error:
-            raise error.with_traceback(None) from None
+            raise _prepare_error(error, self.operations) from None
+        return result
 
     return method  # type: ignore[return-value]  # mypy treats a named `self` as a different signature
 
@@ -63,9 +102,9 @@ def _build_client_method(
     def method(self: BlockingClient, *args: P.args, **kwargs: P.kwargs) -> T:
         __tracebackhide__ = True
         try:
-            return self.cluster.run(call(self.cluster.cluster.client, *args, **kwargs))
+            return self.cluster.run(call(self.cluster.cluster.client, *convert_models(args), **convert_models(kwargs)))
         except EXPECTED_ERRORS as error:
-            raise error.with_traceback(None) from None
+            raise _prepare_error(error, self.cluster.operations) from None
 
     return method  # type: ignore[return-value]  # mypy treats a named `self` as a different signature
 
@@ -100,7 +139,9 @@ class AsyncCluster:
             raise RuntimeError(
                 "the .aio methods require a running asyncio event loop; without one, call the blocking methods"
             ) from None
-        return await asyncio.wrap_future(self._loop.submit(coroutine))
+        context = copy_context()  # The coroutine inherits the context from which it is submitted.
+        context.run(CALLER_HAS_TASKS.set, _has_other_tasks())
+        return await asyncio.wrap_future(context.run(self._loop.submit, coroutine))
 
     settle = _build_async_method(ClusterOperations.settle)
     advance = _build_async_method(ClusterOperations.advance)

@@ -15,6 +15,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.util.terminal import pluralize
+from kube32_sim.client.models import convert_models, is_model
 
 _ABSENT = object()
 LIST_KEYS = ("name", "type")  # fields that identify list items
@@ -55,7 +56,9 @@ def matching(expected: Any) -> Matching:
 
 def find_differences(expected: Any, actual: Any, path: str = "") -> Iterator[Difference]:
     """Yield each mismatch between `actual` and `expected`, in the field order of `expected`."""
-    if expected is ...:
+    if is_model(expected) or is_model(actual):
+        yield from find_differences(convert_models(expected), convert_models(actual), path)
+    elif expected is ...:
         if actual is _ABSENT or actual is None:
             yield Difference(path or ".", "anything", _format_value(actual))
     elif expected is None:
@@ -65,7 +68,7 @@ def find_differences(expected: Any, actual: Any, path: str = "") -> Iterator[Dif
         for name, value in expected.items():
             yield from find_differences(value, actual.get(name, _ABSENT), f"{path}{_format_path_segment(name)}")
     elif _is_list(expected) and _is_list(actual):
-        yield from _diff_lists(expected, actual, path)
+        yield from _diff_lists(convert_models(expected), convert_models(actual), path)
     elif isinstance(expected, Matching):
         yield from find_differences(expected.expected, actual, path)
     elif expected != actual or isinstance(expected, bool) != isinstance(actual, bool):  # In Python, True == 1.

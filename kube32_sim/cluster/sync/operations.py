@@ -7,6 +7,7 @@ requests raise `ApiError`, and invalid arguments raise `ValueError`.
 from __future__ import annotations
 
 import logging
+import threading
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import timedelta
 from typing import Any, Unpack
@@ -30,6 +31,7 @@ from kube32_sim.apiserver.registry import logs
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import CONTAINER_BEHAVIORS, EVENTS
 from kube32_sim.client.manifests import Manifests, load_objects
+from kube32_sim.client.models import Model, convert_models
 from kube32_sim.client.references import (
     DEFAULT_NAMESPACE,
     Reference,
@@ -39,6 +41,7 @@ from kube32_sim.client.references import (
 )
 from kube32_sim.cluster.sync.behaviors import BehaviorFields, build_behavior, choose_name
 from kube32_sim.cluster.sync.matching import find_differences, format_differences
+from kube32_sim.cluster.sync.outcomes import has_concurrent_code
 from kube32_sim.cluster.sync.wait import (
     ConditionWaiter,
     RunningCluster,
@@ -64,10 +67,16 @@ log = logging.getLogger("kube32_sim")
 
 
 class ClusterOperations:
-    """High-level cluster operations. They must run in the cluster's event loop."""
+    """High-level cluster operations. They must run in the cluster's event loop.
+
+    Attributes:
+        reword_hints: Adapts the remedies in errors and warnings to the way in which the cluster is configured.
+    """
 
     def __init__(self, cluster: RunningCluster) -> None:
         self.cluster = cluster
+        self.reword_hints: Callable[[str], str] = str
+        self._threads_at_start = set(threading.enumerate())
 
     @property
     def _client(self) -> LocalClient:
@@ -76,7 +85,7 @@ class ClusterOperations:
     def _warn(self, resource_type: ResourceType, name: str, texts: Iterable[str]) -> None:
         subject = f"{resource_type.singular}/{name}" if name else resource_type.singular
         for text in texts:
-            log.warning("%s: %s", subject, text)
+            log.warning("%s: %s", subject, self.reword_hints(text))
             self.cluster.log_requests().add_warning(subject, text)
 
     def _check_strict(self, verb: str, resource_type: ResourceType, body: JsonObject, subresource: str = "") -> None:
@@ -145,9 +154,9 @@ class ClusterOperations:
         result = await self._client.list(resource, target_namespace, label_selector=labels, field_selector=fields)
         return result.items
 
-    async def create(self, obj: Mapping[str, Any], namespace: str = DEFAULT_NAMESPACE) -> JsonObject:
-        """Create an object and return the stored version. Unknown fields are rejected, as by `kubectl create`."""
-        manifests = tuple(load_objects(obj))
+    async def create(self, obj: Mapping[str, Any] | Model, namespace: str = DEFAULT_NAMESPACE) -> JsonObject:
+        """Create a dict or a model such as `V1Pod`, and return the stored object. Unknown fields are rejected."""
+        manifests = tuple(load_objects(obj, self.cluster.registry.table))
         if len(manifests) != 1:
             raise ValueError(f"create() takes one object, not {len(manifests)}; call it for each, or use apply()")
         manifest = manifests[0]
@@ -164,13 +173,14 @@ class ClusterOperations:
         """Apply manifests in order, like `kubectl apply --server-side --force-conflicts`.
 
         Args:
-            manifests: An object, YAML or JSON text, the path of a file or directory, or a list of these.
+            manifests: A dict, a model such as `V1Pod`, YAML or JSON text, a file or directory, or a list of these.
             namespace: The namespace for objects that do not specify one.
 
         Returns:
             The stored objects.
         """
-        objects = tuple(load_objects(manifests))  # Read everything first, so that a syntax error applies nothing.
+        # Read everything first, so that a syntax error applies nothing.
+        objects = tuple(load_objects(manifests, self.cluster.registry.table))
         return [await self._apply(obj, namespace) for obj in objects]
 
     async def _apply(self, obj: JsonObject, namespace: str) -> JsonObject:
@@ -223,13 +233,19 @@ class ClusterOperations:
         return (obj.get("metadata") or {}).get("namespace") or namespace
 
     async def patch(
-        self, reference: str, patch: Mapping[str, Any], namespace: str = DEFAULT_NAMESPACE, *, subresource: str = ""
+        self,
+        reference: str,
+        patch: Mapping[str, Any] | Model,
+        namespace: str = DEFAULT_NAMESPACE,
+        *,
+        subresource: str = "",
     ) -> JsonObject:
         """Apply a JSON merge patch to an object or to a subresource such as `status`, and return the result.
 
         As with `kubectl patch --type=merge`, a list in the patch replaces the whole list. Unknown fields are rejected.
         """
-        if not isinstance(patch, Mapping):
+        body = convert_models(patch)
+        if not isinstance(body, dict):
             raise TypeError(f"patch must be a mapping (a JSON merge patch), not {type(patch).__name__}")
         target = self._parse_reference(reference, namespace)
         patchable = [item.name for item in target.resource_type.subresources if "patch" in item.verbs]
@@ -237,12 +253,12 @@ class ClusterOperations:
             choices = f"must be one of {', '.join(patchable)}" if patchable else "none can be patched"
             raise ValueError(f"invalid subresource {subresource!r} of {target.resource_type.plural}: {choices}")
         await self._wait_until_idle()
-        self._check_strict("patch", target.resource_type, dict(patch), subresource)
+        self._check_strict("patch", target.resource_type, body, subresource)
         return await self._client.patch(
             target.resource,
             target.namespace,
             target.name,
-            dict(patch),
+            body,
             subresource=subresource,
             validation=field_validation.STRICT,
         )
@@ -416,6 +432,7 @@ class ClusterOperations:
             exec: Answers to exec, such as `[{"command": "pg_isready*", "stdout": "ok", "exit_code": 0}]`.
 
         Raises:
+            TypeError: An argument or one of its keys is unknown, or a value has the wrong type.
             ApiError: A value is invalid. The message names the field of the ContainerBehavior.
         """
         name = name or choose_name(obj["metadata"]["name"] for obj in await self.list(CONTAINER_BEHAVIORS.plural))
@@ -527,14 +544,21 @@ class ClusterOperations:
             labels: A label selector, used if `reference` is a type.
 
         Raises:
-            TimeoutError: The condition was not met. The message shows the last observed state and related events.
+            TimeoutError: The condition was not met. The message shows the last observed state and related events. This
+                is raised at once if a Job or pod has finished otherwise, and nothing is running that could recreate it.
         """
         await self._wait_until_idle()
         _check_selectors(labels=labels)
         target = parse_reference(self.cluster.registry.table, reference, namespace)
-        objects = await ConditionWaiter(self.cluster, target, condition, labels).wait(timeout)
+        objects = await ConditionWaiter(self.cluster, target, condition, labels).wait(timeout, self._may_others_act)
         await self.cluster.registry.store.persist_time(self.cluster.clock.now())
         return objects
+
+    def _may_others_act(self) -> bool:
+        """Return whether other code may use the API during a wait, for example to recreate a failed Job."""
+        # A thread that is older than the cluster, such as a worker of a global pool, counts once any client has acted.
+        old_threads = set() if self.cluster.log_requests().count else self._threads_at_start
+        return bool(self.cluster.watchers() or self.cluster.runtime.local_programs) or has_concurrent_code(old_threads)
 
     async def wait_for_watch(self, kind: str, timeout: str | float | timedelta = 10.0) -> None:
         """Wait until an external client, such as a newly started operator, watches a resource type.

@@ -22,6 +22,7 @@ from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.client import CLOCKS, DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, REPLICA_SETS, Resource
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.client.references import Reference
+from kube32_sim.cluster.sync.outcomes import find_final_outcome
 from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.faults.resource import FaultScenarioResource
 from kube32_sim.features.request_log import RequestLog
@@ -390,7 +391,10 @@ class ConditionWaiter:
         self._condition = parse_condition(condition)
         self._client = cluster.client
 
-    async def wait(self, timeout: str | float | timedelta | None) -> list[JsonObject]:
+    async def wait(
+        self, timeout: str | float | timedelta | None, may_others_act: Callable[[], bool]
+    ) -> list[JsonObject]:
+        """Return the objects once they meet the condition. A futile wait ends early unless `may_others_act`."""
         clock = self._cluster.clock
         default = VIRTUAL_TIMEOUT if isinstance(clock, VirtualClock) else REAL_TIMEOUT
         seconds = default if timeout is None else to_seconds(timeout)
@@ -402,6 +406,8 @@ class ConditionWaiter:
             objects = await self._fetch()
             if self._is_met(objects):
                 return objects
+            if (outcome := self._describe_final_outcome(objects)) and not may_others_act():
+                raise TimeoutError(await self._format_failure(objects, f"can no longer be met, because {outcome}"))
             if timeout is None and driver.held_seconds >= LOCAL_TIMEOUT:
                 raise TimeoutError(await self._format_timeout_message(objects, round(seconds - (until - clock.now()))))
             if not await driver.step(until):  # The last step may still have met the condition.
@@ -426,14 +432,22 @@ class ConditionWaiter:
             return self._condition.is_met(None)
         return all(map(self._condition.is_met, objects))
 
+    def _describe_final_outcome(self, objects: list[JsonObject]) -> str:
+        store = self._cluster.registry.store
+        for obj in objects:
+            outcome = find_final_outcome(store, self._cluster.options.profile, self._target, obj, self._condition.text)
+            if outcome and not self._condition.is_met(obj):
+                return f"{self._target.resource_type.singular}/{obj['metadata']['name']} has finished as {outcome}"
+        return ""
+
     async def _format_timeout_message(self, objects: list[JsonObject], seconds: float) -> str:
         clock = self._cluster.clock
         simulated = isinstance(clock, VirtualClock)  # which includes the ticking clock
         time = f"simulated time, now {format_rfc3339(clock.now())}" if simulated else "real time"
-        lines = [
-            f"{self._target.display_name}: {self._condition.text} was not met "
-            f"within {format_duration(seconds)} ({time})",
-        ]
+        return await self._format_failure(objects, f"was not met within {format_duration(seconds)} ({time})")
+
+    async def _format_failure(self, objects: list[JsonObject], problem: str) -> str:
+        lines = [f"{self._target.display_name}: {self._condition.text} {problem}"]
         waiting = [obj for obj in objects if not self._condition.is_met(obj)]
         if not objects:
             lines += await self._describe_missing()

@@ -128,7 +128,7 @@ def find_shell_obstacle(pod: JsonObject, spec: JsonObject, *, strict: bool) -> s
     """Return why no command at all can run in a container, or ""."""
     if is_wasm_container(pod, spec):
         return "a WebAssembly image has no shell"
-    return "--strict runs no shell" if strict else ""
+    return "strict mode runs no shell" if strict else ""
 
 
 def find_command_obstacle(

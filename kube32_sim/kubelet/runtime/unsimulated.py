@@ -21,7 +21,7 @@ EXIT_CODE = 127
 COMMAND = "command"  # the subject of a notice about a container's own command
 TASK_SECONDS = 1.0  # assumed lifetime of the containers of Job and Helm hook pods
 STDIN_ONCE_SECONDS = 2.0  # assumed lifetime of a stdinOnce container; long enough for a client to attach
-FAILURE = "the container fails, because --on-unsimulated is fail"
+FAILURE = "so the container fails"
 
 _MAX_COMMAND_LENGTH = 80
 
@@ -71,7 +71,7 @@ def format_command_notice(spec: JsonObject, record: AttemptRecord, outcome: str)
     selector = f'image "{spec.get("image", "")}"' + (f" or the command {_quote(command)}" if command else "")
     skipped = describe_skipped_command(record.behavior, record.obstacle)
     if record.behavior is None:
-        remedy = f"use a ContainerBehavior that matches the {selector}"
+        remedy = f"use a ContainerBehavior (set_behavior in a test) that matches the {selector}"
     elif record.behavior.script is None:
         remedy = f"give ContainerBehavior {record.behavior.name} an exit code, a duration or a script"
     else:

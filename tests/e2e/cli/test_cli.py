@@ -129,7 +129,6 @@ def test_command_help_shows_defaults_and_examples(command: str, capsys: pytest.C
         ("serve --bake", "unrecognized arguments: --bake"),
         ("serve --nod 3", "unrecognized arguments: --nod; did you mean --nodes?"),
         ("serve --profle=kubernetes", "unrecognized arguments: --profle=kubernetes; did you mean --profile?"),
-        ("clock advance --servr x", "unrecognized arguments: --servr; did you mean --server?"),
         ("--verison", "unrecognized arguments: --verison; did you mean --version?"),
         ("serve --port many", 'invalid value "many" for --port: must be an integer'),
         ("serve --port 70000", 'invalid value "70000" for --port: must be between 0 and 65535'),

@@ -129,6 +129,7 @@ def test_real_clock_can_be_shown_but_not_advanced(full_server: Server, clock: Ca
         ("advance -5", 'invalid value "-5" for DURATION: must be a non-negative duration'),
         ("advance -5s", 'invalid value "-5s" for DURATION: must be a non-negative duration'),
         ("show 5s", "unrecognized arguments: 5s"),
+        ("show --servr x", "unrecognized arguments: --servr; did you mean --server?"),
         ("show -o wide", 'invalid value "wide" for --output'),
         ("show --server x --kubeconfig y", "not allowed with argument --server"),
     ],

@@ -225,7 +225,7 @@ def test_failure_output_shows_actual_state_and_cause(suite: Suite) -> None:
         "TimeoutError: pod/led in default: condition=Ready was not met within 1m0s (simulated time, ",
         "kube32: unknown option node; did you mean nodes?",
         "kube32: kubeconfig cannot be set: the fixture writes its own file",
-        'invalid value "-1" for --nodes: must be between 0 and 32768',
+        'invalid value "-1" for nodes: must be between 0 and 32768',
         "takes only keyword arguments, such as kube32(nodes=3)",
         "@pytest.mark.kube32 does not apply to kube32_session; configure that fixture with pytest settings",
         "threads at the end: ['MainThread']",

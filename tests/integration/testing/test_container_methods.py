@@ -14,7 +14,7 @@ from kube32_sim.testing import Kube32
 from kube32_sim.testing.report import describe_cluster
 from tests.support.objects import container, pod, with_kind
 
-JOB = {
+JOB: dict[str, Any] = {
     "apiVersion": "batch/v1",
     "kind": "Job",
     "metadata": {"name": "etl"},
@@ -54,9 +54,18 @@ def test_keyword_arguments_become_a_container_behavior(cluster: Kube32) -> None:
 @pytest.mark.parametrize(
     ("arguments", "error", "message"),
     [
-        ({"exitcode": 1}, TypeError, "unknown argument 'exitcode'; valid arguments: .*exit_code"),
+        ({"exitcode": 1}, TypeError, "unknown argument 'exitcode'; did you mean .exit_code.*valid arguments: "),
         ({"runs": [{}], "log": "a"}, ValueError, "runs cannot be combined with log"),
-        ({"runs": [{"exit": 1}]}, ApiError, r"spec.runs\[0\].exit"),
+        ({"runs": [{}, {"exit": 1}]}, TypeError, r"unknown key 'exit' in runs\[1\].*valid keys: duration, exit_code"),
+        ({"probes": {"ready": False}}, TypeError, "unknown key 'ready' in probes; valid keys: startup, readiness"),
+        ({"exec": [{"cmd": "ls"}]}, TypeError, r"unknown key 'cmd' in exec\[0\]; did you mean .command"),
+        ({"runs": {"exit_code": 1}}, TypeError, "runs must be a list of dicts, such as"),
+        ({"runs": [1, 0]}, TypeError, r"runs\[0\] must be a dict with some of the keys duration"),
+        ({"runs": [{"exitCode": "1"}]}, TypeError, r"runs\[0\]\['exitCode'\] must be an integer, not str"),
+        ({"pull_error": True}, TypeError, "pull_error must be a string, such as"),
+        ({"runs": [{"reason": "ErrImagePull"}]}, ApiError, r"runs\[0\].reason.*spec.imagePull.error .pull_error"),
+        ({"reason": "Evicted", "exit_code": 137}, ApiError, "cannot exit with this reason; inject the pod fault"),
+        ({"reason": "OomKilled"}, ApiError, "needs an exit code.*did you mean .OOMKilled"),
         ({"duration": -1}, ApiError, r"spec.runs\[0\].duration"),
     ],
 )
@@ -122,10 +131,17 @@ def test_timeout_and_report_say_why_a_bare_pod_never_finishes(cluster: Kube32) -
     assert "its command is not run" in cluster.run(describe_cluster(cluster.cluster, 0))[-1]
 
 
-def test_reason_that_implies_no_exit_code_causes_a_warning(cluster: Kube32) -> None:
-    cluster.set_behavior(runs=[{"reason": "OOMKilled"}, {"reason": "OOM"}, {"reason": "StartError", "exit_code": 128}])
-    (warning,) = cluster.cluster.log_requests().pop_warnings()
-    assert 'spec.runs[1].reason: "OOM" does not make the container fail' in warning
+def test_pull_error_and_reason_with_an_exit_code_cause_no_warning(cluster: Kube32) -> None:
+    cluster.set_behavior(runs=[{"reason": "OOMKilled"}, {"reason": "StartError", "exit_code": 128}])
+    cluster.set_behavior(pull_error="manifest unknown")
+    cluster.apply(with_kind("Pod", {"metadata": {"name": "task"}, "spec": JOB["spec"]["template"]["spec"]}))
+    cluster.wait_for("pod/task", "jsonpath={.status.containerStatuses[0].state.waiting.reason}=ImagePullBackOff")
+    assert cluster.cluster.log_requests().pop_warnings() == []
+
+
+def test_unknown_argument_of_a_method_lists_the_valid_ones(cluster: Kube32) -> None:
+    with pytest.raises(TypeError, match=r"^list.*'label_selector'; valid arguments: kind, namespace, labels, fields"):
+        cluster.list("pods", label_selector="app=etl")  # type: ignore[call-arg]
 
 
 def test_command_pattern_must_be_a_string(cluster: Kube32) -> None:

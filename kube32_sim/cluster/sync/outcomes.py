@@ -1,0 +1,75 @@
+"""Decide whether a wait is futile, because its object has finished and nothing could replace it."""
+
+from __future__ import annotations
+
+import os
+import re
+import threading
+from contextvars import ContextVar
+
+from kube32_sim.apimachinery.group_resources import CHECKPOINTS, NODES
+from kube32_sim.apimachinery.meta import get_conditions
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_finished
+from kube32_sim.client import JOBS, PODS
+from kube32_sim.client.references import Reference
+from kube32_sim.cluster.sync.event_loop import THREAD_NAME
+from kube32_sim.storage.interface import Store
+
+CALLER_HAS_TASKS = ContextVar("caller_has_tasks", default=False)
+"""Whether other tasks run in the event loop that awaits the current operation."""
+
+# The wait conditions whose result is fixed once an object has finished. A function may depend on anything.
+_FIXED_JOB_CONDITIONS = r"condition=.*|jsonpath=\W?\{\.status\.(conditions|completionTime)[^{]*"
+_FIXED_UPSTREAM_JOB_CONDITIONS = r"condition=.*|jsonpath=\W?\{\.status\.[^{]*"  # kube32 keeps recounting the pods.
+_FIXED_POD_CONDITIONS = (
+    r"condition=(?!DisruptionTarget)\w+(=True)?|jsonpath=\W?\{\.status\.(phase|reason|(init)?containerStatuses)[^{]*"
+)
+_OWNERS_WITH_NEW_NAMES = ("CronJob", "DaemonSet", "Deployment", "Job", "ReplicaSet", "ReplicationController")
+
+
+def find_final_outcome(store: Store, profile: str | None, target: Reference, obj: JsonObject, condition: str) -> str:
+    """Return an outcome such as `Complete` if the cluster itself will never change a condition's result, or else ""."""
+    is_upstream = profile == "kubernetes"
+    if target.resource == JOBS:
+        fixed = _FIXED_UPSTREAM_JOB_CONDITIONS if is_upstream else _FIXED_JOB_CONDITIONS
+        true = [entry["type"] for entry in get_conditions(obj) if entry.get("status") == "True"]
+        outcome = next((name for name in ("Complete", "Failed") if name in true), "")
+    elif target.resource == PODS and _has_stopped(obj) and (is_upstream or not _may_be_rescheduled(store, obj)):
+        fixed = _FIXED_POD_CONDITIONS
+        outcome = obj["status"]["phase"]
+    else:
+        return ""
+    if not outcome or not re.fullmatch(fixed, condition, re.IGNORECASE):
+        return ""
+    owners = obj["metadata"].get("ownerReferences") or ()
+    may_be_recreated = any(owner["kind"] not in _OWNERS_WITH_NEW_NAMES for owner in owners)
+    may_be_removed = owners or "deletionTimestamp" in obj["metadata"] or "ttlSecondsAfterFinished" in obj["spec"]
+    # In a wait for a whole type, the other objects may meet the condition once this one is gone.
+    return "" if may_be_recreated or (may_be_removed and not target.name) else outcome
+
+
+def _has_stopped(pod: JsonObject) -> bool:
+    statuses = pod.get("status", {}).get("containerStatuses") or ()
+    return is_finished(pod) and not any("running" in status.get("state", {}) for status in statuses)
+
+
+def _may_be_rescheduled(store: Store, pod: JsonObject) -> bool:
+    """Return whether kube32 may start a finished pod again: its node is gone, or it may have failed during a move."""
+    return store.get(NODES, pod["spec"].get("nodeName", "")) is None or any(store.list_unordered(CHECKPOINTS))
+
+
+def has_concurrent_code(old_threads: set[threading.Thread]) -> bool:
+    """Return whether a task, a child process or a thread other than `old_threads` runs beside the waiting code."""
+    threads = set(threading.enumerate()) - old_threads - {threading.main_thread()}
+    return CALLER_HAS_TASKS.get() or any(thread.name != THREAD_NAME for thread in threads) or _has_child_process()
+
+
+def _has_child_process() -> bool:
+    if not hasattr(os, "waitid"):
+        return True
+    try:
+        os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)  # WNOWAIT leaves the exit code to its owner.
+    except ChildProcessError:
+        return False
+    return True

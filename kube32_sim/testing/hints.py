@@ -1,0 +1,65 @@
+"""Reword messages that name a flag of `serve`, for a cluster that pytest configures."""
+
+from __future__ import annotations
+
+import re
+from functools import partial
+
+from kube32_sim.options import SERVE_OPTIONS
+from kube32_sim.options.declaration import Option, get_options
+from kube32_sim.options.values import Boolean, Choice, Group, TextList
+from kube32_sim.testing.options import FIXTURE
+
+_FLAG = r"--[a-z][a-z-]*"
+# Reports also quote the logs and commands of containers, whose flags must stay as they are.
+_QUOTATION = r'^ *\| .*|`.*?`|".*?"'
+_REMEDY = re.compile(
+    rf"{_QUOTATION}|\b(?:use|start the (?:simulator|server) with) (?P<flag>{_FLAG}) (?P<value>[^\s;,]+)", re.MULTILINE
+)
+_MENTION = re.compile(rf"{_QUOTATION}|(?<![\w/-])(?P<flag>{_FLAG})(?: (?P<value>\w+))?", re.MULTILINE)
+_BOARD_FLAGS = "with --nodes or --board-file"
+
+
+def reword_hints(text: str, fixture: str = FIXTURE) -> str:
+    """Replace a remedy such as `use --profile kubernetes` with the marker, or with a setting for `kube32_session`."""
+    text = _REMEDY.sub(partial(_reword_remedy, fixture), text)
+    return text.replace(_BOARD_FLAGS, "with the option nodes or board_file")
+
+
+def replace_flags(text: str) -> str:
+    """Replace the flags in an option's error with keywords, so that `--clock virtual` becomes `clock="virtual"`."""
+    return _MENTION.sub(_reword_mention, text)
+
+
+def _reword_remedy(fixture: str, match: re.Match[str]) -> str:
+    if (found := _find_option(match["flag"])) is None:
+        return match[0]
+    name, option = found
+    value = match["value"]
+    if fixture == f"{FIXTURE}_session":
+        return f"use the pytest setting {FIXTURE}_{name} = {value}"
+    literal = f'["{value}"]' if isinstance(option.type, TextList) else f'"{value}"'
+    return f"use @pytest.mark.{FIXTURE}({name}={literal})"
+
+
+def _reword_mention(match: re.Match[str]) -> str:
+    if (found := _find_option(match["flag"])) is None:
+        return match[0]
+    name, option = found
+    if isinstance(option.type, Choice) and match["value"] in option.type.choices:
+        return f'{name}="{match["value"]}"'
+    rest = match[0].removeprefix(match["flag"])
+    is_switched_on = isinstance(option.type, Boolean) and not match.string.startswith(":", match.end("flag"))
+    return f"{name}=True{rest}" if is_switched_on else name + rest
+
+
+def _find_option(flag: str | None) -> tuple[str, Option] | None:
+    """Return the keyword and the declaration of a flag. A member of a group has a name such as `limits.max_watches`."""
+    for name, option in SERVE_OPTIONS.items():
+        if option.flag == flag:
+            return name, option
+        members = get_options(option.type.options_class) if isinstance(option.type, Group) else {}
+        for member_name, member in members.items():
+            if member.flag == flag:
+                return f"{name}.{member_name}", member
+    return None

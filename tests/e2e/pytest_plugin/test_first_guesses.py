@@ -1,0 +1,60 @@
+"""Test the answers to a newcomer's guesses that depend on the process in which pytest runs."""
+
+from __future__ import annotations
+
+from tests.support.plugin import Suite
+
+pytest_plugins = ["pytester"]
+
+GUESSES = """
+import asyncio, subprocess, threading
+import pytest
+
+def pod(**container):
+    spec = {"restartPolicy": "Never", "containers": [{"name": "main", "image": "app:1", **container}]}
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "task"}, "spec": spec}
+
+@pytest.mark.kube32(profile="k8s")
+def test_invalid_marker(kube32):
+    pass
+
+def test_pod_is_too_large(kube32):
+    kube32.apply(pod(resources={"requests": {"memory": "128Mi"}}))
+    kube32.wait_for("pod/task", "condition=Ready", timeout=0)
+
+@pytest.mark.kube32(profile="kubernetes", clock="virtual")
+@pytest.mark.asyncio
+async def test_wait_continues_while_other_code_could_recreate_the_pod(kube32):
+    async def is_futile():
+        with pytest.raises(TimeoutError) as caught:
+            await kube32.aio.wait_for("pod/task", "jsonpath={.status.phase}=Succeeded", timeout=5)
+        return "can no longer be met" in str(caught.value)
+
+    kube32.set_behavior(exit_code=1)
+    kube32.apply(pod())
+    assert await is_futile()
+    task = asyncio.create_task(asyncio.Event().wait())
+    assert not await is_futile()
+    task.cancel()
+    await asyncio.wait([task])
+    thread = threading.Timer(600, print)
+    thread.start()
+    try:
+        assert not await is_futile()
+    finally:
+        thread.cancel()
+        thread.join()
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE):
+        assert not await is_futile()
+    assert await is_futile()
+"""
+
+
+def test_hints_name_the_marker_and_waits_allow_for_concurrent_code(suite: Suite) -> None:
+    suite.write(test_guesses=GUESSES)
+    result = suite.run()
+    result.assert_outcomes(passed=1, failed=1, errors=1)
+    remedy = 'for Linux nodes, use @pytest.mark.kube32(profile="kubernetes")'
+    invalid = 'invalid value "k8s" for profile: must be one of kube32, kubernetes'
+    result.stdout.fnmatch_lines([invalid, f"E *hint: *{remedy}", f"  hint: *{remedy}", f"*ApiWarning: *{remedy}"])
+    assert "--profile" not in result.stdout.str()
