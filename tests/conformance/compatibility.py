@@ -25,16 +25,11 @@ from tests.support.servers import CLONE
 PACKAGED_CLIENTS = ("kubernetes", "kubernetes-asyncio", "kr8s", "lightkube", "kopf", "@kubernetes/client-node")
 
 
-def score_table() -> str:
-    by_area = dict(sorted(scores().items()))
+def describe_score() -> str:
     total = Score()
-    for score in by_area.values():
+    for score in scores().values():
         total += score
-    rows = [*by_area.items(), ("**Total**", total)]
-    return markdown_table(
-        ["Area", "Passing cases", "Matching steps"],
-        [[area, f"{result.passed}/{result.cases}", f"{result.matching}/{result.steps}"] for area, result in rows],
-    )
+    return f"{total.passed} of {total.cases} cases pass, and {total.matching} of {total.steps} steps match."
 
 
 def gap_table() -> str:
@@ -66,28 +61,25 @@ def key_of(resource_type: ResourceType) -> Key:
 
 
 def served_table() -> str:
-    columns = ["API version", "Resource", "Verbs", "Subresources"]
-    return markdown_table(
-        columns, map(_resource_row, (*build_builtin_table().list_resource_types(), NODE_METRICS, POD_METRICS))
-    )
+    resources: dict[str, list[str]] = {}
+    for resource_type in (*build_builtin_table().list_resource_types(), NODE_METRICS, POD_METRICS):
+        resources.setdefault(resource_type.api_version, []).append(_format_resource(resource_type))
+    return markdown_table(["API version", "Resources"], ([key, ", ".join(names)] for key, names in resources.items()))
 
 
-def _resource_row(resource_type: ResourceType) -> list[str]:
+def _format_resource(resource_type: ResourceType) -> str:
     verbs = (
         "get, list, watch" if resource_type.group_resource in COMPUTED_RESOURCES else _format_verbs(resource_type.verbs)
     )
-    return [
-        resource_type.api_version,
-        f"`{resource_type.plural}`",
-        verbs,
-        ", ".join(f"`{sub.name}`" for sub in resource_type.subresources),
-    ]
+    subresources = ", ".join(f"`/{subresource.name}`" for subresource in resource_type.subresources)
+    details = "; ".join(filter(None, (verbs, subresources)))
+    return f"`{resource_type.plural}`" + (f" ({details})" if details else "")
 
 
 def _format_verbs(verbs: tuple[str, ...]) -> str:
     missing = {"create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"} - set(verbs)
     if not missing:
-        return "all"
+        return ""
     return f"all except {', '.join(missing)}" if len(missing) == 1 else ", ".join(verbs)
 
 
@@ -110,7 +102,7 @@ def render_compatibility() -> str:
     implemented_in = {
         key: "Neither profile"
         if get_creation_warnings(key, {"metadata": {}}, resolve_profile(ServeOptions(profile="kubernetes")).controllers)
-        else "The `kubernetes` profile only; see [Workloads](workloads.md) and [StatefulSets](statefulsets.md)"
+        else "The `kubernetes` profile only; see [Workloads](workloads.md) and [Volumes](volumes.md)"
         for key in UNRECONCILED_KINDS
     }
     return f"""\
@@ -126,8 +118,7 @@ recorded from a Kubernetes 1.36 API server that ran without controllers. The tes
 `serve --profile kubernetes --controllers none`. For a request, they compare the status code, content type, warnings
 and body. For a command, they compare the exit code and output. These cases are not the CNCF conformance suite.
 
-{score_table()}
-Known mismatches:
+{describe_score()} The exceptions are:
 
 {gap_table()}
 ## Tested clients
@@ -137,8 +128,9 @@ The JavaScript client is tested on Node.js {programs.NODE.version}.
 
 ## Served resources
 
-All generally available resources are served. The table shows the default profile. Under `--profile kubernetes`,
-Endpoints and EndpointSlices are writable, and `kube32.io/v1` is not served.
+All generally available resources are served. Parentheses list subresources, and the verbs if a resource lacks some.
+The table shows the default profile. Under `--profile kubernetes`, Endpoints and EndpointSlices are writable, and
+`kube32.io/v1` is not served.
 
 {served_table()}
 ## Resources with behavior

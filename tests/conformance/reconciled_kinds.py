@@ -10,7 +10,7 @@ from collections.abc import Mapping
 Key = tuple[str, str]  # (group, plural)
 
 _COMPUTED = "Computed from Services and pods"
-_CSI = "Affect scheduling and [attachment](statefulsets.md#csi-volumes) under `--profile kubernetes`"
+_CSI = "Affect scheduling and [attachment](volumes.md#csi-volumes) under `--profile kubernetes`"
 _RBAC = "Authorize ServiceAccounts and impersonated users, or all users with `--authorization-mode=RBAC`"
 _DEVICES = "Used by [the `kubernetes` scheduler](kube-scheduler.md#devices) to allocate devices"
 _REVIEWED = "Evaluated according to `--authorization-mode`"

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
-from tests.support.programs import DEFAULT_KUBECTL
+from tests.support.programs import DEFAULT_KUBECTL, HELM
 from tests.support.servers import CLONE, command_environment
 from tests.support.waiting import WAIT_TIMEOUT
 
@@ -39,8 +39,9 @@ def commands(document: str) -> list[Command]:
 
 
 def user_environment(home: Path, kubeconfig: Path) -> dict[str, str]:
-    """Return the environment of a reader who has kubectl and has activated the virtual environment."""
-    directories = (Path(DEFAULT_KUBECTL.path()).parent, Path(sys.executable).parent, os.environ["PATH"])
+    """Return the environment of a reader who has kubectl and Helm, and has activated the virtual environment."""
+    programs = (DEFAULT_KUBECTL.path(), HELM[4].path(), sys.executable)
+    directories = (*(Path(program).parent for program in programs), os.environ["PATH"])
     return command_environment(HOME=str(home), PATH=os.pathsep.join(map(str, directories)), KUBECONFIG=str(kubeconfig))
 
 
@@ -76,6 +77,13 @@ def normalize_real(output: str) -> str:
     """Mask the output that varies on a real clock, which also includes ages and generated names."""
     output = re.sub(r"(?<!-)\b(\d+[smh])+\b", "<age>", normalize_virtual(output))
     return re.sub(r"(-[0-9a-z]{8,10})?-([bcdfghjklmnpqrstvwxz2456789]{5}|[0-9a-f]{5})\b", "-<generated>", output)
+
+
+def find_missing_lines(quote: str, output: str) -> list[str]:
+    """Return the quoted lines that are not part of any line of the output. In a quote, `...` stands for any text."""
+    assert quote.strip()
+    patterns = {line: ".*".join(map(re.escape, line.strip().split("..."))) for line in quote.splitlines()}
+    return [line for line, pattern in patterns.items() if not re.search(pattern, output)]
 
 
 def markdown_table(header: Sequence[str], rows: Iterable[Sequence[object]]) -> str:

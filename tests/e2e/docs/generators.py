@@ -11,21 +11,48 @@ from kube32_sim.apimachinery.schema import get_all_definitions
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.sim import API_VERSION, PREFIX
 from kube32_sim.cli.arguments import COMMANDS, build_parser
+from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP
 from tests.support.documents import markdown_table
 
 COMMANDS_INTRO = """# Commands
 
-This page is generated from `kube32-sim COMMAND --help`. In a clone, `python3 run.py` is equivalent to `kube32-sim`.
-See [Command-line conventions](cli.md) for credentials and exit codes.
+This page is generated from `kube32-sim COMMAND --help`, which also has examples. In a clone, `python3 run.py` is
+equivalent to `kube32-sim`. See [Command-line conventions](cli.md) for credentials and exit codes.
 
 ## Connection options
+
+Every command accepts these options, except `serve`, `envtest` and `completion`.
+`kubelet` and `fork` describe their own.
 """
 TYPES_INTRO = f"""# Simulator API types
 
 The simulator's features are exposed as cluster-scoped resources in `{API_VERSION}`. Except for Blobs and
 ContainerBehaviors, they are not persisted and cannot be watched.
-This page is generated from their schemas, which `kubectl explain` also shows.
+This page is generated from their schemas, which `kubectl explain --recursive` shows in full.
+A duration is a Go duration or a number of seconds.
 """
+DURATION_HELP = " A Go duration (500ms, 15s, 1m30s) or a number of seconds."
+UNEXPANDED_FIELDS = {
+    "spec.pod",
+    "status.pod",
+    "status.object",
+    "status.logs",
+    "status.causes[].about",
+    "status.containers",
+    "status.transcript",
+}
+TRANSFER_KINDS = {"Blob", "Snapshot"}
+"""Kinds that only the simulator's own commands use, so the page omits their fields."""
+GUIDES = {
+    "kubelet": "scaling",
+    "preview": "preview",
+    "why": "why",
+    "faults": "faults",
+    "fork": "forks",
+    "snapshot": "snapshots",
+    "envtest": "envtest",
+}
+"""The how-to guide of a command, which the page links to instead of repeating its examples."""
 ARGUMENT_COLUMNS = ("Argument", "Default", "Description")
 
 
@@ -47,7 +74,12 @@ def _subcommands(parser: argparse.ArgumentParser) -> dict[str, argparse.Argument
 def _render_command(
     title: str, parser: argparse.ArgumentParser, heading: str, connection: list[list[str]]
 ) -> Iterator[str]:
-    yield f"{heading} `{title}`\n\n{str(parser.description) % {'prog': title}}\n"
+    paragraphs = (str(parser.description) % {"prog": title}).split("\n\n")
+    paragraphs = [text for text in paragraphs if text.split() != SERVER_LOOKUP_HELP.split()]
+    yield "\n\n".join([f"{heading} `{title}`", *paragraphs]) + "\n"
+    guide = GUIDES.get(title.split()[1])
+    if guide and heading == "##":
+        yield f"For examples, see [the guide](../how-to/{guide}.md).\n"
     if subcommands := _subcommands(parser):
         for name, subparser in subcommands.items():
             if subparser.prog.endswith(f" {name}"):  # Skip aliases.
@@ -57,16 +89,16 @@ def _render_command(
     rows = list(_arguments(parser))
     if all(row in rows for row in connection):
         rows = [row for row in rows if row not in connection]
-        yield "Accepts the [connection options](#connection-options).\n"
     if rows:
         yield markdown_table(ARGUMENT_COLUMNS, rows)
-    examples = str(parser.epilog).removeprefix("examples:\n") % {"prog": title}
-    yield f"```sh\n{textwrap.dedent(examples)}\n```\n"
+    if not guide:
+        examples = str(parser.epilog).removeprefix("examples:\n") % {"prog": title}
+        yield f"```sh\n{textwrap.dedent(examples)}\n```\n"
 
 
 def _arguments(parser: argparse.ArgumentParser) -> Iterator[list[str]]:
     for action in parser._actions:
-        if isinstance(action, argparse._HelpAction):
+        if isinstance(action, argparse._HelpAction) or action.help == argparse.SUPPRESS:
             continue
         description, _, default = (str(action.help or "") % {"default": action.default}).partition(" (default: ")
         names = list(action.option_strings) or [str(action.metavar or action.dest)]
@@ -86,7 +118,8 @@ def render_api_types() -> str:
         roots = [name for name in ("spec", "status") if name in schema["properties"]]
         rows = [row for name in roots for row in _fields(name, schema["properties"][name], schemas, set())]
         parts.append(f"## {key.removeprefix(f'{PREFIX}.')}\n\n{schema['description']}\n")
-        parts.append(markdown_table(("Field", "Type", "Description"), rows))
+        if key.removeprefix(f"{PREFIX}.") not in TRANSFER_KINDS:
+            parts.append(markdown_table(("Field", "Type", "Description"), rows))
     return "\n".join(parts)
 
 
@@ -97,7 +130,11 @@ def _fields(path: str, schema: dict[str, Any], schemas: dict[str, Any], seen: se
         return
     resolved = schemas.get(reference, schema)
     if "." in path:
-        yield [f"`{path}`", _type_name(resolved, reference), " ".join(schema.get("description", "").split())]
+        description = " ".join(schema.get("description", "").split())
+        kind = "duration" if DURATION_HELP in description else _type_name(resolved, reference)
+        yield [f"`{path}`", kind, description.replace(DURATION_HELP, "")]
+    if path in UNEXPANDED_FIELDS:
+        return
     items = resolved.get("items", {})
     if items:
         path, resolved = f"{path}[]", schemas.get(_reference(items), items)

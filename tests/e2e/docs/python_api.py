@@ -22,6 +22,9 @@ This page is generated from the docstrings of the public names, which are [stabl
 [Test with pytest](../how-to/testing.md).
 """
 FIXTURES = ("kube32", "kube32_session", "kube32_factory")
+INTERNAL = {"EventClient", "HeartbeatClient", "ExecResult.write_to", "Cluster.add_local_rules", "Cluster.log_requests"}
+"""Names that lack an underscore only because other packages of the simulator use them."""
+SHARED_METHODS = {"Cluster.settle", "Cluster.advance", "Cluster.wait_for"}
 _SECTION = re.compile(r"(Args|Attributes|Raises|Returns|Yields):\n(.*)", re.S)
 
 
@@ -34,6 +37,7 @@ def render_python_api() -> str:
         parts += _render_object(name, getattr(testing, name))
     parts.append("## `kube32_sim`\n")
     parts += _render_object("Cluster", kube32_sim.Cluster)
+    parts.append("The coroutines `settle`, `advance` and `wait_for` work like the methods of `Kube32`.\n")
     parts += _render_options()
     parts += _render_client()
     parts.append("## `kube32_sim.kestrel`\n")
@@ -44,12 +48,13 @@ def render_python_api() -> str:
 def _render_options() -> Iterator[str]:
     yield "### `ServeOptions`\n"
     yield from _render_docstring(kube32_sim.ServeOptions)
-    yield "[Commands](commands.md#kube32-sim-serve) describes each flag.\n"
+    yield "Each field is a [flag](commands.md#kube32-sim-serve) with underscores instead of dashes, except for these:\n"
     types = inspect.get_annotations(kube32_sim.ServeOptions)
-    rows = []
-    for name, option in SERVE_OPTIONS.items():
-        flag = f"`{option.flag}`" if option.flag.startswith("-") else option.help
-        rows.append([f"`{name}`", " or ".join(f"`{kind}`" for kind in types[name].split(" | ")), flag])
+    rows = [
+        [f"`{name}`", f"`{types[name]}`", f"`{option.flag}`" if option.flag.startswith("-") else option.help]
+        for name, option in SERVE_OPTIONS.items()
+        if option.flag != "--" + name.replace("_", "-")
+    ]
     yield markdown_table(("Field", "Type", "Flag"), rows)
 
 
@@ -59,7 +64,7 @@ def _render_client() -> Iterator[str]:
     resources = [f"`{name}`" for name, value in members.items() if isinstance(value, client.Resource)]
     yield textwrap.fill(f"These `Resource` constants are predefined: {', '.join(resources)}.", width=120) + "\n"
     for name, value in members.items():
-        if callable(value):
+        if callable(value) and name not in INTERNAL:
             yield from _render_object(name, value)
 
 
@@ -74,7 +79,7 @@ def _render_object(name: str, value: Any) -> Iterator[str]:
         yield _format_code("\n".join(fields))
     yield from _render_docstring(value)
     for member_name, member in vars(value).items():
-        if member_name.startswith("_"):
+        if member_name.startswith("_") or f"{name}.{member_name}" in INTERNAL | SHARED_METHODS:
             continue
         if isinstance(member, property | cached_property):
             getter = member.fget if isinstance(member, property) else member.func

@@ -23,6 +23,10 @@ NODES_PAGE = Page("docs/reference/nodes.md")
 CONTROL_PLANE_PAGE = Page("docs/reference/control-plane.md")
 
 
+def format_names(names: Iterable[str]) -> str:
+    return ", ".join(f"`{name}`" for name in names)
+
+
 def format_ranges(numbers: Iterable[int]) -> str:
     """Format 0, 1, 2, 3, 7 as `0-3, 7`."""
     runs: list[list[int]] = []
@@ -94,34 +98,32 @@ def test_controller_table_is_up_to_date() -> None:
     rows = []
     for name, row in sorted({row.name: row for row in CONTROLLERS}.items()):
         profiles = sorted(profile for other in CONTROLLERS if other.name == name for profile in other.profiles)
-        aliases = ", ".join(f"`{alias}`" for alias in row.aliases)
+        aliases = format_names(row.aliases)
         enabled = f"with `{row.enabled}`" if isinstance(row.enabled, str) else row.enabled.value
-        rows.append([f"`{name}`", ", ".join(profiles), aliases, enabled])
-    Page("docs/reference/profiles.md").check_table(["Controller", "Profiles", "Aliases", "Enabled"], rows)
+        rows.append([f"`{name}`", "both" if len(profiles) > 1 else profiles[0], aliases, enabled])
+    CONTROL_PLANE_PAGE.check_table(["Controller", "Profiles", "Aliases", "Enabled"], rows)
 
 
-def test_controller_inventory_is_up_to_date() -> None:
-    simulated = [
-        [f"`{alias}`", f"`{row.name}`"]
-        for row in CONTROLLERS
-        for alias in row.aliases[:1]
-        if "kubernetes" in row.profiles and alias.endswith("-controller")
-    ]
-    CONTROL_PLANE_PAGE.check_table(["Controller", "Simulated as"], sorted(simulated))
-    unsimulated = [[f"`{row.name}`", row.reason] for row in UNSIMULATED_CONTROLLERS]
-    CONTROL_PLANE_PAGE.check_table(["Controller", "Why it is not simulated"], unsimulated)
+def test_unsimulated_controller_table_is_up_to_date() -> None:
+    names: dict[str, list[str]] = {}
+    for row in UNSIMULATED_CONTROLLERS:
+        names.setdefault(row.reason, []).append(row.name)
+    rows = [[format_names(group), reason] for reason, group in names.items()]
+    CONTROL_PLANE_PAGE.check_table(["Controllers", "Why they are not simulated"], rows)
 
 
-def test_scheduler_plugin_table_is_up_to_date() -> None:
-    rows = [[f"`{name}`", ", ".join(plugin.points)] for name, plugin in PLUGINS.items()]
-    CONTROL_PLANE_PAGE.check_table(["Scheduler plugin", "Extension points"], rows)
+def test_all_scheduler_plugins_are_documented() -> None:
+    text = Page("docs/reference/kube-scheduler.md").text
+    assert [name for name in PLUGINS if not re.search(rf"\b{name}\b", text)] == []
 
 
 def test_admission_plugin_table_is_up_to_date() -> None:
-    rows = [[f"`{name}`", "yes", "yes"] for name in sorted(DEFAULT_PLUGINS)]
-    rows += [[f"`{name}`", "no", "yes"] for name in OPTIONAL_PLUGINS]
-    rows += [[f"`{name}`", "no", "no"] for name in UNSIMULATED_PLUGINS]
-    CONTROL_PLANE_PAGE.check_table(["Admission plugin", "Enabled by default", "Simulated"], rows)
+    rows = [
+        ["Enabled by default", format_names(sorted(DEFAULT_PLUGINS))],
+        ["Optional", format_names(OPTIONAL_PLUGINS)],
+        ["Not simulated", format_names(UNSIMULATED_PLUGINS)],
+    ]
+    CONTROL_PLANE_PAGE.check_table(["State", "Admission plugins"], rows)
 
 
 def test_all_annotations_and_faults_are_documented() -> None:

@@ -2,19 +2,41 @@
 
 from __future__ import annotations
 
+import json
 import re
 import shlex
 import struct
 from pathlib import Path
 
 import pytest
+import yaml
 
+from kube32_sim import Cluster, kestrel
 from kube32_sim.cli.arguments import build_parser
+from kube32_sim.client import CONTAINER_BEHAVIORS, NODES
 from kube32_sim.features.faults.scenario import decode_scenario, parse_spec
+from kube32_sim.kubelet.runtime.local.rules import parse_rule
+from kube32_sim.scheduler.kubernetes.config import parse_scheduler_config
+from kube32_sim.testing import matching
 from tests.support.documents import Page, blocks, run, user_environment
+from tests.support.http import Http
+from tests.support.programs import DEFAULT_KUBECTL
 from tests.support.servers import CLONE
 
 DOCUMENTS = sorted([*CLONE.glob("*.md"), *CLONE.glob("docs/**/*.md"), *CLONE.glob("benchmarks/*.md")])
+GENERATED_PAGES = {"commands", "python-api"}
+PAGES_WHOSE_PYTHON_RUNS = {"README", "kestrel", "library", "testing"}
+OTHER_SHELL_LINES = (
+    "python3 kubelet.py",  # test_walkthroughs.py starts scripts.
+    "python3 examples/",
+    "etcd ",  # test_scaling.py
+    "export KUBEBUILDER_ASSETS=",  # The tests of the envtest command stand in for these two.
+    "go test ",
+    "git clone ",  # CI runs the equivalent of these four.
+    "python3 run.py test",
+    "python3 -m venv ",
+    "pip install ",
+)
 
 
 def read_prose(path: Path) -> str:
@@ -37,13 +59,60 @@ def test_relative_links_resolve() -> None:
     assert [(path.name, link) for path, link in links if not link_resolves(path, link)] == []
 
 
-def test_command_lines_in_guides_parse() -> None:
-    shell = "".join(block for path in CLONE.glob("docs/how-to/*.md") for block in blocks(Page(path).text, "sh"))
-    lines = re.findall(r"^python3 run.py (.*)", shell, re.M)
-    assert len(lines) > 10
+def list_blocks(language: str) -> list[tuple[str, str]]:
+    """Return the name of the page and the text of each block in a language, except on generated pages."""
+    pages = [path for path in (CLONE / "README.md", *CLONE.glob("docs/**/*.md")) if path.stem not in GENERATED_PAGES]
+    return [(path.stem, block) for path in sorted(pages) for block in blocks(Page(path).text, language)]
+
+
+def test_shell_lines_parse_or_are_tested_elsewhere() -> None:
     parser = build_parser()
-    for line in lines:
-        parser.parse_args(shlex.split(line, comments=True))
+    for _, block in list_blocks("sh"):
+        for line in block.splitlines():
+            if line.startswith("python3 run.py") and not line.startswith("python3 run.py test"):
+                parser.parse_args(shlex.split(line, comments=True)[2:])
+            else:
+                assert line.startswith(OTHER_SHELL_LINES), "use a console block, so that the command is run"
+
+
+def test_python_blocks_are_run_or_quote_an_example() -> None:
+    examples = strip_indentation("".join(path.read_text(encoding="utf-8") for path in CLONE.glob("examples/**/*.py")))
+    others = [page for page, block in list_blocks("python") if strip_indentation(block) not in examples]
+    assert [page for page in others if page not in PAGES_WHOSE_PYTHON_RUNS] == []
+    assert others.count("README") == 2, "only the test and the kubelet script are run"
+
+
+def strip_indentation(code: str) -> str:
+    return re.sub(r"^ +", "", code, flags=re.M)
+
+
+async def test_yaml_blocks_are_valid() -> None:
+    async with Cluster(profile="kubernetes", nodes=0, clock="virtual") as cluster:
+        for _, block in list_blocks("yaml"):
+            match document := yaml.safe_load(block):
+                case [*rules]:
+                    assert all(map(parse_rule, rules))
+                case {"kind": "KubeSchedulerConfiguration"}:
+                    parse_scheduler_config(document)
+                case {"kind": "FaultScenario"}:
+                    assert block in (CLONE / "examples/busy-api.yaml").read_text(encoding="utf-8")
+                case _:
+                    resource = {"Node": NODES, "ContainerBehavior": CONTAINER_BEHAVIORS}[document["kind"]]
+                    assert await cluster.client.create(resource, "", document) == matching(document)
+
+
+def test_kestrel_specs_are_valid() -> None:
+    node, pod = map(json.loads, blocks(Page("docs/reference/kestrel.md").text, "json"))
+    assert kestrel.run([["add_node", "n", node], ["submit", "p", pod]]) == [True, "error: unschedulable"]
+
+
+def test_metrics_upload_is_accepted(http: Http) -> None:
+    (upload,) = map(json.loads, blocks(Page("docs/reference/kubelet-protocol.md").text, "json"))
+    assert http.request("POST", "/apis/metrics.k8s.io/v1beta1/nodes/desk", upload)[0] < 300
+
+
+def test_readme_names_the_kubectl_that_the_tests_download() -> None:
+    assert f"$PWD/{DEFAULT_KUBECTL.prefix.relative_to(CLONE)}/bin:" in Page("README.md").text
 
 
 @pytest.mark.slow
@@ -56,7 +125,7 @@ def test_python_example_prints_documented_output(path: str, tmp_path: Path) -> N
 
 @pytest.mark.slow
 def test_readme_pytest_example_passes(tmp_path: Path) -> None:
-    (source,) = blocks(Page("README.md").text, "python")
+    source = blocks(Page("README.md").text, "python")[0]
     (tmp_path / "test_example.py").write_text(source, encoding="utf-8")
     environment = user_environment(tmp_path, tmp_path / "none")
     assert "1 passed" in run("cd && python -m pytest -q --basetemp=temp test_example.py", environment)
@@ -65,11 +134,6 @@ def test_readme_pytest_example_passes(tmp_path: Path) -> None:
 @pytest.mark.parametrize("name", ["flaky-api.yaml", "busy-api.yaml"])
 def test_example_fault_scenario_is_valid(name: str) -> None:
     assert parse_spec(decode_scenario((CLONE / "examples" / name).read_bytes())["spec"])[1] == []
-
-
-def test_faults_guide_quotes_example_file() -> None:
-    (excerpt,) = blocks(Page("docs/how-to/faults.md").text, "yaml")
-    assert excerpt in (CLONE / "examples/busy-api.yaml").read_text(encoding="utf-8")
 
 
 @pytest.mark.parametrize("theme", ["light", "dark"])

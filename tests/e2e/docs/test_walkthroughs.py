@@ -1,28 +1,49 @@
 """Run the commands of each documentation page in order, and compare their output with the page.
 
-In `sh` blocks, a `python3 run.py serve` line kills the previous server and starts a new one. Other `sh` lines are
-not run.
+In `sh` blocks, a `python3 run.py serve` line kills the previous server and starts a new one, and a `python3 SCRIPT.py`
+line starts that script in the background. A Python block whose first line is `# SCRIPT.py` is saved under that name.
+test_snippets.py checks the other blocks.
 """
 
 from __future__ import annotations
 
 import re
 import shlex
-from contextlib import ExitStack
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from itertools import count
 from pathlib import Path
 
 import pytest
 
-from tests.support.documents import Page, commands, normalize_real, normalize_virtual, run, user_environment
+from tests.support.documents import Page, blocks, commands, normalize_real, normalize_virtual, run, user_environment
 from tests.support.servers import CLONE, killable_server
 
 FAST_PAGES = {"README"}
+DEFAULT_ADDRESS = "127.0.0.1:6443"
 PAGES = [
     pytest.param(path, id=path.stem, marks=() if path.stem in FAST_PAGES else pytest.mark.slow)
     for path in [CLONE / "README.md", *sorted(CLONE.glob("docs/**/*.md"))]
     if commands(Page(path).text) and path.stem != "scaling"  # test_scaling.py runs that page
 ]
+
+
+@contextmanager
+def running_script(words: list[str], page: Page, directory: Path, url: str) -> Iterator[None]:
+    """Run a script from the page or from examples/, against the server at `url` instead of the default address."""
+    address = url.partition("://")[2]
+    for source in blocks(page.text, "python"):
+        if source.startswith(f"# {words[0]}\n"):
+            (directory / words[0]).write_text(source.replace(DEFAULT_ADDRESS, address), encoding="utf-8")
+    arguments = [word.replace(DEFAULT_ADDRESS, address) for word in words]
+    with subprocess.Popen([sys.executable, "-I", "-S", *arguments], cwd=directory) as process:
+        try:
+            yield
+            assert process.poll() is None, f"{words[0]} exited"
+        finally:
+            process.kill()
 
 
 @pytest.mark.parametrize("path", PAGES)
@@ -39,8 +60,10 @@ def test_commands_print_documented_output(path: Path, tmp_path: Path, monkeypatc
                 words = shlex.split(local_line, comments=True)
                 if line.startswith("python3 run.py serve"):
                     processes.close()
-                    processes.enter_context(killable_server(tmp_path, *words[3:]))
+                    server = processes.enter_context(killable_server(tmp_path, *words[3:]))
                     normalize = normalize_virtual if "virtual" in words else normalize_real
+                elif re.match(r"python3 (?!run\.py)\S+\.py\b", line):
+                    processes.enter_context(running_script(words[1:], page, tmp_path, server.url))
             for command in commands(block):
                 page.check_output(next(indexes), run(command.text, environment), normalize)
     assert next(indexes) == len(commands(page.text))

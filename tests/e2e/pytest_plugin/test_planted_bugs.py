@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.documents import blocks
+from tests.support.documents import blocks, find_missing_lines
 from tests.support.plugin import Suite
 from tests.support.seeds import choose_size
 from tests.support.servers import CLONE
@@ -85,15 +85,13 @@ def test_guide_finds_and_fixes_the_bugs_of_its_example(suite: Suite) -> None:
     guide = (CLONE / "docs/how-to/explore.md").read_text(encoding="utf-8")
     launcher = (CLONE / "examples/exploration/launcher.py").read_text(encoding="utf-8")
     test = (CLONE / "examples/exploration/test_launcher.py").read_text(encoding="utf-8")
-    quoted_launcher, quoted_test, *_ = blocks(guide, "python")
-    assert quoted_launcher in launcher
-    assert quoted_test in test
-
     suite.write(launcher=launcher, test_launcher=test)
     # If the variable CI is set, pytest's short summary would repeat the whole report.
     output = suite.run("-rN", "--kube32-explore", "--kube32-explore-timeout=5s").stdout.str()
     heading = re.compile(r"^[A-Z][a-z ]+: \S+:\S+ \(.*\)$", re.M)
     assert heading.findall(output) == heading.findall(blocks(guide, "text")[0]) != []
+    (readme_report,) = blocks((CLONE / "README.md").read_text(encoding="utf-8"), "text")
+    assert find_missing_lines(readme_report, output) == []
 
     (diff,) = blocks(guide, "diff")
     for hunk in diff.split("@@\n"):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
 
 import pytest
 
@@ -24,21 +23,12 @@ def example_sources() -> str:
     return "".join(path.read_text(encoding="utf-8") for path in sorted(EXAMPLES.glob("*.py")))
 
 
-def programs() -> Sequence[str]:
-    """Return the guide's Python blocks that are not excerpts of an example file."""
-    return [block for block in blocks(DOCUMENT, "python") if block not in example_sources()]
-
-
 def test_guide_code_blocks_pass(suite: Suite) -> None:
     (settings,) = blocks(DOCUMENT, "toml")
     suite.settings(re.sub(r'^\[.*\]$|"', "", settings, flags=re.M).join(("[pytest]\n", "\n")))
-    snippets = programs()
-    assert len(blocks(DOCUMENT, "python")) == len(snippets) + 1, "the operator's fixture is quoted as it is"
-    tests = [text for text in snippets if "def test_" in text]
+    tests = blocks(DOCUMENT, "python")
     suite.write(**{f"test_document_{number}": text for number, text in enumerate(tests)})
-    (script,) = (text for text in snippets if text not in tests)
-    suite.write(test_script="def test_script():\n" + re.sub(r"^(?=.)", "    ", script, flags=re.M))
-    suite.run("--asyncio-mode=strict").assert_outcomes(passed=len(tests) + 1)
+    suite.run("--asyncio-mode=strict").assert_outcomes(passed=len(tests))
 
 
 def test_example_suites_pass(suite: Suite) -> None:
@@ -55,12 +45,6 @@ def test_exception_in_exec_function_fails_the_test_at_teardown(suite: Suite) -> 
     result = suite.run("-k", "answers_exec")
     result.assert_outcomes(passed=1, errors=1)
     result.stdout.fnmatch_lines(["*ZeroDivisionError*", "*passed to on_exec*"])
-
-
-def test_pod_guide_quotes_its_example() -> None:
-    snippets = blocks((CLONE / "docs/how-to/pods.md").read_text(encoding="utf-8"), "python")
-    assert len(snippets) > 4
-    assert [snippet for snippet in snippets if snippet not in example_sources()] == []
 
 
 @pytest.mark.parametrize("cluster_class", [BlockingCluster, AsyncCluster])

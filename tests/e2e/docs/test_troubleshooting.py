@@ -1,0 +1,55 @@
+"""Reproduce the messages that docs/troubleshooting.md quotes. test_walkthroughs.py runs the page's commands."""
+
+from __future__ import annotations
+
+import socket
+from pathlib import Path
+
+import pytest
+
+from tests.support.documents import Page, blocks, find_missing_lines, run, user_environment
+
+pytestmark = pytest.mark.slow
+
+MISTAKES = """
+import pytest
+from kubernetes import client, config
+
+SPEC = {"restartPolicy": "Never", "containers": [{"name": "etl", "image": "etl:1", "command": ["python", "etl.py"]}]}
+POD = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "etl"}, "spec": SPEC}
+
+def test_client_without_configuration():
+    client.CoreV1Api().list_node()
+
+def test_client_with_in_cluster_configuration():
+    config.load_incluster_config()
+
+@pytest.mark.kube32(profile="kubernetes")
+def test_behavior_that_does_not_match(kube32):
+    kube32.set_behavior(image="etl", exit_code=0)
+    kube32.apply(POD)
+    kube32.advance("10s")
+    assert kube32.get("pod/etl")["status"]["phase"] == "Succeeded"
+
+@pytest.mark.kube32(profile="kubernetes", clock="virtual")
+def test_polling_on_virtual_clock(kube32):
+    kube32.apply(POD)
+    api = client.CoreV1Api(config.new_client_from_config())
+    assert "Running" in [api.read_namespaced_pod("etl", "default").status.phase for _ in range(3)]
+"""
+
+
+def test_quoted_messages_are_real(tmp_path: Path) -> None:
+    environment = user_environment(tmp_path, tmp_path / "none") | {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    environment.pop("KUBERNETES_SERVICE_HOST", None)
+    (tmp_path / "test_mistakes.py").write_text(MISTAKES, encoding="utf-8")
+    (tmp_path / "test_fixture.py").write_text("def test_fixture(kube32): ...", encoding="utf-8")
+    failing_pytest = "cd; ! python -m pytest --tb=short --basetemp=temp"
+
+    output = run(f"{failing_pytest} test_fixture.py", environment)
+    output += run(f"{failing_pytest} -p kube32_sim.testing.plugin test_mistakes.py", environment)
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        output += run(f"! python3 run.py serve --port {listener.getsockname()[1]}", environment)
+
+    quotes = "".join(blocks(Page("docs/troubleshooting.md").text, "text"))
+    assert find_missing_lines(quotes, output) == [], output
