@@ -74,28 +74,6 @@ class HeartbeatWriter(Protocol):
         """
 
 
-class ObjectRevision(Protocol):
-    """An immutable revision of an object."""
-
-    group_resource: GroupResource
-    key: str
-    namespace: str
-    name: str
-    uid: str
-    revision: int
-    raw: bytes  # JSON without apiVersion and kind, starting with metadata.resourceVersion
-    labels: dict[str, str]
-    fields: dict[str, str]  # selectable fields
-    owners: tuple[str, ...]  # UIDs from ownerReferences
-    deleting: bool
-
-    def get_object(self) -> JsonObject:
-        """Return the shared decoded object, which must not be mutated."""
-
-    def copy(self) -> JsonObject:
-        """Return a new decoded copy that the caller may mutate."""
-
-
 @dataclass(slots=True)
 class StoreWriteResult:
     """The result of a write. `changed` is false for a no-op update. After a deletion, `stored` is the final state."""

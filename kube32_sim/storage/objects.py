@@ -129,9 +129,13 @@ def encode_object(
 
 
 class StoredObject:
-    """One revision of an object. Implements `interface.ObjectRevision`.
+    """An immutable revision of an object, which is decoded only on demand.
 
-    `values` holds the selectable fields in the order of `paths`. `table_row` is a cache for the Table printer.
+    Attributes:
+        raw: JSON without apiVersion and kind, starting with metadata.resourceVersion.
+        owners: The UIDs in ownerReferences.
+        values: The selectable fields, in the order of `paths`.
+        table_row: A cache for the Table printer.
     """
 
     __slots__ = (

@@ -13,10 +13,12 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import Counter, deque
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
+from kube32_sim.apimachinery.field_selectors import FieldSelector
+from kube32_sim.apimachinery.selectors import LabelSelector
 from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apimachinery.util.clock import ActiveTaskCounter
 from kube32_sim.storage.interface import Store
@@ -30,15 +32,6 @@ SENDS_PER_ITERATION = 32
 A send to a socket costs about the same for one event as for several. Events that occur while a large group is being
 served join its next batch, so the group neither blocks writes nor needs a send per event.
 """
-
-
-class SelectorMatcher(Protocol):
-    """A parsed selector. See `apimachinery.selectors`."""
-
-    text: str
-    matches_all: bool
-
-    def matches(self, values: Mapping[str, str]) -> bool: ...
 
 
 class EventEncoder(Protocol):
@@ -73,10 +66,10 @@ class Selection:
 
     namespace: str = ""
     name: str = ""
-    labels: SelectorMatcher | None = None
-    fields: SelectorMatcher | None = None
+    labels: LabelSelector | None = None
+    fields: FieldSelector | None = None
     indexed_match: tuple[str, str] | None = None
-    converted_fields: SelectorMatcher | None = None  # for the caller to apply after a conversion webhook
+    converted_fields: FieldSelector | None = None  # for the caller to apply after a conversion webhook
 
     @property
     def key(self) -> tuple[Any, ...]:

@@ -14,7 +14,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from itertools import islice
-from typing import Any, Protocol
 
 from kube32_controllers.common.util.pod_control import BURST
 from kube32_controllers.common.util.source import AllResourcesSource, to_resource
@@ -32,22 +31,14 @@ from kube32_sim.client.runtime.controller import (
     SweepingController,
     build_object_reference,
 )
-from kube32_sim.client.runtime.lister import Store
-from kube32_sim.storage.interface import ObjectRevision
+from kube32_sim.storage.interface import Store
+from kube32_sim.storage.objects import Event, StoredObject
 
 COMPONENT = "garbage-collector-controller"
 FOREGROUND = "foregroundDeletion"
 ORPHAN = "orphan"
 BATCH_DELAY = 1.0  # seconds until the next batch of an owner's dependents
 PRUNE_THRESHOLD = 500  # minimum size of the absent owner cache, as in kube-controller-manager
-
-
-class ObjectGraph(Store, Protocol):
-    """The store methods that the collector needs."""
-
-    def get_by_uid(self, uid: str) -> Any | None: ...
-
-    def list_group_resources(self) -> Iterable[tuple[str, str]]: ...
 
 
 @dataclass(slots=True)
@@ -65,7 +56,7 @@ def get_finalizers(obj: JsonObject) -> list[str]:
     return names
 
 
-def is_deleting_dependents(stored: ObjectRevision) -> bool:
+def is_deleting_dependents(stored: StoredObject) -> bool:
     return stored.deleting and FOREGROUND in get_finalizers(stored.get_object())
 
 
@@ -74,7 +65,7 @@ class GarbageCollector(SweepingController):
 
     watches: tuple[Resource, ...] = ()
 
-    def __init__(self, store: ObjectGraph, table: ResourceTable, computed: Iterable[tuple[str, str]] = ()) -> None:
+    def __init__(self, store: Store, table: ResourceTable, computed: Iterable[tuple[str, str]] = ()) -> None:
         """Create the collector. `computed` lists the read-only group-resources, whose objects are never collected."""
         self._computed = frozenset(computed)
         self._store = store
@@ -93,7 +84,7 @@ class GarbageCollector(SweepingController):
             for stored in self._store.list(group_resource):
                 yield from self._iter_affected_keys(stored)
 
-    def map_event_to_keys(self, event: Any) -> Iterator[str]:
+    def map_event_to_keys(self, event: Event) -> Iterator[str]:
         """Yield the UIDs to reconcile after a store event. This runs on every write and must be cheap."""
         stored = event.stored
         previous = event.previous
@@ -113,7 +104,7 @@ class GarbageCollector(SweepingController):
             if deleting and _get_owner_references(previous) != _get_owner_references(stored):
                 yield from deleting
 
-    def _record_absent_owner(self, owner: ObjectRevision) -> None:
+    def _record_absent_owner(self, owner: StoredObject) -> None:
         """Remember a deleted owner. If the cache is full, first prune the owners that have no dependents."""
         if len(self._absent_owners) >= self._prune_threshold:
             self._absent_owners = {
@@ -123,13 +114,13 @@ class GarbageCollector(SweepingController):
             self._prune_threshold = max(PRUNE_THRESHOLD, 2 * len(self._absent_owners))
         self._absent_owners[owner.uid] = owner.group_resource[0], owner.name
 
-    def _iter_affected_keys(self, stored: ObjectRevision) -> Iterator[str]:
+    def _iter_affected_keys(self, stored: StoredObject) -> Iterator[str]:
         if stored.group_resource in self._computed:
             return
         if stored.deleting or not all(self._is_solid_owner(uid, stored.namespace) for uid in stored.owners):
             yield stored.uid
 
-    def _misnames_owner(self, stored: ObjectRevision) -> bool:
+    def _misnames_owner(self, stored: StoredObject) -> bool:
         """Return whether a reference has an existing owner's UID but not its kind or name, without decoding."""
         for uid in stored.owners:
             owner = self._store.get_by_uid(uid)
@@ -163,7 +154,7 @@ class GarbageCollector(SweepingController):
             return _limit_batch(self._plan_foreground_deletion(stored, resource_type), now)
         return ReconcileResult()
 
-    def _find_resource_type(self, stored: ObjectRevision) -> ResourceType | None:
+    def _find_resource_type(self, stored: StoredObject) -> ResourceType | None:
         if stored.group_resource in self._computed:
             return None
         try:
@@ -171,7 +162,7 @@ class GarbageCollector(SweepingController):
         except KeyError:
             return None  # its CustomResourceDefinition was just deleted
 
-    def _plan_orphaning(self, stored: ObjectRevision, resource_type: ResourceType) -> Iterator[Action]:
+    def _plan_orphaning(self, stored: StoredObject, resource_type: ResourceType) -> Iterator[Action]:
         """Yield patches that remove the object from its dependents' owner references.
 
         If the object has no dependents left, yield a patch that removes its orphan finalizer instead.
@@ -184,7 +175,7 @@ class GarbageCollector(SweepingController):
         if not dependents:
             yield _build_remove_finalizer_patch(stored, resource_type, ORPHAN)
 
-    def _plan_foreground_deletion(self, stored: ObjectRevision, resource_type: ResourceType) -> Iterator[Action]:
+    def _plan_foreground_deletion(self, stored: StoredObject, resource_type: ResourceType) -> Iterator[Action]:
         blocking = False
         for dependent in self._store.list_by_owner(stored.uid):
             dependent_type = self._find_resource_type(dependent)
@@ -198,7 +189,7 @@ class GarbageCollector(SweepingController):
         elif stored.owners and self._has_cycle(stored):
             yield _build_unblock_owners_patch(stored, resource_type)
 
-    def _has_cycle(self, stored: ObjectRevision) -> bool:
+    def _has_cycle(self, stored: StoredObject) -> bool:
         """Return whether the object's foreground deletion transitively waits for itself."""
         seen: set[str] = set()
         stack = [stored]
@@ -218,7 +209,7 @@ class GarbageCollector(SweepingController):
                 stack.append(dependent)
         return False
 
-    def _attempt_to_delete(self, stored: ObjectRevision, resource_type: ResourceType) -> Iterator[Action]:
+    def _attempt_to_delete(self, stored: StoredObject, resource_type: ResourceType) -> Iterator[Action]:
         owners = ClassifiedOwners()
         for reference in _get_owner_references(stored):
             self._classify_reference(stored, resource_type, reference, owners)
@@ -231,7 +222,7 @@ class GarbageCollector(SweepingController):
         elif owners.dangling or owners.waiting:
             yield self._build_deletion(stored, resource_type, owners)
 
-    def _build_deletion(self, stored: ObjectRevision, resource_type: ResourceType, owners: ClassifiedOwners) -> Delete:
+    def _build_deletion(self, stored: StoredObject, resource_type: ResourceType, owners: ClassifiedOwners) -> Delete:
         foreground = bool(owners.waiting)
         pending_finalizers = get_finalizers(stored.get_object())
         policy = "Background"
@@ -247,7 +238,7 @@ class GarbageCollector(SweepingController):
         )
 
     def _classify_reference(
-        self, stored: ObjectRevision, resource_type: ResourceType, owner: JsonObject, classified: ClassifiedOwners
+        self, stored: StoredObject, resource_type: ResourceType, owner: JsonObject, classified: ClassifiedOwners
     ) -> None:
         """Classify an owner reference by the state of the owner, and append it to `classified`.
 
@@ -280,7 +271,7 @@ class GarbageCollector(SweepingController):
             classified.solid.append(owner)
 
 
-def _build_deletion_cause(stored: ObjectRevision, owner: JsonObject, *, foreground: bool) -> Cause:
+def _build_deletion_cause(stored: StoredObject, owner: JsonObject, *, foreground: bool) -> Cause:
     subject = f"its owner, {owner['kind']} {owner['name']},"
     message = f"{subject} is being deleted in the foreground" if foreground else f"{subject} was deleted"
     reference = ObjectRef(owner["kind"], stored.namespace, owner["name"], owner["uid"])
@@ -293,39 +284,39 @@ def _limit_batch(actions: Iterator[Action], now: float) -> ReconcileResult:
     return ReconcileResult(batch, now + BATCH_DELAY if len(batch) == BURST else None)
 
 
-def _get_owner_references(stored: ObjectRevision) -> list[JsonObject]:
+def _get_owner_references(stored: StoredObject) -> list[JsonObject]:
     references: list[JsonObject] = stored.get_object()["metadata"].get("ownerReferences", [])
     return references
 
 
-def _blocks_owner_deletion(dependent: ObjectRevision, uid: str) -> bool:
+def _blocks_owner_deletion(dependent: StoredObject, uid: str) -> bool:
     if b'"blockOwnerDeletion":true' not in dependent.raw:  # This test avoids decoding most objects.
         return False
     return any(owner["uid"] == uid and owner.get("blockOwnerDeletion") for owner in _get_owner_references(dependent))
 
 
-def _build_unblock_owners_patch(stored: ObjectRevision, resource_type: ResourceType) -> Patch:
+def _build_unblock_owners_patch(stored: StoredObject, resource_type: ResourceType) -> Patch:
     owners = [{**owner, "blockOwnerDeletion": False} for owner in _get_owner_references(stored)]
     return _build_metadata_patch(stored, resource_type, {"ownerReferences": owners})
 
 
-def _build_metadata_patch(stored: ObjectRevision, resource_type: ResourceType, changes: JsonObject) -> Patch:
+def _build_metadata_patch(stored: StoredObject, resource_type: ResourceType, changes: JsonObject) -> Patch:
     """Build a metadata patch with preconditions on the UID and resourceVersion."""
     metadata = {"uid": stored.uid, "resourceVersion": str(stored.revision), **changes}
     return Patch(to_resource(resource_type), stored.namespace, stored.name, {"metadata": metadata})
 
 
-def _build_remove_owners_patch(stored: ObjectRevision, resource_type: ResourceType, uids: set[str]) -> Patch:
+def _build_remove_owners_patch(stored: StoredObject, resource_type: ResourceType, uids: set[str]) -> Patch:
     remaining = [owner for owner in _get_owner_references(stored) if owner["uid"] not in uids]
     return _build_metadata_patch(stored, resource_type, {"ownerReferences": remaining or None})
 
 
-def _build_remove_finalizer_patch(stored: ObjectRevision, resource_type: ResourceType, finalizer: str) -> Patch:
+def _build_remove_finalizer_patch(stored: StoredObject, resource_type: ResourceType, finalizer: str) -> Patch:
     remaining = [name for name in get_finalizers(stored.get_object()) if name != finalizer]
     return _build_metadata_patch(stored, resource_type, {"finalizers": remaining or None})
 
 
-def _build_invalid_namespace_event(stored: ObjectRevision, resource_type: ResourceType, owner: JsonObject) -> Emit:
+def _build_invalid_namespace_event(stored: StoredObject, resource_type: ResourceType, owner: JsonObject) -> Emit:
     reference = build_object_reference(resource_type.api_version, resource_type.kind, stored.get_object())
     identity = f"{owner['apiVersion']}/{owner['kind']}, namespace: {stored.namespace}, name: {owner['name']}"
     message = f'ownerRef [{identity}, uid: {owner["uid"]}] does not exist in namespace "{stored.namespace}"'

@@ -25,7 +25,9 @@ from kube32_sim.client.runtime.controller import (
     SweepingController,
     Update,
 )
-from kube32_sim.client.runtime.lister import Event, LazyObject, Store, prefetch_summaries
+from kube32_sim.client.runtime.lister import prefetch_summaries
+from kube32_sim.storage.interface import Store
+from kube32_sim.storage.objects import Event, StoredObject
 
 COMPONENT = "namespace-controller"
 FINALIZER = "kubernetes"
@@ -232,7 +234,7 @@ class NamespaceController(SweepingController):
         awaits_pods = self._pods_first and any(kind.resource_type.group_resource == PODS for kind in content)
         return reconcile_namespace(namespace, content, now, awaits_pods=awaits_pods)
 
-    def _list_batches(self, namespace: str) -> Sequence[tuple[ResourceType, Sequence[LazyObject], int]]:
+    def _list_batches(self, namespace: str) -> Sequence[tuple[ResourceType, Sequence[StoredObject], int]]:
         """Return the next batch of each type that has objects in a namespace, with the number of omitted objects."""
         if self._pods_first and (pods := self._store.list(PODS, namespace)):
             objects = {PODS: pods}

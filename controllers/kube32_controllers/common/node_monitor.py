@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from math import inf
-from typing import Any, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
 from kube32_sim.apimachinery.meta import get_conditions
 from kube32_sim.apimachinery.types import JsonObject
@@ -27,6 +27,7 @@ from kube32_sim.client.runtime.controller import (
     Update,
     build_object_reference,
 )
+from kube32_sim.storage.objects import Event
 
 COMPONENT = "node-controller"
 LEASE_NAMESPACE = "kube-node-lease"
@@ -247,7 +248,7 @@ class NodeMonitorBase(Controller):
             return renewal.duration
         return self._timeouts.not_ready
 
-    def handle_heartbeat(self, event: Any) -> bool:
+    def handle_heartbeat(self, event: Event) -> bool:
         """Record a renewal, and return whether the node needs to be reconciled."""
         stored = event.stored
         if stored.namespace != LEASE_NAMESPACE:

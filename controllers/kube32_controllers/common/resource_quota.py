@@ -24,7 +24,9 @@ from kube32_sim.apis.core.quota_usage import (
 )
 from kube32_sim.client import QUOTAS, Resource
 from kube32_sim.client.runtime.controller import Lister, ReconcileResult, SweepingController, Update
-from kube32_sim.client.runtime.lister import LazyObject, Store, prefetch_summaries
+from kube32_sim.client.runtime.lister import prefetch_summaries
+from kube32_sim.storage.interface import Store
+from kube32_sim.storage.objects import Event, StoredObject
 
 
 def group_limits_by_resource(quota: JsonObject) -> dict[GroupResource, list[str]]:
@@ -59,14 +61,14 @@ def reconcile_quota(
     return ReconcileResult((update,), requeue_at)
 
 
-def _needs_recount(quota: JsonObject, event: Any, recount_time: float) -> bool:
+def _needs_recount(quota: JsonObject, event: Event, recount_time: float) -> bool:
     """Return whether a store event changes the quota's usage before `recount_time`, when it is recounted anyway."""
     group_resource = event.stored.group_resource
     names = group_limits_by_resource(quota).get(group_resource)
     if not names:
         return False
 
-    def compute_usage(stored: Any) -> tuple[dict[str, Any], float]:
+    def compute_usage(stored: StoredObject | None) -> tuple[dict[str, Any], float]:
         if stored is None:
             return {}, recount_time
         obj = stored.get_object()
@@ -93,7 +95,7 @@ class ResourceQuotaController(SweepingController):
     def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
         return self.source.drain()
 
-    def map_event_to_keys(self, event: Any) -> Iterator[str]:
+    def map_event_to_keys(self, event: Event) -> Iterator[str]:
         """Yield the keys of the quotas that a store event affects."""
         stored = event.stored
         if stored.group_resource == QUOTAS.group_resource:
@@ -106,11 +108,11 @@ class ResourceQuotaController(SweepingController):
             if _needs_recount(quota, event, self._recount_times.get(key, inf)):
                 yield key
 
-    def _cache_quota(self, stored: Any) -> str:
+    def _cache_quota(self, stored: StoredObject) -> str:
         self._quotas.setdefault(stored.namespace, {})[stored.name] = stored.get_object()
         return f"{stored.namespace}/{stored.name}"
 
-    def _drop_quota(self, stored: Any) -> None:
+    def _drop_quota(self, stored: StoredObject) -> None:
         quotas = self._quotas.get(stored.namespace, {})
         quotas.pop(stored.name, None)
         self._recount_times.pop(f"{stored.namespace}/{stored.name}", None)
@@ -136,7 +138,7 @@ class ResourceQuotaController(SweepingController):
         self._recount_times[key] = result.requeue_at or inf
         return result
 
-    def _list_counted_objects(self, quota: JsonObject, lister: Lister) -> dict[GroupResource, Sequence[LazyObject]]:
+    def _list_counted_objects(self, quota: JsonObject, lister: Lister) -> dict[GroupResource, Sequence[StoredObject]]:
         served = frozenset(self._table.list_group_resources())
         return {
             key: lister.select(to_resource(self._table.get_by_group_resource(key)), quota["metadata"]["namespace"])

@@ -6,9 +6,8 @@ tried in queue order.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import replace
-from typing import Any, Protocol
 
 from kube32_controllers.common.pre_bind import (
     BIND_TIMEOUT,
@@ -40,6 +39,8 @@ from kube32_sim.client.runtime.controller import (
 )
 from kube32_sim.scheduler.cache import PodInfo, get_pod_key, get_scheduled_condition, needs_scheduling
 from kube32_sim.scheduler.interface import Decision, SchedulingAlgorithm
+from kube32_sim.storage.interface import Store
+from kube32_sim.storage.objects import Event
 
 _EVENT_ACTIONS = {"Scheduled": "Binding", "Preempted": "Preempting"}
 PREEMPTING = f"{COMPONENT}: preempting to accommodate a higher priority pod"
@@ -53,12 +54,6 @@ PRE_BIND_BACKOFF = 1.0  # seconds until a pod is scheduled again after its volum
 BATCH_SIZE = 64  # pods to evaluate before yielding to the event loop
 
 Attempt = tuple[str, int | None]  # (pod UID, generation)
-
-
-class ListableStore(Protocol):
-    """The store method that the scheduler needs to load its cache."""
-
-    def list(self, group_resource: tuple[str, str], namespace: str = "") -> Sequence[Any]: ...
 
 
 def build_scheduled_event(pod: JsonObject, node: str) -> Emit:
@@ -184,7 +179,7 @@ class Scheduler(SweepingController):
         self._reservations: dict[str, Reservation] = {}  # of the assumed pods, by key
         self._backoff_until: dict[str, float] = {}  # Unix times, for the pods whose reservation failed
 
-    def load(self, store: ListableStore) -> None:
+    def load(self, store: Store) -> None:
         """Load the stored nodes and pods into the cache.
 
         The caller must subscribe `cache.observe` to the store before its next `await`, or the cache may miss writes.
@@ -234,7 +229,7 @@ class Scheduler(SweepingController):
             reasons[reservation.placement.node] = f"selected; waiting for PersistentVolumeClaims to be bound: {claims}"
         return dict(sorted(reasons.items()))
 
-    def handle_heartbeat(self, event: Any) -> bool:
+    def handle_heartbeat(self, event: Event) -> bool:
         """Return whether a scheduling pass is needed: pods are pending and the cache has changed."""
         return bool(self.cache.waiting or self._reservations) and self.cache.position != self._last_sweep_position
 

@@ -22,7 +22,8 @@ from kube32_sim.client.runtime.controller import (
     ReconcileResult,
     build_object_reference,
 )
-from kube32_sim.client.runtime.lister import LazyObject, prefetch_summaries
+from kube32_sim.client.runtime.lister import prefetch_summaries
+from kube32_sim.storage.objects import StoredObject
 
 COMPONENT = "firmware-controller"
 
@@ -82,7 +83,9 @@ class FirmwareRolloutController(Controller):
         result = self._advance(rollout, nodes, lister, now)
         return replace(result, actions=(*actions, *result.actions))
 
-    def _advance(self, rollout: JsonObject, nodes: Sequence[LazyObject], lister: Lister, now: float) -> ReconcileResult:
+    def _advance(
+        self, rollout: JsonObject, nodes: Sequence[StoredObject], lister: Lister, now: float
+    ) -> ReconcileResult:
         digest = _get_digest(rollout)
         current = rollout["status"].get("node")
         image = (lister.get(BLOBS, "", kube32.FIRMWARE_BLOB) or {}).get("status", {})

@@ -44,7 +44,7 @@ from kube32_sim.client.runtime.controller import (
     Update,
     build_object_reference,
 )
-from kube32_sim.client.runtime.lister import LazyObject
+from kube32_sim.storage.objects import StoredObject
 
 NOT_READY = "node.kubernetes.io/not-ready"
 UNSCHEDULABLE = "node.kubernetes.io/unschedulable"
@@ -107,7 +107,7 @@ class NodeMonitor(NodeMonitorBase):
     fork and restart of the cluster would repeat it.
     """
 
-    def __init__(self, now: Callable[[], float], timeouts: NodeTimeouts, existing: Iterable[LazyObject] = ()) -> None:
+    def __init__(self, now: Callable[[], float], timeouts: NodeTimeouts, existing: Iterable[StoredObject] = ()) -> None:
         super().__init__(now, timeouts)
         self._reported_at: dict[str, float] = {}
         self._registered = {node.name for node in existing}

@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.meta import get_annotations, get_labels
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL
 from kube32_sim.apis.discovery.endpoints import PodEndpoint
-from kube32_sim.client.runtime.lister import LazyObject
+from kube32_sim.storage.objects import StoredObject
 
 ZONE_LABEL = "topology.kubernetes.io/zone"
 MAX_LOAD = 1.2  # highest allowed traffic per endpoint, relative to an even distribution
@@ -37,7 +37,7 @@ def with_local_hints(entry: PodEndpoint, distribution: str) -> PodEndpoint:
     return _with_hints(entry, forZones=entry.endpoint.get("zone"), forNodes=node)
 
 
-def allocate_to_zones(entries: Sequence[PodEndpoint], nodes: Iterable[LazyObject]) -> list[PodEndpoint]:
+def allocate_to_zones(entries: Sequence[PodEndpoint], nodes: Iterable[StoredObject]) -> list[PodEndpoint]:
     """Return the endpoints, with the ready ones allocated to zones in proportion to the zones' CPU.
 
     Raises:
@@ -74,7 +74,7 @@ def summarize_node(node: JsonObject) -> tuple[str, int] | None:
     return labels.get(ZONE_LABEL, ""), quantity.parse(cpu).nanos
 
 
-def _sum_cpu_by_zone(nodes: Iterable[LazyObject]) -> Counter[str]:
+def _sum_cpu_by_zone(nodes: Iterable[StoredObject]) -> Counter[str]:
     """Return the total allocatable CPU of the ready worker nodes in each zone, in nanocores.
 
     The result is empty if any ready worker node lacks a zone label or allocatable CPU.

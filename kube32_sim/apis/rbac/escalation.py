@@ -9,14 +9,13 @@ from collections.abc import Iterator, Sequence
 from functools import reduce
 from itertools import chain
 from operator import and_, or_
-from typing import Protocol
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.authorization import MASTERS_GROUP, AuthorizationAttributes, Authorizer
+from kube32_sim.apimachinery.authorization import MASTERS_GROUP, AuthorizationAttributes
 from kube32_sim.apimachinery.errors import ApiError, format_aggregate, format_go_list, format_go_value
 from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.users import User
 from kube32_sim.apis.rbac.authorizer import GROUP
 
 Masks = list[tuple[str, int]]  # each value of a rule field, with the bitmask of held rules that allow it
@@ -151,23 +150,7 @@ _GC_FIELDS = ("ownerReferences", "finalizers", "managedFields", "resourceVersion
 """Metadata that the garbage collector updates. Changing only these fields grants no permissions."""
 
 
-class AuthorizationContext(Protocol):
-    """The subset of `apimachinery.strategy.WriteContext` that escalation checks need."""
-
-    @property
-    def namespace(self) -> str: ...
-
-    @property
-    def name(self) -> str: ...
-
-    @property
-    def user(self) -> User: ...
-
-    @property
-    def authorizer(self) -> Authorizer: ...
-
-
-def check_role(obj: JsonObject, old: JsonObject | None, context: AuthorizationContext, plural: str) -> None:
+def check_role(obj: JsonObject, old: JsonObject | None, context: WriteContext, plural: str) -> None:
     """Raise a 403 ApiError if a Role or ClusterRole grants permissions that the user does not hold.
 
     A role with an `aggregationRule` requires all permissions. The check is skipped for members of `system:masters`, for
@@ -187,7 +170,7 @@ def check_role(obj: JsonObject, old: JsonObject | None, context: AuthorizationCo
             raise errors.forbidden(GROUP, plural, get_name(obj), reason) from None
 
 
-def check_binding(obj: JsonObject, old: JsonObject | None, context: AuthorizationContext, plural: str) -> None:
+def check_binding(obj: JsonObject, old: JsonObject | None, context: WriteContext, plural: str) -> None:
     """Check that the user holds all permissions of the role that a binding refers to.
 
     The check is skipped for members of `system:masters`, for users with the `bind` verb on the role, and for updates
@@ -223,14 +206,12 @@ def _strip_gc_fields(obj: JsonObject) -> JsonObject:
     return {**obj, "metadata": metadata}
 
 
-def _is_allowed(context: AuthorizationContext, verb: str, plural: str, name: str) -> bool:
+def _is_allowed(context: WriteContext, verb: str, plural: str, name: str) -> bool:
     attributes = AuthorizationAttributes(verb, GROUP, "*", plural, namespace=context.namespace, name=name)
     return context.authorizer.decide(context.user, attributes).allowed
 
 
-def _confirm_no_escalation(
-    rules: Sequence[JsonObject], context: AuthorizationContext, plural: str, obj: JsonObject
-) -> None:
+def _confirm_no_escalation(rules: Sequence[JsonObject], context: WriteContext, plural: str, obj: JsonObject) -> None:
     """Raise a 403 ApiError unless the user holds all of the given permissions."""
     user = context.user
     held = list[JsonObject]()

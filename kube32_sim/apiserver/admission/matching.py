@@ -8,7 +8,7 @@ evaluated separately.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import NamedTuple, Protocol
+from typing import NamedTuple
 
 from kube32_sim.apimachinery.errors import not_found
 from kube32_sim.apimachinery.group_resources import NAMESPACES
@@ -17,6 +17,7 @@ from kube32_sim.apimachinery.selectors import LabelSelector, compile_label_selec
 from kube32_sim.apimachinery.strategy import ObjectReader
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import run_on_event_loop
+from kube32_sim.apiserver.admission.request import AdmissionRequest
 
 EXEMPT_RESOURCES = frozenset(
     ("admissionregistration.k8s.io", plural)
@@ -30,33 +31,6 @@ EXEMPT_RESOURCES = frozenset(
     )
 )
 """Group-resources that are never sent to webhooks, so that a broken configuration can always be fixed."""
-
-
-class AdmissionAttributes(Protocol):
-    """The request attributes that admission matches on.
-
-    Attributes:
-        operation: CREATE, UPDATE, DELETE or CONNECT.
-        namespace: Empty for a cluster-scoped object.
-        name: Empty if the name has not been generated yet.
-        obj: The new object, or None for a delete.
-        old: The existing object, or None for a create.
-    """
-
-    @property
-    def resource_type(self) -> ResourceType: ...
-    @property
-    def subresource(self) -> str: ...
-    @property
-    def operation(self) -> str: ...
-    @property
-    def namespace(self) -> str: ...
-    @property
-    def name(self) -> str: ...
-    @property
-    def obj(self) -> JsonObject | None: ...
-    @property
-    def old(self) -> JsonObject | None: ...
 
 
 class EquivalentResourceMapper:
@@ -106,7 +80,7 @@ class Rule(NamedTuple):
             frozenset(rule.get("resourceNames") or ()),
         )
 
-    def matches(self, request: AdmissionAttributes, resource_type: ResourceType) -> bool:
+    def matches(self, request: AdmissionRequest, resource_type: ResourceType) -> bool:
         """Return whether the rule matches the request when it is treated as a request for `resource_type`."""
         return (
             self.covers(resource_type, request.subresource, request.operation)
@@ -132,7 +106,7 @@ class Rule(NamedTuple):
             or ("*", "*") in allowed
         )
 
-    def _matches_scope(self, request: AdmissionAttributes) -> bool:
+    def _matches_scope(self, request: AdmissionRequest) -> bool:
         if self.scope == "*":
             return True
         namespaced = bool(request.namespace) and request.resource_type.group_resource != NAMESPACES
@@ -153,7 +127,7 @@ class RequestMatcher(NamedTuple):
     object_selector: LabelSelector
 
     def find_matching_type(
-        self, request: AdmissionAttributes, equivalents: EquivalentResourceMapper, cluster: ObjectReader
+        self, request: AdmissionRequest, equivalents: EquivalentResourceMapper, cluster: ObjectReader
     ) -> ResourceType | None:
         """Return the resource type (requested or equivalent) under which the request matches, or None.
 
@@ -179,7 +153,7 @@ class RequestMatcher(NamedTuple):
         return any(rule.covers(candidate, subresource, operation) for rule in self.rules for candidate in candidates)
 
     def _find_first_match(
-        self, rules: Iterable[Rule], request: AdmissionAttributes, equivalents: EquivalentResourceMapper
+        self, rules: Iterable[Rule], request: AdmissionRequest, equivalents: EquivalentResourceMapper
     ) -> ResourceType | None:
         rules = tuple(rules)
         if any(rule.matches(request, request.resource_type) for rule in rules):
@@ -189,14 +163,14 @@ class RequestMatcher(NamedTuple):
         others = equivalents.find(request.resource_type, request.subresource)
         return next((other for rule in rules for other in others if rule.matches(request, other)), None)
 
-    def _selects_object(self, request: AdmissionAttributes) -> bool:
+    def _selects_object(self, request: AdmissionRequest) -> bool:
         return (
             self.object_selector.matches_all
             or _selector_matches(self.object_selector, request.obj)
             or _selector_matches(self.object_selector, request.old)
         )
 
-    def _selects_namespace(self, request: AdmissionAttributes, cluster: ObjectReader) -> bool:
+    def _selects_namespace(self, request: AdmissionRequest, cluster: ObjectReader) -> bool:
         is_namespace = request.resource_type.group_resource == NAMESPACES
         if self.namespace_selector.matches_all or not (is_namespace or request.namespace):
             return True
@@ -205,12 +179,12 @@ class RequestMatcher(NamedTuple):
         return _selector_matches(self.namespace_selector, get_namespace(request, cluster))
 
 
-def get_namespace_name(request: AdmissionAttributes) -> str:
+def get_namespace_name(request: AdmissionRequest) -> str:
     """Return the request's namespace for admission. For a Namespace object, this is its own name."""
     return request.namespace or (request.name if request.resource_type.group_resource == NAMESPACES else "")
 
 
-def get_namespace(request: AdmissionAttributes, cluster: ObjectReader) -> JsonObject:
+def get_namespace(request: AdmissionRequest, cluster: ObjectReader) -> JsonObject:
     """Return the request's Namespace object, or raise a 404 ApiError."""
     name = get_namespace_name(request)
     namespace = cluster.get(NAMESPACES, "", name)

@@ -17,12 +17,7 @@ from kube32_sim.apimachinery.selectors import compile_map_selector
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, yield_to_loop
 from kube32_sim.apimachinery.util.ids import IdGenerator
-from kube32_sim.apis.discovery.endpoint_slices import (
-    MANAGED_BY,
-    MANAGER,
-    SERVICE_LABEL,
-    build_numbered_slices,
-)
+from kube32_sim.apis.discovery.endpoint_slices import MANAGED_BY, MANAGER, SERVICE_LABEL, build_numbered_slices
 from kube32_sim.apis.discovery.endpoints import PodEndpoint, build_endpoints, resolve_active_pod_endpoints, selects_pods
 from kube32_sim.storage.interface import KeyExistsError, KeyNotFoundError, Store, StoreUnavailableError
 from kube32_sim.storage.objects import Event, StoredObject
@@ -86,7 +81,7 @@ class ServiceState:
 
 
 class ComputedEndpoints:
-    """Implementation of `ComputedResources` for Endpoints and EndpointSlices."""
+    """Derives the read-only Endpoints and EndpointSlices from Services and Pods."""
 
     group_resources = frozenset(COMPUTED_RESOURCES)
 

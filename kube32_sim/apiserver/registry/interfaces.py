@@ -8,7 +8,7 @@ from typing import NamedTuple, Protocol
 
 from kube32_sim.apimachinery.options import DEFAULT_WRITE_OPTIONS, WriteOptions
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
 from kube32_sim.storage.interface import StoreWriteResult
 from kube32_sim.storage.objects import StoredObject
@@ -86,12 +86,3 @@ class WriteObserver(Protocol):
 
     def after_change(self, request: WriteRequest, change: StoreWriteResult, *, removed: bool) -> None:
         """Handle an update or deletion. `removed` is true if the object is no longer stored."""
-
-
-class ComputedResources(Protocol):
-    """Read-only resources that are derived from others, such as Endpoints from Services and Pods."""
-
-    group_resources: frozenset[GroupResource]
-
-    async def ensure_fresh(self, group_resource: GroupResource) -> str:
-        """Refresh a resource before a read. Return the reason if it is still stale, otherwise ""."""

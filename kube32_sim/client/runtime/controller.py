@@ -9,13 +9,14 @@ from __future__ import annotations
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Protocol
+from typing import Protocol
 
 from kube32_sim.apimachinery.selectors import EVERYTHING, LabelSelector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause
 from kube32_sim.client import Resource
-from kube32_sim.client.runtime.lister import Event, LazyObject
+from kube32_sim.client.runtime.lister import StoreLister
+from kube32_sim.storage.objects import Event, StoredObject
 
 MAX_OBJECTS = 200_000
 """Controllers create no more objects of a resource once the cluster has this many. Kubernetes supports 150,000 pods."""
@@ -167,7 +168,9 @@ class Lister(Protocol):
 
     def list(self, resource: Resource, namespace: str = "") -> Sequence[JsonObject]: ...
 
-    def select(self, resource: Resource, namespace: str, selector: LabelSelector = EVERYTHING) -> Sequence[LazyObject]:
+    def select(
+        self, resource: Resource, namespace: str, selector: LabelSelector = EVERYTHING
+    ) -> Sequence[StoredObject]:
         """Return the objects whose labels match a selector, without decoding any object."""
 
     def list_owned(self, resource: Resource, uid: str) -> Sequence[JsonObject]:
@@ -175,19 +178,6 @@ class Lister(Protocol):
 
     def list_by_field(self, resource: Resource, field: str, value: str) -> Sequence[JsonObject]:
         """Look up objects in a field index, such as pods by `spec.nodeName`."""
-
-
-class Informer(Lister, Protocol):
-    """A `Lister` that also delivers change events. Implemented by `lister.StoreLister`."""
-
-    def count(self, resource: Resource) -> int: ...
-    def list_stored(self, resource: Resource) -> Iterable[Any]: ...
-    def subscribe(
-        self, resources: Iterable[Resource], listener: Callable[[Event], None], heartbeats: Iterable[Resource] = ()
-    ) -> Callable[[], None]: ...
-    def subscribe_to_all(self, listener: Callable[[Event], None]) -> Callable[[], None]: ...
-    async def wait_until_complete(self) -> None: ...
-    async def prefetch_owned(self, resource: Resource, *uids: str) -> Lister: ...
 
 
 class Controller(Protocol):
@@ -205,7 +195,7 @@ class Controller(Protocol):
 
     watches: tuple[Resource, ...]
     heartbeats: tuple[Resource, ...] = ()
-    source: Informer | None = None
+    source: StoreLister | None = None
     is_housekeeping: bool = False
 
     @abstractmethod

@@ -3,76 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Any, Protocol, TypeVar
 
 from kube32_sim.apimachinery.selectors import EVERYTHING, LabelSelector
-from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.client import Resource
-
-T = TypeVar("T")
+from kube32_sim.storage.interface import Store
+from kube32_sim.storage.objects import Event, StoredObject
 
 DECODE_BATCH_SIZE = 256  # objects decoded between yields; more than a bulk deletion changes between its yields
 MAX_DECODE_ROUNDS = 8  # attempts to catch up with the objects that changed in the meantime
 
 
-class LazyObject(Protocol):
-    """An object that is decoded only on demand. Implemented by `storage.objects.StoredObject`."""
-
-    name: str
-    labels: dict[str, str]
-
-    def get_object(self) -> JsonObject: ...
-    def summarize(self, function: Callable[[JsonObject], T]) -> T: ...
-    def has_summary(self, function: Callable[[JsonObject], Any]) -> bool: ...
-
-
-def prefetch_summaries(objects: Iterable[LazyObject], *functions: Callable[[JsonObject], object]) -> Iterator[object]:
+def prefetch_summaries(objects: Iterable[StoredObject], *functions: Callable[[JsonObject], object]) -> Iterator[object]:
     """Compute the missing summaries of objects, yielding once for each decoded object. See `Controller.prepare`."""
     return ([obj.summarize(function) for function in functions] for obj in objects if not obj.has_summary(functions[0]))
-
-
-class Event(Protocol):
-    """A change in the store.
-
-    Attributes:
-        stored: The new state, or the last state for DELETED.
-        previous: The state before the change, or None.
-        heartbeat: The new heartbeat timestamp if this event is only a heartbeat, otherwise "".
-        time: The Unix time of the change.
-    """
-
-    @property
-    def type(self) -> str: ...
-    @property
-    def heartbeat(self) -> str: ...
-    @property
-    def stored(self) -> Any: ...
-    @property
-    def previous(self) -> Any: ...
-    @property
-    def time(self) -> float: ...
-
-
-class Store(Protocol):
-    """The subset of `storage.interface.Store` that a lister needs."""
-
-    def get(self, group_resource: GroupResource, key: str) -> Any | None: ...
-    def count(self, group_resource: GroupResource) -> int: ...
-    def list(self, group_resource: GroupResource, namespace: str = "") -> Sequence[Any]: ...
-    def list_by_field(self, group_resource: GroupResource, field: str, value: str) -> Sequence[Any]: ...
-    def list_by_owner(self, uid: str) -> Sequence[Any]: ...
-    async def wait_until_writable(self) -> None: ...
-    def subscribe(
-        self,
-        listener: Callable[[Any], None],
-        group_resources: Iterable[GroupResource] | None = None,
-        heartbeats: Iterable[GroupResource] = (),
-    ) -> Callable[[], None]: ...
-
-
-def to_group_resource(resource: Resource) -> GroupResource:
-    return resource.group, resource.plural
 
 
 class StoreLister:
@@ -82,23 +27,25 @@ class StoreLister:
         self._store = store
 
     def get(self, resource: Resource, namespace: str, name: str) -> JsonObject | None:
-        stored = self._store.get(to_group_resource(resource), f"{namespace}/{name}" if namespace else name)
+        stored = self._store.get(resource.group_resource, f"{namespace}/{name}" if namespace else name)
         return None if stored is None else stored.get_object()
 
     def exists(self, resource: Resource, namespace: str, name: str) -> bool:
-        return self._store.get(to_group_resource(resource), f"{namespace}/{name}" if namespace else name) is not None
+        return self._store.get(resource.group_resource, f"{namespace}/{name}" if namespace else name) is not None
 
     def list(self, resource: Resource, namespace: str = "") -> Sequence[JsonObject]:
-        return [stored.get_object() for stored in self._store.list(to_group_resource(resource), namespace)]
+        return [stored.get_object() for stored in self._store.list(resource.group_resource, namespace)]
 
     def list_owned(self, resource: Resource, uid: str) -> Sequence[JsonObject]:
-        group_resource = to_group_resource(resource)
+        group_resource = resource.group_resource
         return [
             stored.get_object() for stored in self._store.list_by_owner(uid) if stored.group_resource == group_resource
         ]
 
-    def select(self, resource: Resource, namespace: str, selector: LabelSelector = EVERYTHING) -> Sequence[LazyObject]:
-        candidates = self._store.list(to_group_resource(resource), namespace)
+    def select(
+        self, resource: Resource, namespace: str, selector: LabelSelector = EVERYTHING
+    ) -> Sequence[StoredObject]:
+        candidates = self._store.list(resource.group_resource, namespace)
         if selector.matches_all:
             return candidates
         return [stored for stored in candidates if selector.matches(stored.labels)]
@@ -109,8 +56,8 @@ class StoreLister:
         Decoding yields to the event loop between batches. If the objects fit into one batch, nothing is decoded and
         `self` is returned. Objects that change later are decoded on demand, so results are never stale.
         """
-        group_resource = to_group_resource(resource)
-        decoded = dict[Any, JsonObject]()
+        group_resource = resource.group_resource
+        decoded = dict[StoredObject, JsonObject]()
         for _ in range(MAX_DECODE_ROUNDS):
             dependents = (stored for uid in uids for stored in self._store.list_by_owner(uid))
             missing = [
@@ -124,18 +71,18 @@ class StoreLister:
         return _PrefetchedLister(self._store, decoded) if decoded else self
 
     def list_by_field(self, resource: Resource, field: str, value: str) -> Sequence[JsonObject]:
-        return [stored.get_object() for stored in self._store.list_by_field(to_group_resource(resource), field, value)]
+        return [stored.get_object() for stored in self._store.list_by_field(resource.group_resource, field, value)]
 
     async def wait_until_complete(self) -> None:
         """Wait until the store does not contain a partial change, such as part of a snapshot."""
         await self._store.wait_until_writable()
 
     def count(self, resource: Resource) -> int:
-        return self._store.count(to_group_resource(resource))
+        return self._store.count(resource.group_resource)
 
-    def list_stored(self, resource: Resource) -> Sequence[Any]:
+    def list_stored(self, resource: Resource) -> Sequence[StoredObject]:
         """Return all objects of a resource without decoding them."""
-        return self._store.list(to_group_resource(resource))
+        return self._store.list(resource.group_resource)
 
     def subscribe(
         self, resources: Iterable[Resource], listener: Callable[[Event], None], heartbeats: Iterable[Resource] = ()
@@ -144,7 +91,8 @@ class StoreLister:
 
         Heartbeat-only changes are delivered only for the resources in `heartbeats`.
         """
-        return self._store.subscribe(listener, map(to_group_resource, resources), map(to_group_resource, heartbeats))
+        watched = [resource.group_resource for resource in resources]
+        return self._store.subscribe(listener, watched, [resource.group_resource for resource in heartbeats])
 
     def subscribe_to_all(self, listener: Callable[[Event], None]) -> Callable[[], None]:
         """Like `subscribe`, but for every change other than a heartbeat."""
@@ -154,12 +102,12 @@ class StoreLister:
 class _PrefetchedLister(StoreLister):
     """A lister that caches the decoded object revisions from `StoreLister.prefetch_owned`."""
 
-    def __init__(self, store: Store, decoded: dict[Any, JsonObject]) -> None:
+    def __init__(self, store: Store, decoded: dict[StoredObject, JsonObject]) -> None:
         super().__init__(store)
         self._decoded = decoded
 
     def list_owned(self, resource: Resource, uid: str) -> Sequence[JsonObject]:
-        group_resource = to_group_resource(resource)
+        group_resource = resource.group_resource
         decoded = self._decoded
         return [
             decoded[stored] if stored in decoded else stored.get_object()

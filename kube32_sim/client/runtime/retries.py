@@ -13,8 +13,9 @@ from math import floor, inf
 from kube32_sim.apimachinery.group_resources import EVENTS
 from kube32_sim.apimachinery.util.timers import Callback
 from kube32_sim.client.runtime.apply import EventSink
-from kube32_sim.client.runtime.controller import Emit, Informer
-from kube32_sim.client.runtime.lister import Event
+from kube32_sim.client.runtime.controller import Emit
+from kube32_sim.client.runtime.lister import StoreLister
+from kube32_sim.storage.objects import Event
 
 
 @dataclass(slots=True)
@@ -38,7 +39,7 @@ class FutileRetries:
     The runner applies each attempt's actions with this object as their `EventSink`.
     """
 
-    def __init__(self, informer: Informer, recorder: EventSink) -> None:
+    def __init__(self, informer: StoreLister, recorder: EventSink) -> None:
         self.attempts: dict[str, FailedAttempt] = {}
         self._informer = informer
         self._recorder = recorder

@@ -27,15 +27,15 @@ from kube32_sim.client.runtime.controller import (
     Action,
     Controller,
     Create,
-    Informer,
     ReconcileResult,
     SweepingController,
     Trigger,
 )
-from kube32_sim.client.runtime.lister import DECODE_BATCH_SIZE, MAX_DECODE_ROUNDS, Event, to_group_resource
+from kube32_sim.client.runtime.lister import DECODE_BATCH_SIZE, MAX_DECODE_ROUNDS, StoreLister
 from kube32_sim.client.runtime.retries import FutileRetries
 from kube32_sim.storage.gc_pause import pause_gc
 from kube32_sim.storage.interface import StoreUnavailableError
+from kube32_sim.storage.objects import Event, StoredObject
 
 log = logging.getLogger(__name__)
 
@@ -102,7 +102,7 @@ class ControllerRunner:
     def __init__(
         self,
         controller: Controller,
-        informer: Informer,
+        informer: StoreLister,
         client: Client,
         recorder: EventSink,
         clock: Clock,
@@ -119,7 +119,7 @@ class ControllerRunner:
         self._clock = clock
         self._interval = interval
         self._sweep = controller.sweep if isinstance(controller, SweepingController) else None
-        self._resources = {to_group_resource(resource): resource for resource in controller.watches}
+        self._resources = {resource.group_resource: resource for resource in controller.watches}
         self._list_initial: Callable[[Resource], Iterable[Any]] = informer.list_stored
         self._accepts_key: Callable[[str], bool] | None = None
         self._is_silent = False
@@ -243,7 +243,7 @@ class ControllerRunner:
             self._dirty_since = self._clock.now()
             self._signal.set()
 
-    def _map_to_keys(self, resource: Resource, stored: Any) -> tuple[str, ...]:
+    def _map_to_keys(self, resource: Resource, stored: StoredObject) -> tuple[str, ...]:
         try:
             return tuple(self._controller.map_to_keys(resource, stored.get_object(), self._informer))
         except Exception:

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any
 
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.client import Resource
-from kube32_sim.client.runtime.lister import Event, Store, StoreLister
+from kube32_sim.client.runtime.lister import StoreLister
+from kube32_sim.storage.interface import Store
+from kube32_sim.storage.objects import Event
 
 YIELD_EVERY = 16  # keys between yields to the event loop
 
@@ -20,7 +21,7 @@ class AllResourcesSource(StoreLister):
     be cheap. `initial` holds the keys for the first pass.
     """
 
-    def __init__(self, store: Store, keys_for_event: Callable[[Any], Iterable[str]], initial: Iterable[str]) -> None:
+    def __init__(self, store: Store, keys_for_event: Callable[[Event], Iterable[str]], initial: Iterable[str]) -> None:
         super().__init__(store)
         self._keys_for_event = keys_for_event
         self._initial = initial
@@ -29,7 +30,7 @@ class AllResourcesSource(StoreLister):
     def subscribe(
         self, resources: Iterable[Resource], listener: Callable[[Event], None], heartbeats: Iterable[Resource] = ()
     ) -> Callable[[], None]:
-        def on_event(event: Any) -> None:
+        def on_event(event: Event) -> None:
             if keys := tuple(self._keys_for_event(event)):
                 self._pending.update(dict.fromkeys(keys))
                 listener(event)

@@ -36,7 +36,8 @@ from kube32_sim.client.runtime.controller import (
     Update,
     build_object_reference,
 )
-from kube32_sim.client.runtime.lister import LazyObject, prefetch_summaries
+from kube32_sim.client.runtime.lister import prefetch_summaries
+from kube32_sim.storage.objects import StoredObject
 
 COMPONENT = "horizontal-pod-autoscaler"
 KIND = "HorizontalPodAutoscaler"
@@ -271,7 +272,7 @@ class AutoscalerController(Controller):
                 detail = error.message
         raise ScalingError("AbleToScale", "FailedGetScale", detail)
 
-    def _select_pods(self, run: AutoscalerEvaluation, scale: JsonObject, lister: Lister) -> Sequence[LazyObject]:
+    def _select_pods(self, run: AutoscalerEvaluation, scale: JsonObject, lister: Lister) -> Sequence[StoredObject]:
         text = scale["status"].get("selector")
         namespace = run.autoscaler["metadata"]["namespace"]
         run.selector = _parse_selector(scale)
@@ -290,7 +291,7 @@ class AutoscalerController(Controller):
         return pods
 
     def _propose_replicas(
-        self, run: AutoscalerEvaluation, pods: Sequence[LazyObject], current: int, lister: Lister
+        self, run: AutoscalerEvaluation, pods: Sequence[StoredObject], current: int, lister: Lister
     ) -> ReplicaProposal:
         """Evaluate the autoscaler's metrics and return the proposal with the most replicas.
 
