@@ -92,6 +92,18 @@ def get_conditions(obj: JsonObject) -> list[JsonObject]:
     return (obj.get("status") or {}).get("conditions") or []
 
 
+def find_condition(obj: JsonObject, kind: str) -> JsonObject:
+    """Return the first status condition of a type, or {} if there is none."""
+    for condition in get_conditions(obj):
+        if condition.get("type") == kind:
+            return condition
+    return {}
+
+
+def is_condition_true(obj: JsonObject, kind: str) -> bool:
+    return find_condition(obj, kind).get("status") == "True"
+
+
 def get_name(obj: JsonObject) -> str:
     name: str = obj["metadata"].get("name", "")
     return name
@@ -110,6 +122,11 @@ def parse_int_annotation(obj: JsonObject, key: str) -> int | None:
 
 def get_annotations(obj: JsonObject) -> JsonObject:
     return obj["metadata"].get("annotations") or {}
+
+
+def get_controller_of(obj: JsonObject) -> JsonObject | None:
+    """Return the object's controlling owner reference, if any."""
+    return next((owner for owner in obj["metadata"].get("ownerReferences") or () if owner.get("controller")), None)
 
 
 def has_controller(obj: JsonObject, uid: str) -> bool:

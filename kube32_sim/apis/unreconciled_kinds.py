@@ -21,6 +21,7 @@ from kube32_sim.apimachinery.group_resources import (
     STATEFUL_SETS,
     VOLUMES,
 )
+from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.types import JsonObject
 
 WARNING_PREFIX = "kube32-sim stores "
@@ -76,8 +77,7 @@ def get_creation_warnings(
         return (_NO_CLOUD_WARNING,) if waits_for_cloud else ()
     if group_resource not in UNRECONCILED_KINDS or _CONTROLLERS.get(group_resource, "") in controllers:
         return ()
-    owners = obj["metadata"].get("ownerReferences") or ()
-    if group_resource in OWNER_MANAGED_KINDS and any(owner.get("controller") for owner in owners):
+    if group_resource in OWNER_MANAGED_KINDS and get_controller_of(obj) is not None:
         return ()
     kinds, limitation = UNRECONCILED_KINDS[group_resource]
     return (f"{WARNING_PREFIX}{kinds} but {limitation}",)

@@ -16,6 +16,7 @@ from itertools import count
 from typing import Any, Protocol
 
 from kube32_sim.apimachinery.group_resources import NODES, PODS
+from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES, is_finished, is_pending_or_waiting
@@ -152,10 +153,7 @@ def needs_scheduling(
 
 def get_scheduled_condition(pod: JsonObject) -> JsonObject:
     """Return the pod's PodScheduled condition, or an empty dict."""
-    for condition in (pod.get("status") or {}).get("conditions") or ():
-        if condition.get("type") == "PodScheduled":
-            return condition  # type: ignore[no-any-return]
-    return {}
+    return find_condition(pod, "PodScheduled")
 
 
 class SchedulerCache:

@@ -13,7 +13,7 @@ from functools import partial
 from math import inf
 from typing import NamedTuple, Protocol
 
-from kube32_sim.apimachinery.meta import get_conditions
+from kube32_sim.apimachinery.meta import find_condition, get_conditions
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import Clock, format_rfc3339, parse_optional_time
@@ -106,17 +106,9 @@ class NodeObservation:
     pods: Sequence[JsonObject] = ()
 
 
-def _is_ready_condition(condition: JsonObject) -> bool:
-    return condition.get("type") == "Ready"
-
-
-def get_ready_condition(node: JsonObject) -> JsonObject:
-    return next(filter(_is_ready_condition, get_conditions(node)), {})
-
-
 def is_marked_unknown(node: JsonObject) -> bool:
     """Return whether this controller has set the node's Ready condition to Unknown."""
-    condition = get_ready_condition(node)
+    condition = find_condition(node, "Ready")
     return condition.get("status") == "Unknown" and condition.get("reason") == REASON_STATUS_UNKNOWN
 
 
@@ -149,7 +141,7 @@ def build_unknown_status_update(
     unknown = {"status": "Unknown", "reason": REASON_STATUS_UNKNOWN, "message": "Kubelet stopped posting node status."}
     unknown["lastTransitionTime"] = format_rfc3339(now)
     conditions = [old | unknown if old.get("type") in affected else old for old in get_conditions(node)]
-    if not get_ready_condition(node):
+    if not find_condition(node, "Ready"):
         missing = {**unknown, **(missing_fields or {}), "message": "Kubelet never posted node status."}
         present = {condition.get("type") for condition in conditions}
         conditions += [{"type": kind, **missing} for kind in affected if kind not in present]
@@ -295,7 +287,7 @@ class NodeMonitorBase(Controller):
             health.lost_at = max(expires, now - self._timeouts.interval)
         since = health.lost_at
         if since is None:  # For example, the node failed before this controller started.
-            since = parse_optional_time(get_ready_condition(node).get("lastTransitionTime"))
+            since = parse_optional_time(find_condition(node, "Ready").get("lastTransitionTime"))
         pods = lister.list_by_field(PODS, "spec.nodeName", key) if lost or down else ()
         result = self._reconcile_node(NodeObservation(node=node, expires=expires, unknown_since=since, pods=pods), now)
         health.watched = down or lost

@@ -9,14 +9,14 @@ from collections.abc import Iterable, Sequence
 
 from kube32_controllers.common.scheduler import build_scheduled_condition
 from kube32_controllers.common.util.status import build_status_patch
-from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_name
+from kube32_sim.apimachinery.meta import get_annotations, get_name, is_condition_true
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time
+from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.apis.kube32 import RESTORE_FROM, WASM_SHA256
 from kube32_sim.apis.kube32.migration import EVICTION, FINISHED_PHASES, TRIGGER_LABEL, find_blockers, is_running
-from kube32_sim.apis.printers.helpers import get_condition_status
 from kube32_sim.client import BLOBS, CHECKPOINTS, NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
@@ -146,7 +146,7 @@ def _find_source_problem(spec: JsonObject, pod: JsonObject, lister: Lister) -> s
 
 
 def _is_node_ready(name: str, lister: Lister) -> bool:
-    return get_condition_status(get_conditions(lister.get(NODES, "", name) or {}), "Ready") == "True"
+    return is_node_ready(lister.get(NODES, "", name) or {})
 
 
 def _track_move(checkpoint: JsonObject, pod: JsonObject, lister: Lister, now: float) -> ReconcileResult:
@@ -229,7 +229,7 @@ def _was_evicted(pod: JsonObject) -> bool:
 
     This check prevents users who may only create Checkpoints from using them to delete pods.
     """
-    return not is_terminating(pod) and get_condition_status(get_conditions(pod), "DisruptionTarget") == "True"
+    return not is_terminating(pod) and is_condition_true(pod, "DisruptionTarget")
 
 
 def _build_final_status_patch(

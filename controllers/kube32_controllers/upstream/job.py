@@ -10,8 +10,9 @@ from collections.abc import Iterable
 
 from kube32_controllers.common.job.controller import JobController, find_finished_condition, is_managed, reconcile_job
 from kube32_controllers.common.job.pods import COMPONENT, TRACKING_FINALIZER, has_tracking_finalizer
-from kube32_controllers.common.util.ownership import MIN_AGE, AdoptingController, get_controller_of
+from kube32_controllers.common.util.ownership import MIN_AGE, AdoptingController
 from kube32_controllers.common.util.pod_control import get_workload
+from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import JOBS, PODS, Resource
 from kube32_sim.client.runtime.controller import Lister, Patch, ReconcileResult

@@ -19,7 +19,6 @@ from kube32_controllers.common.node_monitor import (
     build_node_cause,
     build_status_event,
     build_unknown_status_update,
-    get_ready_condition,
     is_marked_unknown,
 )
 from kube32_controllers.common.pod_garbage_collector import build_failed_status_patch
@@ -27,10 +26,11 @@ from kube32_controllers.common.util.pod_conditions import build_disruption_condi
 from kube32_controllers.common.util.pod_control import build_pod_deletion
 from kube32_controllers.common.util.taints import NO_EXECUTE, NO_SCHEDULE, UNREACHABLE, compute_tolerated_seconds
 from kube32_controllers.upstream.node_zones import ZoneRateLimiter
-from kube32_sim.apimachinery.meta import get_conditions, get_labels, get_name
+from kube32_sim.apimachinery.meta import find_condition, get_conditions, get_labels, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time
+from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.core.pod import state as pod_state
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import (
@@ -83,16 +83,12 @@ def _get_taints(node: JsonObject) -> Sequence[JsonObject]:
     return (node.get("spec") or {}).get("taints") or ()
 
 
-def is_node_ready(node: JsonObject) -> bool:
-    return get_ready_condition(node).get("status") == "True"
-
-
 def has_out_of_service_taint(node: JsonObject) -> bool:
     return any(taint["key"] == OUT_OF_SERVICE for taint in _get_taints(node))
 
 
 def _get_heartbeat_time(node: JsonObject) -> str | None:
-    return get_ready_condition(node).get("lastHeartbeatTime")
+    return find_condition(node, "Ready").get("lastHeartbeatTime")
 
 
 def _build_pod_condition_update(pod: JsonObject, condition: JsonObject) -> Update:
@@ -146,7 +142,7 @@ class NodeMonitor(NodeMonitorBase):
 
     def _reconcile_node(self, observed: NodeObservation, now: float) -> ReconcileResult:
         node = observed.node
-        ready = get_ready_condition(observed.node)
+        ready = find_condition(observed.node, "Ready")
         reported_at = self._reported_at.get(node["metadata"]["name"], -inf)
         expires = observed.expires
         if reported_at <= now:  # Upstream also counts a status report as a heartbeat.
@@ -230,7 +226,7 @@ class NodeTaintController(Controller):
         desired = [(taint, NO_SCHEDULE) for state, taint in _CONDITION_TAINTS.items() if state in states]
         if (node.get("spec") or {}).get("unschedulable"):
             desired.append((UNSCHEDULABLE, NO_SCHEDULE))
-        ready = get_ready_condition(node)
+        ready = find_condition(node, "Ready")
         requeue_at = None
         old = {(taint["key"], taint["effect"]): taint for taint in _get_taints(node)}
         failure = _CONDITION_TAINTS.get(("Ready", ready.get("status", "")))
@@ -330,7 +326,7 @@ def _get_node_failure_taint_time(taint: JsonObject) -> float | None:
 
 
 def _get_binding_time(pod: JsonObject) -> float:
-    scheduled = next((entry for entry in get_conditions(pod) if entry.get("type") == "PodScheduled"), {})
+    scheduled = find_condition(pod, "PodScheduled")
     return parse_optional_time(scheduled.get("lastTransitionTime") or pod["metadata"].get("creationTimestamp")) or 0.0
 
 

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from kube32_controllers.common.util.ownership import MIN_AGE, AdoptingController, get_controller_of
+from kube32_controllers.common.util.ownership import MIN_AGE, AdoptingController
 from kube32_controllers.common.util.pod_control import (
     BURST,
     build_pod_creation,
@@ -19,7 +19,7 @@ from kube32_controllers.common.util.pod_control import (
     get_workload,
 )
 from kube32_controllers.common.util.status import build_status_patch
-from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.meta import get_annotations, get_controller_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time

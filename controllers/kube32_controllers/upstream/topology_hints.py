@@ -7,11 +7,10 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from math import ceil
 
-from kube32_controllers.common.node_monitor import get_ready_condition
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.meta import get_annotations, get_labels
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL
+from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL, is_node_ready
 from kube32_sim.apis.discovery.endpoints import PodEndpoint
 from kube32_sim.storage.objects import StoredObject
 
@@ -68,7 +67,7 @@ def summarize_node(node: JsonObject) -> tuple[str, int] | None:
     """Return the zone and the allocatable nanocores of a ready worker node, or None for any other node."""
     labels = get_labels(node)
     is_worker = labels.keys().isdisjoint((CONTROL_PLANE_LABEL, "node-role.kubernetes.io/master"))
-    if not is_worker or get_ready_condition(node).get("status") != "True":
+    if not is_worker or not is_node_ready(node):
         return None
     cpu = node["status"].get("allocatable", {}).get("cpu", "0")
     return labels.get(ZONE_LABEL, ""), quantity.parse(cpu).nanos

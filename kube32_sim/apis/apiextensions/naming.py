@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.errors import format_aggregate
-from kube32_sim.apimachinery.meta import get_conditions
+from kube32_sim.apimachinery.meta import get_conditions, is_condition_true
 from kube32_sim.apimachinery.types import JsonObject
 
 FINALIZER = "customresourcecleanup.apiextensions.k8s.io"
@@ -50,10 +50,6 @@ def _list_resource_names(names: JsonObject) -> list[str]:
 
 def _list_kind_names(names: JsonObject) -> list[str]:
     return [names[field] for field, _ in _KIND_NAMES if names.get(field)]
-
-
-def is_condition_true(crd: JsonObject, kind: str) -> bool:
-    return any(condition["type"] == kind and condition["status"] == "True" for condition in get_conditions(crd))
 
 
 def get_effective_names(crd: JsonObject) -> JsonObject:

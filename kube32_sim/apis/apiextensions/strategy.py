@@ -7,7 +7,7 @@ maintains the CRD's conditions and accepted names.
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import FieldError
-from kube32_sim.apimachinery.meta import get_conditions
+from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.naming import FINALIZER, build_terminating_status
@@ -75,7 +75,7 @@ class CustomResourceDefinitionStrategy(ConditionalUpdateStrategy):
         return validate_crd_status(obj)
 
     def mark_deleting(self, obj: JsonObject) -> None:
-        if all(condition.get("type") != "Terminating" for condition in get_conditions(obj)):
+        if not find_condition(obj, "Terminating"):
             message = "CustomResourceDefinition marked for deletion; CustomResource deletion will begin soon"
             now = obj["metadata"]["deletionTimestamp"]
             obj["status"] = build_terminating_status(obj, "True", "InstanceDeletionPending", message, now)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.meta import is_condition_true
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import LINUX_FAULT_KINDS, RUNS_AS, NodeFault
 from kube32_sim.version import PROVIDER
@@ -67,3 +68,7 @@ def reports_free_resources(node: JsonObject) -> bool:
         return quantity.parse_value(str(resources.get("memory", 0))) in _MICROCONTROLLER_MEMORY
     except quantity.QuantityError:
         return False
+
+
+def is_node_ready(node: JsonObject) -> bool:
+    return is_condition_true(node, "Ready")

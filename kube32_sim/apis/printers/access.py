@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.meta import find_condition, get_name
 from kube32_sim.apimachinery.tables import Cell, format_human_duration
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.printers.helpers import (
@@ -14,7 +14,6 @@ from kube32_sim.apis.printers.helpers import (
     build_columns,
     build_integer_column,
     build_string_column,
-    get_condition_status,
     get_nested_map,
 )
 
@@ -117,7 +116,7 @@ def _build_flow_schema_cells(obj: JsonObject) -> Sequence[Cell]:
         spec.get("matchingPrecedence") or 0,
         "<none>" if method is None else method.get("type", ""),
         build_age_cell(obj),
-        get_condition_status(get_nested_map(obj, "status").get("conditions") or (), "Dangling") or "?",
+        find_condition(obj, "Dangling").get("status") or "?",
     )
 
 
@@ -137,12 +136,10 @@ def _build_priority_level_cells(obj: JsonObject) -> Sequence[Cell]:
 
 
 def _format_availability(obj: JsonObject) -> str:
-    for condition in get_nested_map(obj, "status").get("conditions") or ():
-        if condition.get("type") == "Available":
-            status = condition.get("status", "")
-            reason = condition.get("reason")
-            return f"{status} ({reason})" if reason and status != "True" else status
-    return "Unknown"
+    condition = find_condition(obj, "Available")
+    status = condition.get("status", "") if condition else "Unknown"
+    reason = condition.get("reason")
+    return f"{status} ({reason})" if reason and status != "True" else status
 
 
 def _build_api_service_cells(obj: JsonObject) -> Sequence[Cell]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.meta import get_controller_of, get_name
 from kube32_sim.apimachinery.tables import Age, Cell, Columns, format_human_duration, to_epoch_seconds
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
@@ -157,8 +157,7 @@ def _build_cron_job_cells(obj: JsonObject) -> Sequence[Cell]:
 
 
 def _build_controller_revision_cells(obj: JsonObject) -> Sequence[Cell]:
-    owners = obj["metadata"].get("ownerReferences") or ()
-    owner = next((owner for owner in owners if owner.get("controller")), None)
+    owner = get_controller_of(obj)
     return (
         get_name(obj),
         _format_owner(owner) if owner else "<none>",

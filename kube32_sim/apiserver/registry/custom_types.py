@@ -21,18 +21,13 @@ import orjson
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.group_resources import API_SERVICES, CRDS
+from kube32_sim.apimachinery.meta import is_condition_true
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.offload import run_on_event_loop
-from kube32_sim.apis.apiextensions.naming import (
-    FINALIZER,
-    UsedNames,
-    build_terminating_status,
-    compute_status,
-    is_condition_true,
-)
+from kube32_sim.apis.apiextensions.naming import FINALIZER, UsedNames, build_terminating_status, compute_status
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.storage.interface import Store, StoreUnavailableError

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from kube32_sim.apis.apiextensions.naming import is_condition_true
+from kube32_sim.apimachinery.meta import is_condition_true
 from kube32_sim.apiserver.registry import custom_types
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster

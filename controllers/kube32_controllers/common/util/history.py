@@ -6,9 +6,10 @@ from collections.abc import Callable
 
 import orjson
 
-from kube32_controllers.common.util.ownership import build_controller_reference, get_controller_of, is_controlled_by
+from kube32_controllers.common.util.ownership import build_controller_reference, is_controlled_by
 from kube32_controllers.common.util.pod_control import compute_template_hash
 from kube32_controllers.common.util.status import build_status_patch
+from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import CONTROLLER_REVISIONS, Resource

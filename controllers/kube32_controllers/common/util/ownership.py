@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 from kube32_controllers.common.util.pod_control import BURST, build_owned_pods_query, get_creation_time
-from kube32_sim.apimachinery.meta import get_labels
+from kube32_sim.apimachinery.meta import get_controller_of, get_labels
 from kube32_sim.apimachinery.selectors import LabelSelector, compile_label_selector, compile_map_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
@@ -18,11 +18,6 @@ MIN_AGE = 1.0
 
 If admission alters every dependent so that it no longer matches, immediate replacement would stall a virtual clock.
 """
-
-
-def get_controller_of(obj: JsonObject) -> JsonObject | None:
-    """Return the object's controlling owner reference, if any."""
-    return next((owner for owner in obj["metadata"].get("ownerReferences") or () if owner.get("controller")), None)
 
 
 def is_controlled_by(obj: JsonObject, owner: JsonObject) -> bool:

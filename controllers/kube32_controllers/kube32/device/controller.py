@@ -15,10 +15,10 @@ from kube32_sim.apimachinery.selectors import compile_map_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339_micro, parse_optional_time
+from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.core.pod.state import is_active, is_finished, is_pending_or_waiting, is_terminating
 from kube32_sim.apis.kube32 import API_VERSION
 from kube32_sim.apis.kube32.strategy import validate_device_spec
-from kube32_sim.apis.printers.helpers import get_condition_status
 from kube32_sim.client import DEVICES, NODES, PODS, SERVICES, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
@@ -161,10 +161,6 @@ def _can_use_node(device: JsonObject, node: JsonObject) -> bool:
     return bool(device["spec"].get("nodeSelector", {}).items() <= get_labels(node).items())
 
 
-def _is_node_ready(node: JsonObject) -> bool:
-    return get_condition_status(get_conditions(node), "Ready") == "True"
-
-
 def _select_node(device: JsonObject, lister: Lister) -> JsonObject | None:
     """Return the node that should run the Device's driver, or None if there is none.
 
@@ -178,7 +174,7 @@ def _select_node(device: JsonObject, lister: Lister) -> JsonObject | None:
         return current
     matching = lister.select(NODES, "", compile_map_selector(device["spec"]["nodeSelector"]))
     nodes = sorted(matching, key=lambda node: "kube32.io/simulator" in node.labels)
-    return next((node.get_object() for node in nodes if node.summarize(_is_node_ready)), None)
+    return next((node.get_object() for node in nodes if node.summarize(is_node_ready)), None)
 
 
 def _reconcile_driver(

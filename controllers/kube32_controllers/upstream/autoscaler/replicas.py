@@ -8,7 +8,7 @@ from math import ceil
 from typing import NamedTuple
 
 from kube32_sim.apimachinery import quantity
-from kube32_sim.apimachinery.meta import get_conditions, get_name
+from kube32_sim.apimachinery.meta import find_condition, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apimachinery.util.integers import MAX_INT32
@@ -51,7 +51,7 @@ class PodSummary(NamedTuple):
 def summarize_pod(pod: JsonObject) -> PodSummary:
     spec = pod["spec"]
     status = pod.get("status") or {}
-    ready = next((condition for condition in get_conditions(pod) if condition["type"] == "Ready"), {})
+    ready = find_condition(pod, "Ready")
     started = status.get("startTime")
     changed = ready.get("lastTransitionTime")
     sidecars = [item for item in spec.get("initContainers", ()) if item.get("restartPolicy") == "Always"]

@@ -8,13 +8,12 @@ from kube32_controllers.upstream.certificates.requests import (
     COMPONENT,
     KIND,
     check_kubelet_client,
-    find_condition,
     get_common_name,
     is_issued,
     with_condition,
 )
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes, Authorizer
-from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.meta import find_condition, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from kube32_controllers.upstream.certificates.requests import COMPONENT, KIND, find_condition, is_issued
-from kube32_sim.apimachinery.meta import get_name
+from kube32_controllers.upstream.certificates.requests import COMPONENT, KIND, is_issued
+from kube32_sim.apimachinery.meta import find_condition, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import parse_time
@@ -21,7 +21,7 @@ def _find_deadline(csr: JsonObject) -> tuple[float, str]:
     created = csr["metadata"]["creationTimestamp"]
     if ended := find_condition(csr, "Denied") or find_condition(csr, "Failed"):
         return parse_time(ended.get("lastUpdateTime") or created) + FINISHED_TTL, f"{ended['type']} for an hour"
-    approved = find_condition(csr, "Approved") or {}
+    approved = find_condition(csr, "Approved")
     since = parse_time(approved.get("lastUpdateTime") or created)
     if approved and is_issued(csr):
         return since + FINISHED_TTL, "Approved for an hour"

@@ -21,10 +21,6 @@ COMPONENT = "certificate-controller"
 _KEY_USAGES = ("digital signature", "key encipherment")
 
 
-def find_condition(csr: JsonObject, kind: str) -> JsonObject | None:
-    return next((condition for condition in get_conditions(csr) if condition["type"] == kind), None)
-
-
 def is_issued(csr: JsonObject) -> bool:
     return bool((csr.get("status") or {}).get("certificate"))
 

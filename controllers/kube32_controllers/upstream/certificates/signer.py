@@ -12,15 +12,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePrivateKey
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
-from kube32_controllers.upstream.certificates.requests import (
-    COMPONENT,
-    KIND,
-    SIGNER_RULES,
-    find_condition,
-    is_issued,
-    with_condition,
-)
-from kube32_sim.apimachinery.meta import get_name
+from kube32_controllers.upstream.certificates.requests import COMPONENT, KIND, SIGNER_RULES, is_issued, with_condition
+from kube32_sim.apimachinery.meta import find_condition, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apis.certificates import parse_request

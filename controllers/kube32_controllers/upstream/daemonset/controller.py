@@ -15,7 +15,7 @@ from kube32_controllers.common.util.daemons import (
     compute_max_unavailable,
 )
 from kube32_controllers.common.util.history import RevisionHistory
-from kube32_controllers.common.util.ownership import MIN_AGE, AdoptingController, get_controller_of
+from kube32_controllers.common.util.ownership import MIN_AGE, AdoptingController
 from kube32_controllers.common.util.pod_control import (
     BURST,
     build_pod_creation,
@@ -35,7 +35,7 @@ from kube32_controllers.upstream.daemonset.pods import (
     get_target_node,
     match_nodes,
 )
-from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.meta import get_controller_of, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import build_object_ref
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating

@@ -8,7 +8,7 @@ from dataclasses import replace
 from itertools import islice
 
 from kube32_controllers.common.util.history import RevisionHistory, get_revision_template
-from kube32_controllers.common.util.ownership import MIN_AGE, AdoptingController, get_controller_of, is_controlled_by
+from kube32_controllers.common.util.ownership import MIN_AGE, AdoptingController, is_controlled_by
 from kube32_controllers.common.util.pod_control import (
     BURST,
     build_pod_deletion,
@@ -31,6 +31,7 @@ from kube32_controllers.upstream.statefulset.identity import (
     get_revision,
     split_name_and_ordinal,
 )
+from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Iterator
 from kube32_controllers.common.util.status import build_status_patch
 from kube32_controllers.common.volume_protection import PodsByClaim, iter_pod_claim_names
 from kube32_controllers.upstream.volume.provisioner import PROVISIONED_BY
-from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_name, get_nested
+from kube32_sim.apimachinery.meta import find_condition, get_annotations, get_conditions, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339
@@ -85,7 +85,7 @@ class CSIResizer(Controller):
             remedy = format_provisioner_remedy(driver)
             warning = _build_event(claim, "Warning", "ResizerNotSimulated", remedy, "kube32-sim")
             return ReconcileResult((warning,) if source else ())
-        is_pending = any(condition["type"] == RESIZE_PENDING for condition in get_conditions(claim))
+        is_pending = bool(find_condition(claim, RESIZE_PENDING))
         if not is_pending or _parse_storage(volume["spec"]["capacity"]) < get_requested_bytes(claim):
             return ReconcileResult(tuple(_plan_volume_expansion(claim, volume, driver, format_rfc3339(now))))
         # Only a node that has mounted the volume can grow its file system.

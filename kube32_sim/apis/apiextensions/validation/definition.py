@@ -8,10 +8,11 @@ from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, format_go_value, invalid_value, required
+from kube32_sim.apimachinery.meta import is_condition_true
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.admissionregistration.webhook_validation import validate_client_config, validate_review_versions
-from kube32_sim.apis.apiextensions.naming import APPROVAL_ANNOTATION, is_condition_true, is_protected_group
+from kube32_sim.apis.apiextensions.naming import APPROVAL_ANNOTATION, is_protected_group
 from kube32_sim.apis.apiextensions.validation.formatting import format_version
 from kube32_sim.apis.apiextensions.validation.nodes import iter_schemas, walk_schema
 from kube32_sim.apis.apiextensions.validation.openapi import (

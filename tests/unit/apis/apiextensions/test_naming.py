@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.meta import get_conditions
+from kube32_sim.apimachinery.meta import get_conditions, is_condition_true
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.apiextensions.naming import UsedNames, compute_status, is_condition_true
+from kube32_sim.apis.apiextensions.naming import UsedNames, compute_status
 from tests.support.crds import definition
 
 NOW, LATER = "2026-01-01T00:00:00Z", "2026-01-01T01:00:00Z"
