@@ -17,7 +17,7 @@ from typing import TypeVar
 from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.types import Work
 from kube32_sim.apimachinery.users import build_node_user
-from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.apimachinery.util.clock import Clock, cancel_and_wait
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.apiserver.loopback import LocalClient
@@ -98,9 +98,7 @@ class LocalKubelets:
     async def stop(self) -> None:
         self._unsubscribe()
         self._pending.clear()
-        for task in self._starting:
-            task.cancel()
-        await asyncio.gather(*self._starting, return_exceptions=True)
+        await cancel_and_wait(*self._starting)
         if self._kubelets is not None:
             await self._kubelets.stop()
 
@@ -188,8 +186,7 @@ class LazyComponents:
     async def stop(self) -> None:
         self._cancel_triggers()
         if self._start_task is not None:
-            self._start_task.cancel()
-            await asyncio.gather(self._start_task, return_exceptions=True)
+            await cancel_and_wait(self._start_task)
             await self._kubelets.stop()
             await self._controllers.stop()
 
@@ -226,14 +223,9 @@ class LeaderTerm:
         """Stop every component, even if stopping another one raises."""
         async with AsyncExitStack() as stack:  # last in, first out
             stack.push_async_callback(self._recorder.stop)
-            stack.push_async_callback(self._stop_background)
+            stack.push_async_callback(cancel_and_wait, self._background_task)
             stack.push_async_callback(self._controllers.stop)
             stack.push_async_callback(self._kubelets.stop)
-
-    async def _stop_background(self) -> None:
-        if self._background_task is not None:
-            self._background_task.cancel()
-            await asyncio.gather(self._background_task, return_exceptions=True)
 
 
 def build_election_config(election: LeaderElectionOptions) -> LeaderElectionConfig:

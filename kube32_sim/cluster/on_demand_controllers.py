@@ -7,7 +7,7 @@ from collections.abc import Callable
 from contextvars import Context, copy_context
 from functools import partial
 
-from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.apimachinery.util.clock import Clock, cancel_and_wait
 from kube32_sim.client.runtime.runner import ControllerRunner
 from kube32_sim.cluster.controller_descriptor import Triggers
 from kube32_sim.storage.interface import Store
@@ -38,9 +38,7 @@ class OnDemandController:
 
     async def stop(self) -> None:
         self._stop_watching()
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.gather(self._task, return_exceptions=True)
+        await cancel_and_wait(self._task)
         if self._runner is not None:
             await self._runner.stop()
 

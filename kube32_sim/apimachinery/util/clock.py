@@ -75,6 +75,14 @@ async def yield_to_loop() -> None:
     await asyncio.sleep(0)
 
 
+async def cancel_and_wait(*tasks: asyncio.Future[Any] | None) -> None:
+    """Cancel tasks and wait until they have ended, ignoring their exceptions. A None is skipped."""
+    started = [task for task in tasks if task is not None]
+    for task in started:
+        task.cancel()
+    await asyncio.gather(*started, return_exceptions=True)
+
+
 class ActiveTaskCounter:
     """Counter of busy tasks, used to wait until the simulator is idle.
 

@@ -7,7 +7,14 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from math import inf
 
-from kube32_sim.apimachinery.util.clock import MAX_TIME, RealClock, VirtualClock, round_to_micros, yield_to_loop
+from kube32_sim.apimachinery.util.clock import (
+    MAX_TIME,
+    RealClock,
+    VirtualClock,
+    cancel_and_wait,
+    round_to_micros,
+    yield_to_loop,
+)
 
 MIN_SLEEP = 0.01  # real seconds; at a high speed, this leaves the CPU to clients and lets heartbeats be skipped
 MAX_SLEEP = 60.0  # real seconds
@@ -52,9 +59,7 @@ class TickingClock(VirtualClock):
         task = self._task
         self._task = None
         self._hold()
-        if task is not None:
-            task.cancel()
-            await asyncio.gather(task, return_exceptions=True)
+        await cancel_and_wait(task)
 
     def now(self) -> float:
         """Return the current Unix time. This changes nothing, so other threads may call it."""

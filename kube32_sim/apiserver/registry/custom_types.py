@@ -25,7 +25,7 @@ from kube32_sim.apimachinery.meta import is_condition_true
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.apimachinery.util.clock import Clock, cancel_and_wait
 from kube32_sim.apimachinery.util.offload import run_on_event_loop
 from kube32_sim.apis.apiextensions.naming import FINALIZER, UsedNames, build_terminating_status, compute_status
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
@@ -480,9 +480,7 @@ class CRDRecovery:
             self._task = self._clock.spawn(self._poll_until_done(), "CRD recovery")
 
     async def stop(self) -> None:
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.gather(self._task, return_exceptions=True)
+        await cancel_and_wait(self._task)
 
     async def _poll_until_done(self) -> None:
         while self._list_unfinished():

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import argparse
-import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import RealClock, parse_time
+from kube32_sim.apimachinery.util.clock import RealClock, cancel_and_wait, parse_time
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.sim import API_VERSION
 from kube32_sim.cli.commands.output import format_document, write_stdout
@@ -56,8 +55,7 @@ def _build_advance_call(seconds: float) -> ClientCall:
         try:
             return await client.create(CLOCKS, "", body, subresource="advance", name=NAME)
         finally:
-            progress_task.cancel()
-            await asyncio.gather(progress_task, return_exceptions=True)
+            await cancel_and_wait(progress_task)
 
     return call
 

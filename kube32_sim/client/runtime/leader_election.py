@@ -20,7 +20,7 @@ from typing import Any, Protocol, TypeVar
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, format_rfc3339_micro
+from kube32_sim.apimachinery.util.clock import Clock, cancel_and_wait, format_rfc3339_micro
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.client import LEASES, Client
 from kube32_sim.options import ELECTION_JITTER
@@ -149,8 +149,7 @@ class LeaderElector:
         """Stop the leader's work and release the Lease."""
         if self._task is None:
             return
-        self._task.cancel()
-        await asyncio.gather(self._task, return_exceptions=True)
+        await cancel_and_wait(self._task)
         self._task = None
         if self._terms:  # an acquisition may have succeeded even though its response never arrived
             await self._release()
@@ -230,8 +229,7 @@ class LeaderElector:
             await self._renew_until_lost(task)
         finally:
             self.is_leader = False
-            task.cancel()
-            await asyncio.gather(task, return_exceptions=True)
+            await cancel_and_wait(task)
             await self._release()
         if task.cancelled():
             raise StoreUnavailableError(f"the lease {self._config.name} was lost before the operation finished")
@@ -247,8 +245,7 @@ class LeaderElector:
             await self._renew_until_lost(term)
         finally:
             self.is_leader = False
-            term.cancel()
-            await asyncio.gather(term, return_exceptions=True)
+            await cancel_and_wait(term)
             self._report(f"{self.identity} stopped leading")
 
     async def _run_callbacks(self) -> None:

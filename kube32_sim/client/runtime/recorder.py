@@ -15,7 +15,13 @@ from types import MappingProxyType
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, format_rfc3339, format_rfc3339_micro, yield_to_loop
+from kube32_sim.apimachinery.util.clock import (
+    Clock,
+    cancel_and_wait,
+    format_rfc3339,
+    format_rfc3339_micro,
+    yield_to_loop,
+)
 from kube32_sim.client import EVENTS, Client, EventClient, UnreachableError
 from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.storage.interface import StoreUnavailableError
@@ -133,10 +139,8 @@ class EventRecorder:
 
     async def stop(self) -> None:
         """Stop the writer and discard unwritten events."""
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.gather(self._task, return_exceptions=True)
-            self._task = None
+        await cancel_and_wait(self._task)
+        self._task = None
 
     def record(self, emit: Emit) -> None:
         """Queue an event for writing, or drop it if the queue is full. This method never blocks or raises."""

@@ -18,7 +18,7 @@ from math import ceil, floor, inf
 from typing import Any
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.util.clock import Clock, yield_to_loop
+from kube32_sim.apimachinery.util.clock import Clock, cancel_and_wait, yield_to_loop
 from kube32_sim.apimachinery.util.metrics import ControllerMetrics, stopwatch
 from kube32_sim.client import PODS, QUOTAS, Client, Resource
 from kube32_sim.client.runtime.apply import EventSink, apply
@@ -179,10 +179,8 @@ class ControllerRunner:
     async def stop(self) -> None:
         self._unsubscribe()
         self._unsubscribe = lambda: None
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.gather(self._task, return_exceptions=True)
-            self._task = None
+        await cancel_and_wait(self._task)
+        self._task = None
         while self._cancel_triggers:
             self._cancel_triggers.popitem()[1]()
         self._retries.stop()

@@ -15,7 +15,7 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.group_resources import SECRETS
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, VirtualClock
+from kube32_sim.apimachinery.util.clock import Clock, VirtualClock, cancel_and_wait
 from kube32_sim.apimachinery.util.hosts import get_client_host
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.builtin import build_builtin_table
@@ -106,9 +106,7 @@ class Fork(Generic[C]):
         Stopping the cluster first cancels any clock advance in progress, which the server would otherwise wait for.
         """
         self._stopping = True
-        if self._start_task is not None:
-            self._start_task.cancel()
-            await asyncio.gather(self._start_task, return_exceptions=True)
+        await cancel_and_wait(self._start_task)
         if self._cluster is not None:
             await self._cluster.stop()
         if self._server is not None:

@@ -19,7 +19,7 @@ import orjson
 
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, VirtualClock
+from kube32_sim.apimachinery.util.clock import Clock, VirtualClock, cancel_and_wait
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.storage.etcd import requests
 from kube32_sim.storage.etcd.cache import CommittedWrite, ObjectKey, PendingWrite, WatchCache
@@ -129,9 +129,7 @@ class EtcdStore(WatchCache):
         return self._watcher.health_error
 
     async def close(self) -> None:
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await cancel_and_wait(*self._tasks)
         await self._watcher.stop()
         await self._etcd.close()
 
