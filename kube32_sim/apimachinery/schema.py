@@ -89,11 +89,6 @@ def get_json_type(schema: JsonObject) -> str | None:
     return kind
 
 
-def get_properties(key: str) -> Mapping[str, JsonObject]:
-    fields: Mapping[str, JsonObject] = get_definition(key).get("properties", {})
-    return fields
-
-
 def get_list_type(schema: JsonObject) -> str:
     """Return a list's `x-kubernetes-list-type`: `map`, `set` or `atomic` (the default)."""
     kind: str = schema.get("x-kubernetes-list-type", "atomic")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -23,9 +22,7 @@ from kube32_sim.apiserver.bootstrap import (
     ensure_storage_class,
     update_server_address,
 )
-from kube32_sim.apiserver.registry.policies import (
-    sync_policy_statuses,
-)
+from kube32_sim.apiserver.registry.policies import sync_policy_statuses
 from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.apiserver.server.exposure import check_exposure
 from kube32_sim.apiserver.server.handler import ApiHandler
@@ -40,9 +37,7 @@ from kube32_sim.cluster.leadership import LazyComponents, LeaderCandidate, Local
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.cluster.quiet import DEFAULT_TIMEOUT, wait_until_quiet
 from kube32_sim.cluster.store_factory import to_startup_error
-from kube32_sim.cluster.wiring import (
-    Stoppable,
-)
+from kube32_sim.cluster.wiring import Stoppable
 from kube32_sim.options import OptionError, OptionKeywords, ServeOptions
 from kube32_sim.storage.interface import StoreUnavailableError
 
@@ -52,7 +47,6 @@ if TYPE_CHECKING:
     from kube32_sim.features.request_log import RequestLog
     from kube32_sim.kubelet.runtime.local.rules import LocalRule
 
-log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 

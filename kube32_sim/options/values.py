@@ -224,9 +224,6 @@ class Duration(ValueType):
     def convert(self, value: object) -> float:
         return self.parse_flag(value) if isinstance(value, str) else _convert_duration(value, "seconds")
 
-    def parse_flag(self, text: str) -> float:
-        return self.parse(text)
-
     def validate(self, value: float) -> None:
         too_short = value < parse_duration(self._minimum)
         if self._maximum is not None and (too_short or value > parse_duration(self._maximum)):

@@ -22,7 +22,6 @@ class LeadershipLostError(StoreUnavailableError):
 
     def __init__(self, term: str) -> None:
         super().__init__(f"this process is no longer the leader (its term was {term!r}); nothing was written")
-        self.term = term
 
 
 @contextmanager

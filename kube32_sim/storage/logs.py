@@ -192,9 +192,6 @@ class LogStore:
 
         return unfollow
 
-    def has_output(self, pod: JsonObject, container: str, attempt: int) -> bool:
-        return self._find_attempt(pod, container, attempt) is not None
-
     def get_tail(self, pod: JsonObject, container: str, attempt: int) -> bytes:
         """Return the end of an attempt's log, as the kubelet reads it for `FallbackToLogsOnError`."""
         log = self._find_attempt(pod, container, attempt)

@@ -11,7 +11,6 @@ from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequenc
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager, nullcontext
 from functools import partial
 from heapq import merge
-from itertools import pairwise
 from math import inf
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -318,9 +317,6 @@ class MemoryStore:
         keys = merge(unchanged, sorted(key for key, old in past.items() if old is not None))
         return (past.get(key) or bucket.objects[key] for key in keys)
 
-    def list_at_revision(self, group_resource: GroupResource, namespace: str, revision: int) -> Sequence[StoredObject]:
-        return list(self.iter_at_revision(group_resource, namespace, revision))
-
     def _get_states_at(
         self, bucket: Bucket, revision: int, namespace: str, after: str | None
     ) -> dict[str, StoredObject | None]:
@@ -535,29 +531,6 @@ class MemoryStore:
         while self._log and self._log[0].revision <= revision:
             self._drop_oldest()
         self._buckets.compact(min(revision, self.revision))
-
-    def check_consistency(self) -> None:
-        """Assert that the indexes and the log are consistent with the objects. Used by tests."""
-        for group_resource, bucket in self._buckets.items():
-            for key, stored in bucket.objects.items():
-                assert (stored.group_resource, stored.key) == (group_resource, key)
-                assert self._uids[stored.uid] is stored
-                assert stored.get_object()["metadata"]["resourceVersion"] == str(stored.revision)
-                assert stored.get_object() == orjson.loads(stored.raw), "a stored object was mutated"
-                for field in bucket.resource_type.indexed_fields:
-                    assert bucket.indexes[field, stored.get_field_value(field)][key] is stored
-                for uid in stored.owners:
-                    assert self._owned[uid][group_resource, key] is stored
-            indexed = sum(len(entries) for entries in bucket.indexes.values())
-            assert indexed == len(bucket.objects) * len(bucket.resource_type.indexed_fields)
-            revisions = [event.revision for event in bucket.events]
-            for first, second in pairwise(bucket.events):
-                replaced = (first.type, second.type, first.stored.key) == ("DELETED", "ADDED", second.stored.key)
-                assert first.revision < second.revision or (self.is_optimistic and replaced)
-            assert all(revision > bucket.oldest_revision for revision in revisions)
-        assert len(self._uids) == sum(len(bucket.objects) for bucket in self._buckets.values())
-        assert [event.revision for event in self._log] == sorted(event.revision for event in self._log)
-        assert self._log_bytes == sum(event.retained_bytes for event in self._log)
 
 
 def is_json_equal(left: JsonObject, right: JsonObject) -> bool:

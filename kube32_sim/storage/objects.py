@@ -270,6 +270,7 @@ class StoredObject:
         return self.values[self.paths.index(path)]
 
     def get_object(self) -> JsonObject:
+        """Return the shared decoded object, which must not be mutated."""
         obj = self.decoded
         if obj is None:
             obj = orjson.loads(self.raw)
@@ -277,6 +278,7 @@ class StoredObject:
         return obj
 
     def copy(self) -> JsonObject:
+        """Return a new decoded copy that the caller may mutate."""
         obj: JsonObject = orjson.loads(self.raw)
         return obj
 

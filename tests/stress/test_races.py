@@ -19,6 +19,7 @@ from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.support.objects import ENDPOINTS, MAPS, config_map, pod, pod_spec, service
 from tests.support.seeds import seeds
+from tests.support.stores import check_consistency
 
 EXPECTED_ERROR_CODES = (404, 409, 403, 422, 429)
 
@@ -119,9 +120,9 @@ async def test_cluster_converges_after_random_concurrent_writes(seed: int, caplo
         clients = RandomClients(cluster, seed)
         for _ in range(12):
             await asyncio.gather(*(clients.run(6) for _ in range(5)), cluster.clock.advance(1.5))
-            cluster.store.check_consistency()
+            check_consistency(cluster.store)
         await unblock_and_converge(cluster)
-        cluster.store.check_consistency()
+        check_consistency(cluster.store)
         pods = (await cluster.client.list(PODS)).items
         check_owners(cluster, pods)
         check_capacity(cluster, pods)
@@ -198,7 +199,7 @@ async def test_namespace_deletion_removes_concurrently_created_objects(seed: int
             await client.get(NAMESPACES, "", "going")
         assert set(rejections) <= {"Forbidden", "NotFound"}
         assert rejections
-        cluster.store.check_consistency()
+        check_consistency(cluster.store)
 
 
 async def test_concurrent_owner_deletion_collects_dependents() -> None:
@@ -228,7 +229,7 @@ async def test_concurrent_owner_deletion_collects_dependents() -> None:
         for obj in remaining:
             owned_by = [ref["uid"] for ref in obj["metadata"].get("ownerReferences", ())]
             assert owned_by in ([], [alive]), obj["metadata"]
-        cluster.store.check_consistency()
+        check_consistency(cluster.store)
 
 
 @pytest.mark.slow

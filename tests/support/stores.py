@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from itertools import pairwise
 from typing import Any
+
+import orjson
 
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.objects import Event, HeartbeatRevision, StoredObject
@@ -13,7 +16,7 @@ MakeStore = Callable[..., MemoryStore]
 
 def dump_store(store: MemoryStore) -> dict[str, Any]:
     """Check the store's invariants and return its objects, indexes and event history."""
-    store.check_consistency()
+    check_consistency(store)
     used = {
         resource
         for resource in store.list_group_resources()
@@ -51,3 +54,27 @@ def _event(event: Event) -> Any:
 
 def _indexes(store: MemoryStore, resource: tuple[str, str]) -> Any:
     return {key: sorted(entries) for key, entries in store.get_bucket(resource).indexes.items()}
+
+
+def check_consistency(store):
+    """Assert that a store's indexes and log are consistent with its objects."""
+    for group_resource, bucket in store._buckets.items():
+        for key, stored in bucket.objects.items():
+            assert (stored.group_resource, stored.key) == (group_resource, key)
+            assert store._uids[stored.uid] is stored
+            assert stored.get_object()["metadata"]["resourceVersion"] == str(stored.revision)
+            assert stored.get_object() == orjson.loads(stored.raw), "a stored object was mutated"
+            for field in bucket.resource_type.indexed_fields:
+                assert bucket.indexes[field, stored.get_field_value(field)][key] is stored
+            for uid in stored.owners:
+                assert store._owned[uid][group_resource, key] is stored
+        indexed = sum(len(entries) for entries in bucket.indexes.values())
+        assert indexed == len(bucket.objects) * len(bucket.resource_type.indexed_fields)
+        revisions = [event.revision for event in bucket.events]
+        for first, second in pairwise(bucket.events):
+            replaced = (first.type, second.type, first.stored.key) == ("DELETED", "ADDED", second.stored.key)
+            assert first.revision < second.revision or (store.is_optimistic and replaced)
+        assert all(revision > bucket.oldest_revision for revision in revisions)
+    assert len(store._uids) == sum(len(bucket.objects) for bucket in store._buckets.values())
+    assert [event.revision for event in store._log] == sorted(event.revision for event in store._log)
+    assert store._log_bytes == sum(event.retained_bytes for event in store._log)

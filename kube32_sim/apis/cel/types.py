@@ -69,7 +69,6 @@ STRING = CelType("string")
 BYTES = CelType("bytes")
 TIMESTAMP = CelType("google.protobuf.Timestamp")
 DURATION = CelType("google.protobuf.Duration")
-TYPE = CelType("type")
 AUTHORIZER = CelType("kubernetes.authorization.Authorizer")
 RESOURCE_CHECK = CelType("kubernetes.authorization.ResourceCheck")
 
@@ -92,7 +91,6 @@ def build_object_type(name: str, fields: Mapping[str, CelType]) -> CelType:
 
 
 LIST_STRING = build_list_type(STRING)
-MAP = build_map_type(DYN)
 
 _LIBRARY_NAMES = {"TIMESTAMP": TIMESTAMP.name, "DURATION": DURATION.name}
 _BUILTIN_NAMES = ("DYN", "NULL", "BOOL", "INT", "UINT", "DOUBLE", "STRING", "BYTES", "LIST", "MAP", "TYPE")

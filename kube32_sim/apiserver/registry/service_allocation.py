@@ -116,10 +116,6 @@ class AddressRange:
             else:
                 self._allocated.release(number)
 
-    def is_allocated(self, text: str) -> bool:
-        number = self.get_offset(text)
-        return number is not None and self._allocated.is_allocated(number)
-
     def find_free(self, is_excluded: Callable[[str], bool]) -> str | None:
         """Return a free address for which `is_excluded` is false, or None if there is none."""
         numbers = self._allocated.iter_free(lambda number: is_excluded(self._get_address_at(number)))

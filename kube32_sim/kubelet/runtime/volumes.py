@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
-from kube32_sim.apimachinery.group_resources import NODES, PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES
+from kube32_sim.apimachinery.group_resources import CLAIMS, NODES, VOLUMES
 from kube32_sim.apimachinery.meta import get_annotations, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kubelet.runtime.interface import PROJECTED_VOLUME_TYPES, find_volume
@@ -94,7 +94,7 @@ class PersistentVolumes:
 
     def follow_store(self, store: Store) -> None:
         self._store = store
-        store.subscribe(self._on_event, [NODES, PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES])
+        store.subscribe(self._on_event, [NODES, CLAIMS, VOLUMES])
 
     def copy(self, fork: Fork | None) -> PersistentVolumes:
         """Return an independent copy that follows no store yet."""
@@ -116,11 +116,11 @@ class PersistentVolumes:
 
     def find_claim(self, namespace: str, name: str, node: str) -> VolumeLocation | None:
         """Return the volume of a PersistentVolumeClaim that a pod on `node` mounts, or None if it cannot be read."""
-        stored = None if self._store is None else self._store.get(PERSISTENT_VOLUME_CLAIMS, f"{namespace}/{name}")
+        stored = None if self._store is None else self._store.get(CLAIMS, f"{namespace}/{name}")
         if self._store is None or stored is None:
             return None
         claim = stored.get_object()
-        bound = self._store.get(PERSISTENT_VOLUMES, claim["spec"].get("volumeName") or "")
+        bound = self._store.get(VOLUMES, claim["spec"].get("volumeName") or "")
         if bound is None:  # Under the `kube32` profile, nothing binds claims.
             return VolumeLocation(self._ensure_volume(stored.uid), mode=0o777)
         volume = bound.get_object()
@@ -175,7 +175,7 @@ class PersistentVolumes:
             self._drop_node(stored.name)
             if is_new:
                 self._new_nodes.add(stored.name)
-        elif stored.group_resource == PERSISTENT_VOLUMES:
+        elif stored.group_resource == VOLUMES:
             if not is_new:
                 self._drop_volume(_get_volume_key(stored.get_object()))
         elif is_new:

@@ -21,6 +21,7 @@ from tests.support.http import Http
 from tests.support.kubectl import Kubectl
 from tests.support.objects import MAPS
 from tests.support.servers import Server, running_server
+from tests.support.stores import check_consistency
 from tests.support.waiting import WAIT_TIMEOUT, eventually
 
 pytestmark = pytest.mark.slow
@@ -156,4 +157,4 @@ async def test_kopf_operator_handles_all_objects_despite_faults() -> None:
             counts["name"]: counts["hit"] for counts in next(iter(cluster.faults.list_objects()))["status"]["rules"]
         }
         assert all(hit_counts[name] for name in ("cut", "busy", "lost")), hit_counts
-        cluster.store.check_consistency()
+        check_consistency(cluster.store)

@@ -21,6 +21,7 @@ from kube32_sim.options import ServeOptions
 from tests.support.endpoints import compute_endpoints, compute_slices
 from tests.support.objects import ENDPOINTS, SLICES, pod, service
 from tests.support.seeds import seeds
+from tests.support.stores import check_consistency
 
 
 @pytest_asyncio.fixture
@@ -29,7 +30,7 @@ async def cluster() -> AsyncIterator[Cluster]:
         for resource in (ENDPOINTS, SLICES):  # Remove the API server's static endpoints.
             await started.store.delete((resource.group, resource.plural), "default/kubernetes", lambda _: None)
         yield started
-        started.store.check_consistency()
+        check_consistency(started.store)
 
 
 async def run_pod(cluster: Cluster, name: str, address: str, *, ready: bool = True, **labels: str) -> None:

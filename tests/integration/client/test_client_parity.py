@@ -28,6 +28,7 @@ from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.support.objects import ENDPOINTS, MAPS, REPLICASETS, config_map, node, pod, replica_set, service
+from tests.support.stores import check_consistency
 from tests.support.waiting import WAIT_TIMEOUT, eventually
 
 NEW_EVENTS = Resource("events.k8s.io", "v1", "events")
@@ -43,7 +44,7 @@ async def cluster() -> AsyncIterator[Cluster]:
     options = ServeOptions(port=0, nodes=0, controllers="endpoints", clock="virtual")
     async with Cluster(options) as started:
         yield started
-        started.store.check_consistency()
+        check_consistency(started.store)
 
 
 @pytest_asyncio.fixture(params=["in process", "over HTTP"])

@@ -18,6 +18,7 @@ from kube32_sim.cluster.profile import KUBE32
 from kube32_sim.options import ServeOptions
 from tests.support.http import Http
 from tests.support.objects import DEPLOYMENT, ENDPOINTS
+from tests.support.stores import check_consistency
 
 
 @pytest.fixture(autouse=True)
@@ -106,8 +107,8 @@ async def test_clusters_in_one_process_are_isolated():
         assert other.clock.now() - primary.clock.now() == 1000
         await other.client.patch(NODES, "", "esp32-node-01", {"spec": {"unschedulable": True}})
         assert "unschedulable" not in (await primary.client.get(NODES, "", "esp32-node-01"))["spec"]
-        primary.store.check_consistency()
-        other.store.check_consistency()
+        check_consistency(primary.store)
+        check_consistency(other.store)
 
 
 async def test_concurrent_clusters_use_their_own_options():

@@ -22,6 +22,7 @@ from kube32_sim.storage.objects import StoredObject
 from kube32_sim.storage.watch import Selection
 from tests.support.objects import node, pod, pod_spec
 from tests.support.seeds import seeds
+from tests.support.stores import check_consistency
 
 STEPS = 40
 NODE_COUNT = 3
@@ -205,12 +206,12 @@ class Scenario:
         store = self.cluster.store
         revision, nodes = self.rng.choice(self.past) if self.past else (0, [])
         with suppress(CompactedError):
-            assert [stored.raw for stored in store.list_at_revision(GROUP_RESOURCES[0], "", revision)] == nodes
+            assert [stored.raw for stored in store.iter_at_revision(GROUP_RESOURCES[0], "", revision)] == nodes
             self.transcript.append(
                 f"{len(store.list_events_since(GROUP_RESOURCES[1], revision))} events since {revision}"
             )
         self.past.append((store.revision, [stored.raw for stored in store.list(GROUP_RESOURCES[0])]))
-        store.check_consistency()
+        check_consistency(store)
 
     def record_final_state(self) -> None:
         store = self.cluster.store

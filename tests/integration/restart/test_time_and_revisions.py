@@ -13,6 +13,7 @@ from kube32_sim.client import CLOCKS, LEASES, NAMESPACES, PODS
 from kube32_sim.client.http import HttpClient
 from tests.support.objects import MAPS, config_map, pod
 from tests.support.restart import RestartableCluster, RestartMode, contents
+from tests.support.stores import check_consistency
 from tests.support.waiting import WAIT_TIMEOUT
 
 BARE: JsonObject = {"nodes": 0, "controllers": "none"}
@@ -83,7 +84,7 @@ async def test_objects_are_restored_byte_for_byte(tmp_path: Path, mode: RestartM
         assert int(created["metadata"]["resourceVersion"]) > revision
         await cluster.client.patch(MAPS, "default", "m1", {"metadata": {"finalizers": None}})
         assert "default/m1" not in {key for _, _, key in contents(cluster)}
-        cluster.store.check_consistency()  # type: ignore[attr-defined]
+        check_consistency(cluster.store)  # type: ignore[attr-defined]
 
 
 async def test_watch_resumes_from_revision_before_restart(tmp_path: Path) -> None:

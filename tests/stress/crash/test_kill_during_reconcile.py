@@ -29,6 +29,7 @@ from tests.support.objects import service
 from tests.support.scenario import template, workload
 from tests.support.seeds import choose_size
 from tests.support.servers import killable_server, running_server
+from tests.support.stores import check_consistency
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.slow
@@ -215,7 +216,7 @@ async def crash_repeatedly(directory: Path, rounds: int) -> DesiredState:
 
 def assert_store_consistent(path: Path) -> None:
     store = SqliteStore(path, build_builtin_table(), RealClock())
-    store.check_consistency()
+    check_consistency(store)
     addresses = Counter(item.get_object()["spec"]["clusterIP"] for item in store.list(("", "services")))
     assert max(addresses.values()) == 1
     pods = [item.get_object() for item in store.list(("", "pods"))]

@@ -21,6 +21,7 @@ from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.crash_clients import DurabilityModel, Writer, list_objects, read, watch
 from tests.support.seeds import choose_size
 from tests.support.servers import clean_up_process, killable_server, running_server, start_command
+from tests.support.stores import check_consistency
 from tests.support.waiting import WAIT_TIMEOUT
 
 pytestmark = pytest.mark.slow
@@ -89,7 +90,7 @@ async def crash_repeatedly(directory: Path, rounds: int) -> DurabilityModel:
     with running_server(directory, *options) as server:
         await verify_state(server.url, model, since)
     store = SqliteStore(directory / "store", build_builtin_table(), RealClock())
-    store.check_consistency()
+    check_consistency(store)
     await store.close()
     return model
 

@@ -29,6 +29,7 @@ from tests.support.crds import (
 )
 from tests.support.rbac import rule
 from tests.support.seeds import choose_size
+from tests.support.stores import check_consistency
 
 ADMISSION, RBAC = "admissionregistration.k8s.io", "rbac.authorization.k8s.io"
 KINDS = {"widgets": "Widget", "gadgets": "Gadget", "things": "Thing"}
@@ -70,7 +71,7 @@ class RandomChurn:
                 await self.cluster.advance("1s")
         await self.cluster.advance("2m")
         await self.cluster.settle()
-        self.cluster.store.check_consistency()
+        check_consistency(self.cluster.store)
 
     async def _step(self) -> None:
         weighted: list[tuple[Callable[[], Awaitable[object]], int]] = [
@@ -199,7 +200,7 @@ class RandomChurn:
                 )
         await self.cluster.advance("1m")
         await self.cluster.settle()
-        store.check_consistency()
+        check_consistency(store)
 
 
 def resource_rule(group: str, operations: list[str]) -> JsonObject:

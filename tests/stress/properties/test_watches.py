@@ -19,6 +19,7 @@ from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.support.objects import MAPS
 from tests.support.properties import property_settings
+from tests.support.stores import check_consistency
 from tests.support.waiting import WAIT_TIMEOUT
 
 END = "end"  # annotation that marks a reflector's last event
@@ -185,7 +186,7 @@ async def run_history(history: Sequence[Step], over_http: bool) -> None:
                 reflectors.append((reflector, task))
         for reflector, task in reflectors:
             await finish(client, reflector, task)
-        cluster.store.check_consistency()
+        check_consistency(cluster.store)
 
 
 async def finish(client: Client, reflector: Reflector, task: asyncio.Task[None]) -> None:

@@ -33,18 +33,18 @@ def test_kind_maps_to_definition_key(gvk: tuple[str, str, str], key: str | None)
 
 
 def test_map_list_exposes_keys_and_patch_strategy() -> None:
-    containers = schema.get_properties(POD_SPEC)["containers"]
+    containers = schema.get_definition(POD_SPEC)["properties"]["containers"]
     assert schema.get_json_type(containers) == "array"
     assert schema.get_list_type(containers) == "map"
     assert schema.get_list_map_keys(containers) == ("name",)
     assert schema.get_patch_merge_key(containers) == "name"
     assert schema.get_patch_strategies(containers) == {"merge"}
-    volumes = schema.get_properties(POD_SPEC)["volumes"]
+    volumes = schema.get_definition(POD_SPEC)["properties"]["volumes"]
     assert schema.get_patch_strategies(volumes) == {"merge", "retainKeys"}
 
 
 def test_atomic_list_has_no_keys_or_patch_strategy() -> None:
-    args = schema.get_properties("io.k8s.api.core.v1.Container")["args"]
+    args = schema.get_definition("io.k8s.api.core.v1.Container")["properties"]["args"]
     assert schema.get_list_type(args) == "atomic"
     assert schema.get_list_map_keys(args) == ()
     assert schema.get_patch_merge_key(args) is None
@@ -52,7 +52,7 @@ def test_atomic_list_has_no_keys_or_patch_strategy() -> None:
 
 
 def test_schema_references_resolve_to_definitions() -> None:
-    affinity = schema.get_properties(POD_SPEC)["affinity"]
+    affinity = schema.get_definition(POD_SPEC)["properties"]["affinity"]
     assert schema.get_ref_key(affinity) == "io.k8s.api.core.v1.Affinity"
     assert "nodeAffinity" in schema.resolve_ref(affinity)["properties"]
     assert schema.resolve_ref({"type": "string"}) == {"type": "string"}

@@ -10,7 +10,7 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.schema import get_json_type, get_properties, get_ref_key
+from kube32_sim.apimachinery.schema import get_definition, get_json_type, get_ref_key
 from kube32_sim.apimachinery.serializer.decode import decode_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators, allocate
@@ -62,7 +62,7 @@ class ObjectGenerator:
         if name in LEAVES:
             return self.rng.choice(LEAVES[name])
         share = 0.7 if depth < 4 else 0.25
-        fields = get_properties(key)
+        fields = get_definition(key).get("properties", {})
         return {
             field: self.value(schema, depth + 1)
             for field, schema in fields.items()

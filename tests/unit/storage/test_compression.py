@@ -6,7 +6,7 @@ import orjson
 import pytest
 
 from kube32_sim.storage import compression
-from tests.support.stores import MakeStore
+from tests.support.stores import MakeStore, check_consistency
 
 EVENTS = ("", "events")
 
@@ -32,4 +32,4 @@ async def test_events_beyond_threshold_are_compressed_without_loss(
     deleted = (await store.delete(EVENTS, "d/d", lambda current: None)).stored
     assert deleted.copy()["count"] == 2
     assert orjson.loads(deleted.get_raw_metadata())["resourceVersion"] == str(store.revision)
-    store.check_consistency()
+    check_consistency(store)

@@ -12,7 +12,7 @@ from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.storage.memory import MemoryHeartbeatWriter, MemoryStore
 from kube32_sim.storage.objects import Heartbeat
 from kube32_sim.storage.watch import PassthroughEncoder, Selection, WatchBroadcaster
-from tests.support.stores import MakeStore
+from tests.support.stores import MakeStore, check_consistency
 
 LEASES = ("coordination.k8s.io", "leases")
 KEY = "kube-node-lease/esp32-0"
@@ -67,14 +67,14 @@ async def test_heartbeat_stores_same_bytes_as_update(store: MemoryStore) -> None
         assert actual.get_raw_metadata() == expected.get_raw_metadata()
         assert actual.get_object() == expected.get_object()
         assert writer.revision == store.revision == other.revision
-        store.check_consistency()
+        check_consistency(store)
     assert [event.stored.raw for event in store.list_events_since(LEASES, 0)] == [
         event.stored.raw for event in other.list_events_since(LEASES, 0)
     ]
     await store.delete(LEASES, KEY, lambda current: None)
     await other.delete(LEASES, KEY, lambda current: None)
     assert store.list_events_since(LEASES, 0)[-1].stored.raw == other.list_events_since(LEASES, 0)[-1].stored.raw
-    store.check_consistency()
+    check_consistency(store)
 
 
 async def test_heartbeat_keeps_lease_intact_when_revision_gains_digits(store: MemoryStore) -> None:
@@ -86,7 +86,7 @@ async def test_heartbeat_keeps_lease_intact_when_revision_gains_digits(store: Me
     assert stored is not None
     assert stored.get_object()["spec"]["renewTime"] == "2026-01-01T00:00:00.001200Z"
     assert stored.get_object()["metadata"]["annotations"] == {"renewTime": FIRST}
-    store.check_consistency()
+    check_consistency(store)
 
 
 async def test_successive_writers_do_not_chain_objects(store: MemoryStore) -> None:
@@ -101,7 +101,7 @@ async def test_successive_writers_do_not_chain_objects(store: MemoryStore) -> No
     assert stored is not None
     assert stored.get_object()["spec"]["renewTime"] == text
     assert stored.get_object()["metadata"]["annotations"] == {"renewTime": FIRST}
-    store.check_consistency()
+    check_consistency(store)
 
 
 async def test_unchanged_time_writes_nothing(store: MemoryStore) -> None:

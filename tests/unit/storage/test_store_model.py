@@ -5,11 +5,10 @@ import random
 import pytest
 
 from kube32_sim.apimachinery.util.clock import VirtualClock
-from kube32_sim.storage.interface import (
-    CompactedError,
-)
+from kube32_sim.storage.interface import CompactedError
 from tests.support.seeds import seeds
 from tests.support.store_model import MAPS, NAMESPACES, NODES, PODS, Model, step
+from tests.support.stores import check_consistency
 
 
 @pytest.mark.parametrize("seed", seeds(range(12)))
@@ -19,12 +18,12 @@ async def test_store_matches_reference_model(make_store, seed: int) -> None:
     model.remember(store.revision)
     for _ in range(150):
         await step(rng, store, model)
-        store.check_consistency()
+        check_consistency(store)
     for group_resource in (PODS, MAPS):
         for namespace in ("", *NAMESPACES):
             assert [s.copy() for s in store.list(group_resource, namespace)] == model.listed(group_resource, namespace)
             for revision in rng.sample(sorted(model.past), 10):
-                snapshot = [s.copy() for s in store.list_at_revision(group_resource, namespace, revision)]
+                snapshot = [s.copy() for s in store.iter_at_revision(group_resource, namespace, revision)]
                 assert snapshot == model.listed(group_resource, namespace, revision)
     for node in NODES:
         expected = [obj for obj in model.listed(PODS, "") if obj["spec"]["nodeName"] == node]
@@ -47,7 +46,7 @@ async def test_replaying_events_from_any_revision_yields_current_list(make_store
     for _ in range(120):
         await step(rng, store, model)
     for revision in model.past:
-        state = {s.key: s.copy() for s in store.list_at_revision(PODS, "", revision)}
+        state = {s.key: s.copy() for s in store.iter_at_revision(PODS, "", revision)}
         last = revision
         for event in store.list_events_since(PODS, revision):
             assert event.revision > last
@@ -66,7 +65,7 @@ async def test_pagination_is_consistent_during_writes(make_store) -> None:
     for _ in range(80):
         await step(rng, store, model)
     revision = store.revision
-    expected = [s.raw for s in store.list_at_revision(PODS, "", revision)]
+    expected = [s.raw for s in store.iter_at_revision(PODS, "", revision)]
     after, pages = None, []
     while True:
         assert store.count_after(PODS, "", after or "", revision) == len(
@@ -89,13 +88,13 @@ async def test_history_is_compacted_by_count_and_age(make_store) -> None:
         await store.create(
             MAPS, f"a/{number}", {"metadata": {"name": str(number), "namespace": "a", "uid": str(number)}}
         )
-    store.check_consistency()
+    check_consistency(store)
     assert len(store.list_events_since(MAPS, store.revision - 5)) == 5
     with pytest.raises(CompactedError) as caught:
         store.list_events_since(MAPS, store.revision - 6)
     assert caught.value.oldest == store.revision - 5
     with pytest.raises(CompactedError):
-        store.list_at_revision(MAPS, "", 2)
+        list(store.iter_at_revision(MAPS, "", 2))
     assert store.list_events_since(PODS, 1) == []  # other resources are unaffected
     await clock.advance(601)
     await store.create(MAPS, "a/late", {"metadata": {"name": "late", "namespace": "a", "uid": "late"}})
@@ -109,7 +108,7 @@ async def test_compaction_keeps_newer_events(make_store) -> None:
     for name in "abc":
         await store.create(MAPS, f"x/{name}", {"metadata": {"name": name, "namespace": "x", "uid": name}})
     store.compact(store.revision - 1)
-    store.check_consistency()
+    check_consistency(store)
     assert [event.stored.name for event in store.list_events_since(MAPS, store.revision - 1)] == ["c"]
     with pytest.raises(CompactedError):
         store.list_events_since(MAPS, store.revision - 2)

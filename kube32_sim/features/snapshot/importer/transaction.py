@@ -240,7 +240,7 @@ class ImportTransaction:
         if conflicts and self._result.loaded:
             raise ApiError(409, "Conflict", f"{conflicts[0].message} (created during the import)")
         if conflicts:
-            raise build_import_error(conflicts, 409, f"objects already exist; nothing was loaded ({CONFLICT_HINT})")
+            raise _build_conflict_error(conflicts, f"objects already exist; nothing was loaded ({CONFLICT_HINT})")
         self._result.notes += [f"{kind}: skipped {pluralize(n, 'existing object')}" for kind, n in skipped.items()]
         for validated in accepted:
             self._register_uid(validated)
@@ -263,7 +263,7 @@ class ImportTransaction:
                     conflicts.append(FieldError("FieldValueDuplicate", path, message))
         if conflicts:
             suffix = "" if self._result.loaded else "; nothing was loaded"
-            raise build_import_error(conflicts, 409, f"cluster IPs are already allocated{suffix}")
+            raise _build_conflict_error(conflicts, f"cluster IPs are already allocated{suffix}")
 
     def _filter_served(self, objects: Sequence[ValidatedObject]) -> list[ValidatedObject]:
         """Drop custom resources whose CRD is not served because of a naming conflict."""
@@ -515,17 +515,16 @@ def _build_concurrent_write_error(validated: ValidatedObject) -> ApiError:
     return errors.conflict(validated.resource_type.group, validated.resource_type.plural, validated.key, reason)
 
 
-def build_import_error(field_errors: Sequence[FieldError], code: int, summary: str) -> ApiError:
-    """Build a Conflict or Invalid error that lists the field errors as causes."""
+def _build_conflict_error(field_errors: Sequence[FieldError], summary: str) -> ApiError:
+    """Build a 409 that lists the field errors as causes."""
     causes = [
         {"reason": error.reason, "message": error.message, "field": error.field}
         for error in field_errors[:MAX_REPORTED]
     ]
     more = f" (and {len(field_errors) - MAX_REPORTED} more)" if len(field_errors) > MAX_REPORTED else ""
     examples = "; ".join(error.message for error in field_errors[:3]) + (" ..." if len(field_errors) > 3 else "")
-    reason = "Conflict" if code == 409 else "Invalid"
     details = {"group": "sim.kube32.io", "kind": "snapshots", "causes": causes}
-    return ApiError(code, reason, f"{summary}: {examples}{more}", details)
+    return ApiError(409, "Conflict", f"{summary}: {examples}{more}", details)
 
 
 def _build_namespace(name: str, uid: str, now: str) -> JsonObject:

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import FieldError
-from kube32_sim.apimachinery.group_resources import BLOBS, CRDS
+from kube32_sim.apimachinery.group_resources import BLOBS, CONTAINER_BEHAVIORS, CRDS
 from kube32_sim.apimachinery.leniency import run_validation
 from kube32_sim.apimachinery.meta import build_field_reader, get_object_key
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
@@ -23,9 +23,8 @@ from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
 from kube32_sim.apimachinery.strategy import ObjectReader, WriteContext
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata
-from kube32_sim.apis import conversion, sim
+from kube32_sim.apis import conversion
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
-from kube32_sim.apis.sim import container_behaviors
 from kube32_sim.apiserver.admission.plugins import board_annotations
 from kube32_sim.options import DEFAULT_LIMITS
 from kube32_sim.storage.objects import NO_LABELS, EncodedObject, encode_object
@@ -42,7 +41,6 @@ _SPEC_PATH_BY_KIND: Mapping[tuple[str, str], tuple[str, ...]] = {
     ("batch", "CronJob"): ("spec", "jobTemplate", "spec", "template", "spec"),
 }
 """Path of the pod spec in each kind that has one."""
-_CONTAINER_BEHAVIORS = (sim.GROUP, container_behaviors.PLURAL)
 _MAX_ERRORS = 20  # reported per object
 
 
@@ -231,7 +229,7 @@ class ImportValidator:
         if path is not None:
             field_errors += _validate_containers(obj, path)
         # The server parses these types as soon as they are stored, so they must be entirely valid.
-        if resource_type.group_resource in (CRDS, _CONTAINER_BEHAVIORS) and not field_errors:
+        if resource_type.group_resource in (CRDS, CONTAINER_BEHAVIORS) and not field_errors:
             context = WriteContext(resource_type, "", metadata["name"], self.now, self.cluster)
             field_errors = run_validation(lambda: resource_type.strategy.validate(obj, context), resource_type.lenient)
         if field_errors:

@@ -8,6 +8,7 @@ import pytest_asyncio
 
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
+from tests.support.stores import check_consistency
 
 
 @pytest_asyncio.fixture
@@ -17,7 +18,7 @@ async def cluster() -> AsyncIterator[Cluster]:
         ServeOptions(port=0, nodes=0, controllers="none", profile="kubernetes", clock="virtual")
     ) as started:
         yield started
-        started.store.check_consistency()
+        check_consistency(started.store)
 
 
 @pytest_asyncio.fixture
@@ -25,4 +26,4 @@ async def scheduling() -> AsyncIterator[Cluster]:
     """A cluster that runs only the scheduler."""
     async with Cluster(ServeOptions(port=0, nodes=0, controllers="scheduler", clock="virtual")) as started:
         yield started
-        started.store.check_consistency()
+        check_consistency(started.store)

@@ -17,6 +17,7 @@ from kube32_sim.cluster.cluster import Cluster
 from tests.support.crds import CRDS, crd_resource, custom_object, definition, object_schema, version
 from tests.support.objects import MAPS, config_map
 from tests.support.policies import policy
+from tests.support.stores import check_consistency
 from tests.support.wire import connected
 
 WIDGETS = crd_resource()
@@ -227,7 +228,7 @@ async def test_custom_resources_are_deleted_with_namespace_or_owner() -> None:
         assert (await cluster.client.list(WIDGETS)).items == []
         assert (await expect_error(cluster.client.get(NAMESPACES, "", "ns"))).code == 404
         assert (await expect_error(cluster.client.get(MAPS, "default", "owned"))).code == 404
-        cluster.store.check_consistency()
+        check_consistency(cluster.store)
 
 
 SPEC_WITH_RULES = {

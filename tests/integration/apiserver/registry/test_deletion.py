@@ -15,6 +15,7 @@ from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import NODES, PODS, Client
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import MAPS, config_map, node, pod
+from tests.support.stores import check_consistency
 
 
 async def expect_error(request: Awaitable[Any]) -> ApiError:
@@ -213,7 +214,7 @@ async def test_concurrent_writes_and_deletes_produce_consistent_events(cluster: 
             await asyncio.sleep(0)
 
     await asyncio.gather(*(write(number) for number in range(8)))
-    cluster.store.check_consistency()
+    check_consistency(cluster.store)
     alive: set[str] = set()
     for event in cluster.store.list_events_since(("", "configmaps"), start):
         name = event.stored.name

@@ -19,6 +19,7 @@ from kube32_sim.cluster.cluster import Cluster
 from tests.support.loop_time import skip_time
 from tests.support.objects import pod, restarting_pod
 from tests.support.servers import ADMIN_TOKEN, Server, admin_token_file
+from tests.support.stores import check_consistency
 from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually
 from tests.support.wire import RawConnection, RawResponse, connected
 
@@ -254,7 +255,7 @@ async def test_long_advance_allows_other_requests_and_stops_on_disconnect(
     stopped_at = await elapsed_seconds(virtual)
     assert (await virtual("POST", ADVANCE, advance("1s"))).status == 201
     assert await elapsed_seconds(virtual) == stopped_at + 1
-    virtual_cluster.store.check_consistency()
+    check_consistency(virtual_cluster.store)
 
 
 async def start_long_advance(cluster: Cluster) -> RawConnection:

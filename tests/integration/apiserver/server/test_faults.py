@@ -21,6 +21,7 @@ from kube32_sim.options import HeartbeatConfig, OptionError
 from tests.support.faults import SCENARIO, SCENARIOS, rule, scenario
 from tests.support.loop_time import skip_time
 from tests.support.objects import MAPS
+from tests.support.stores import check_consistency
 from tests.support.waiting import NEVER, Stopwatch, eventually
 from tests.support.wire import RawConnection, RawResponse, connected
 
@@ -159,7 +160,7 @@ async def test_fault_after_write_persists_the_object(
     assert await exists(bare, "a")
     await wire("DELETE", SCENARIO)
     assert (await create(wire, "a")).json()["reason"] == "AlreadyExists"
-    bare.store.check_consistency()
+    check_consistency(bare.store)
 
 
 async def test_injected_403_names_the_denied_request(wire: RawConnection) -> None:
@@ -332,7 +333,7 @@ async def test_watch_and_after_write_faults_work_with_sqlite(tmp_path: Path, end
         assert [event["object"].get("metadata", {}).get("name") for event in seen[:2]] == ["a", "b"]
         assert [event["type"] for event in seen[2:]] == ["ERROR"] * (ending == "Expired")
         assert await exists(cluster, "c")
-        cluster.store.check_consistency()
+        check_consistency(cluster.store)
 
 
 async def test_watch_fault_resets_connection(wire: RawConnection, other: RawConnection) -> None:
@@ -452,7 +453,7 @@ async def test_http_kubelet_recovers_from_faults() -> None:
             await kubelet.stop()
         counts = {item["name"]: item["hit"] for item in next(iter(cluster.faults.list_objects()))["status"]["rules"]}
         assert all(counts[name] for name in ("broken", "lost", "reset")), counts
-        cluster.store.check_consistency()
+        check_consistency(cluster.store)
 
 
 async def test_in_process_controllers_and_kubelets_are_exempt() -> None:
@@ -508,7 +509,7 @@ async def run_requests(seed: int) -> tuple[list[int], JsonObject]:
                 if number % 10 == 0:
                     await cluster.advance(1)
             status = (await wire("GET", SCENARIO)).json()["status"]
-        cluster.store.check_consistency()
+        check_consistency(cluster.store)
     return statuses, status
 
 

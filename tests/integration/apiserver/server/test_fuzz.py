@@ -19,6 +19,7 @@ from tests.integration.apiserver.server.helpers import handler_of
 from tests.support.fuzzing import NAMESPACES, Fuzzer, FuzzRequest
 from tests.support.objects import MAPS, config_map
 from tests.support.seeds import choose_size
+from tests.support.stores import check_consistency
 from tests.support.wire import RawConnection, RawResponse, connected, encode_head
 
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
@@ -137,7 +138,7 @@ async def fuzz(seed: int, count: int, controllers: str, caplog: Any, profile: st
                 await cluster.clock.advance(1.0)
         await client.close()
         await cluster.clock.advance(60.0)
-        cluster.store.check_consistency()
+        check_consistency(cluster.store)
         inflight = handler_of(cluster).inflight
         assert (inflight.reads.free_seats, inflight.writes.free_seats, len(inflight.deadlines)) == (400, 200, 0)
         assert cluster.broadcaster.count_watchers() >= len(wires), "a watcher was cut off"

@@ -10,6 +10,7 @@ from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.watch import Selection, WatchBroadcaster
+from tests.support.stores import check_consistency
 
 MAPS = ("", "configmaps")
 
@@ -104,7 +105,7 @@ async def test_history_size_limit_counts_deleted_objects(harness: WatchHarness) 
         obj = {"metadata": {"name": "a", "namespace": "a", "uid": str(number)}, "data": {"k": "x" * 1000}}
         await store.create(MAPS, "a/a", obj)
         await store.delete(MAPS, "a/a", lambda _: None)
-        store.check_consistency()
+        check_consistency(store)
     retained = {
         id(s): len(s.raw)
         for e in store.list_events_since(MAPS, store.get_oldest_revision(MAPS))

@@ -21,6 +21,7 @@ from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.snapshots import load_objects, save_all
+from tests.support.stores import check_consistency
 
 SECRETS = Resource("", "v1", "secrets")
 REVIEWS = Resource("authentication.k8s.io", "v1", "selfsubjectreviews")
@@ -92,7 +93,7 @@ async def test_fork_history_does_not_reveal_original_tokens(original: Cluster, d
             await client.request("GET", "/api/v1/secrets", query)
         assert caught.value.code == 410
         assert (await client.request("GET", "/api/v1/serviceaccounts", query))["items"]
-        fork.store.check_consistency()
+        check_consistency(fork.store)
 
 
 async def test_fork_does_not_sign_forged_claims(original: Cluster) -> None:

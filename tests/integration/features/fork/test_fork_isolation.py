@@ -21,6 +21,7 @@ from tests.support.crds import CRDS, crd_resource, custom_object, definition, ob
 from tests.support.objects import MAPS, config_map, pod
 from tests.support.scenario import template, workload
 from tests.support.seeds import seeds
+from tests.support.stores import check_consistency
 
 PORT_DEPENDENT_RESOURCES = {("", "services"), ("", "endpoints"), ("discovery.k8s.io", "endpointslices")}
 
@@ -70,8 +71,8 @@ async def test_random_writes_do_not_cross_between_fork_and_parent(seed: int) -> 
             fork_contents = dump_store(fork)
             await churn(cluster, random.Random(seed + 200), 60, "original")
             assert dump_store(fork) == fork_contents
-            fork.store.check_consistency()  # type: ignore[attr-defined]
-            cluster.store.check_consistency()  # type: ignore[attr-defined]
+            check_consistency(fork.store)  # type: ignore[attr-defined]
+            check_consistency(cluster.store)  # type: ignore[attr-defined]
 
 
 async def test_forking_does_not_change_parent_behavior() -> None:
@@ -190,7 +191,7 @@ async def test_crds_are_inherited_and_then_independent(caplog: pytest.LogCapture
             assert [item["metadata"]["name"] for item in (await cluster.client.list(things, "default")).items] == [
                 "one"
             ]
-            fork.store.check_consistency()  # type: ignore[attr-defined]
+            check_consistency(fork.store)  # type: ignore[attr-defined]
     assert not [record for record in caplog.records if record.levelname == "ERROR"]
 
 
@@ -244,14 +245,14 @@ async def test_cloned_store_shares_objects_but_not_deletions() -> None:
         await cluster.client.create(MAPS, "default", config_map("shared"))
         store = cluster.store
         clone = clone_store(store, cluster.registry.table, VirtualClock(store._clock.now()))  # type: ignore
-        clone.check_consistency()
+        check_consistency(clone)
         key = MAPS.group, MAPS.plural
         assert clone.get(key, "default/shared") is store.get(key, "default/shared")
         assert clone.revision == store.revision
         await clone.delete(key, "default/shared", lambda _: None)
         assert store.get(key, "default/shared") is not None
-        store.check_consistency()  # type: ignore[attr-defined]
-        clone.check_consistency()
+        check_consistency(store)  # type: ignore[attr-defined]
+        check_consistency(clone)
 
 
 async def test_node_deleted_before_kubelets_start_is_not_recreated() -> None:

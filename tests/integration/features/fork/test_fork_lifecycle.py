@@ -16,6 +16,7 @@ from kube32_sim.kubelet.process import KubeletGroup
 from tests.support.etcd import Etcd, fresh_prefix
 from tests.support.objects import MAPS, config_map, node, pod
 from tests.support.scenario import FAULT, template, workload
+from tests.support.stores import check_consistency
 from tests.support.waiting import eventually
 
 PORT_DEPENDENT_RESOURCES = ("services", "endpoints", "endpointslices")
@@ -202,7 +203,7 @@ async def test_fork_of_etcd_replica_runs_standalone_in_memory(etcd: Etcd) -> Non
             await fork.advance("60s")
             assert (await fork.client.get(PODS, "default", "p"))["status"]["phase"] == "Running"
             assert (await fork.client.get(MAPS, "default", "before"))["metadata"]["name"] == "before"
-            fork.store.check_consistency()  # type: ignore[attr-defined]
+            check_consistency(fork.store)  # type: ignore[attr-defined]
         assert cluster.store.get(("", "pods"), "default/p") is None
 
 

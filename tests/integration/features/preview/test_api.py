@@ -23,6 +23,7 @@ from tests.integration.features.preview.random_cluster import ONLY_SCHEDULER, Ra
 from tests.support import objects
 from tests.support.rbac import binding, rule
 from tests.support.seeds import seeds
+from tests.support.stores import check_consistency
 from tests.support.wire import RawResponse, connected
 
 PATH = "/apis/sim.kube32.io/v1alpha1/schedulingpreviews"
@@ -61,7 +62,7 @@ async def cluster() -> AsyncIterator[Cluster]:
 
 def fingerprint(cluster: Cluster) -> bytes:
     """Serialize the store revision and the scheduler cache, which a preview must not change."""
-    cluster.store.check_consistency()
+    check_consistency(cluster.store)
     scheduler: Any = cluster.registry.pod_binding.binder._scheduler
     nodes = {
         name: (node.free, node.capacity, node.unschedulable_reason)

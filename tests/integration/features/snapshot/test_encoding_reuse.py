@@ -16,6 +16,7 @@ from kube32_sim.features.snapshot.importer.transaction import ImportTransaction
 from kube32_sim.storage.objects import DecodeCache, StoredObject
 from tests.support import objects
 from tests.support.snapshots import config_map, load_objects, owner_reference
+from tests.support.stores import check_consistency
 
 UID, OTHER = "11111111-2222-4333-8444-555555555555", "66666666-7777-4888-8999-000000000000"
 MAPS, PODS = ("", "configmaps"), ("", "pods")
@@ -77,7 +78,7 @@ async def test_reused_encoding_matches_normal_create(cluster: Cluster, prepared:
         expected.namespace,
         expected.name,
     )
-    cluster.store.check_consistency()  # type: ignore[attr-defined]
+    check_consistency(cluster.store)  # type: ignore[attr-defined]
 
 
 async def test_identical_labels_are_shared(cluster: Cluster) -> None:

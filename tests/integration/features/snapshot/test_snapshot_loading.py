@@ -18,6 +18,7 @@ from kube32_sim.features.snapshot.importer import resource
 from kube32_sim.options import CommandError
 from tests.support.http import Http
 from tests.support.snapshots import config_map, load_objects, owner_reference
+from tests.support.stores import check_consistency
 from tests.support.waiting import eventually
 
 CONFIG_MAPS = Resource("", "v1", "configmaps")
@@ -146,7 +147,7 @@ async def test_replace_overwrites_existing_object(cluster: Cluster) -> None:
     )
     assert second_result.replaced == 1
     assert (await find_config_map(cluster, "old") or {})["data"] == {"new": "1"}
-    cluster.store.check_consistency()  # type: ignore[attr-defined]
+    check_consistency(cluster.store)  # type: ignore[attr-defined]
 
 
 async def test_colliding_uid_is_remapped(cluster: Cluster) -> None:
@@ -158,7 +159,7 @@ async def test_colliding_uid_is_remapped(cluster: Cluster) -> None:
     assert new is not None
     assert loaded is not None
     assert loaded["metadata"]["ownerReferences"][0]["uid"] == new["metadata"]["uid"] != uid
-    cluster.store.check_consistency()  # type: ignore[attr-defined]
+    check_consistency(cluster.store)  # type: ignore[attr-defined]
 
 
 async def test_missing_owner_references_are_dropped_only_for_partial_snapshots(cluster: Cluster) -> None:

@@ -15,6 +15,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS, SERVICES, Resource
 from kube32_sim.features.snapshot.files import open_writer
 from tests.support.snapshots import by_identity, config_map, load_files, load_objects, save_all
+from tests.support.stores import check_consistency
 
 CRDS = Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
 TUNES = Resource("example.com", "v1", "tunes")
@@ -62,7 +63,7 @@ async def test_round_trip_preserves_all_objects() -> None:
     async with Cluster(**BARE) as second:
         result = await load_objects(second, saved[1:], saved[0]["spec"], leave_nodes=True)
         resaved = await save_all(second)
-        second.store.check_consistency()  # type: ignore[attr-defined]
+        check_consistency(second.store)  # type: ignore[attr-defined]
         assert resaved[0]["spec"]["time"] == saved[0]["spec"]["time"]
     skipped = [note for note in result.notes if "skipped" in note or "dropped" in note]
     assert [note.split()[0] for note in skipped] == ["Endpoints", "EndpointSlice"]
@@ -94,7 +95,7 @@ async def test_restored_cluster_resumes_pods_jobs_and_node_failures() -> None:
         await second.advance("330s")
         remaining = {node for name, node in (await pod_nodes(second)).items() if name.startswith("web")}
         assert remaining == {healthy}
-        second.store.check_consistency()  # type: ignore[attr-defined]
+        check_consistency(second.store)  # type: ignore[attr-defined]
 
 
 async def pod_nodes(cluster: Cluster) -> dict[str, str]:
@@ -208,4 +209,4 @@ async def test_crd_does_not_take_uid_of_object_that_is_replaced_later() -> None:
         crd["metadata"]["uid"] = uid
         namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "default", "uid": "other"}}
         await load_objects(cluster, [crd, namespace])
-        cluster.store.check_consistency()  # type: ignore[attr-defined]
+        check_consistency(cluster.store)  # type: ignore[attr-defined]

@@ -19,6 +19,7 @@ from kube32_sim.storage.interface import (
 )
 from tests.support.etcd import Etcd, Stores, running_etcd, stores_on
 from tests.support.store_model import MAPS
+from tests.support.stores import check_consistency
 from tests.support.waiting import WAIT_TIMEOUT
 from tests.unit.storage.etcd.helpers import PausedWatch, await_after_resume, config_map, increment_counter
 
@@ -75,7 +76,7 @@ async def test_create_is_retried_if_conflicting_key_was_deleted(
     await stores.wait_until_all_synced()
     assert [s.get_object()["data"] for s in first.list(MAPS)] == [{"by": "other"}]
     for store in (first, other):
-        store.check_consistency()
+        check_consistency(store)
 
 
 async def test_update_is_retried_if_key_was_recreated(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -18,6 +18,7 @@ from kube32_sim.storage.etcd.store import EtcdStore
 from kube32_sim.storage.interface import CompactedError, StoreError, StoreUnavailableError
 from tests.support.etcd import Etcd, Stores, running_etcd, stores_on
 from tests.support.store_model import MAPS
+from tests.support.stores import check_consistency
 from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually
 from tests.unit.storage.etcd.helpers import config_map, increment_counter
 
@@ -57,7 +58,7 @@ async def test_outage_fails_writes_serves_reads_and_recovers(stores: Stores, own
     await other.update(MAPS, "a/x", increment_counter)
     await stores.wait_until_all_synced()
     for store in (one, other):
-        store.check_consistency()
+        check_consistency(store)
         assert [e.stored.key for e in store.list_events_since(MAPS, last)] == ["a/y", "a/x"]
 
 
@@ -106,7 +107,7 @@ async def test_write_timeout_reports_unknown_outcome(stores: Stores, own_etcd: E
         own_etcd.resume()
     store._etcd.timeout = WAIT_TIMEOUT
     await store.create(MAPS, "a/y", config_map("y"))
-    store.check_consistency()
+    check_consistency(store)
 
 
 async def test_hanging_etcd_is_detected_without_writes(
@@ -157,7 +158,7 @@ async def test_compacted_missed_history_is_replayed_as_diff(stores: Stores) -> N
     await other._etcd.compact(requests.build_compaction_request(other.revision))
     one._watcher.start()
     await eventually(lambda: one.get(MAPS, "a/new"), "the store catches up")
-    one.check_consistency()
+    check_consistency(one)
     assert [s.raw for s in one.list(MAPS)] == [s.raw for s in other.list(MAPS)]
     changes = [(kind, name) for kind, name, _ in received]
     assert sorted(changes) == sorted([

@@ -27,6 +27,7 @@ from kube32_sim.storage.interface import (
 from tests.support.etcd import Etcd, Stores, stores_on
 from tests.support.seeds import seeds
 from tests.support.store_model import MAPS, PODS, Model, step
+from tests.support.stores import check_consistency
 from tests.support.waiting import eventually
 from tests.unit.storage.etcd.helpers import PausedWatch, await_after_resume, config_map, increment_counter
 
@@ -55,16 +56,16 @@ async def test_writer_and_replica_match_reference_model(stores: Stores, seed: in
         await step(rng, store, model)
     await stores.wait_until_all_synced()
     for replica in (store, other):
-        replica.check_consistency()
+        check_consistency(replica)
         for group_resource in (PODS, MAPS):
             assert [s.copy() for s in replica.list(group_resource)] == model.listed(group_resource, "")
             for revision in rng.sample(sorted(model.past), 10):
-                assert [s.copy() for s in replica.list_at_revision(group_resource, "", revision)] == model.listed(
+                assert [s.copy() for s in replica.iter_at_revision(group_resource, "", revision)] == model.listed(
                     group_resource, "", revision
                 )
     assert history(store, PODS, first) == history(other, PODS, first)
     late = await stores.open()
-    late.check_consistency()
+    check_consistency(late)
     assert [s.raw for s in late.list(PODS)] == [s.raw for s in store.list(PODS)]
     assert late.get_oldest_revision(PODS) == late.revision
 
@@ -92,7 +93,7 @@ async def test_concurrent_updates_from_replicas_are_not_lost(stores: Stores) -> 
     await stores.wait_until_all_synced()
     for store in replicas:
         assert store.get(MAPS, "a/x").get_object()["data"]["n"] == "90"
-        store.check_consistency()
+        check_consistency(store)
 
 
 async def test_only_one_concurrent_create_succeeds(stores: Stores) -> None:

@@ -15,7 +15,7 @@ from kube32_sim.storage.interface import CompactedError, KeyNotFoundError, Store
 from kube32_sim.storage.objects import Event, Heartbeat
 from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
-from tests.support.stores import dump_store
+from tests.support.stores import check_consistency, dump_store
 from tests.support.waiting import eventually
 
 MAPS, LEASES = ("", "configmaps"), ("coordination.k8s.io", "leases")
@@ -176,7 +176,7 @@ async def test_failed_commit_rolls_back_heartbeats_and_invalidates_writer(harnes
     await harness.wait_until_recovered()
     assert new_writer.beat(THIRD)
     await harness.store.wait_until_durable(new_writer.revision)
-    harness.store.check_consistency()
+    check_consistency(harness.store)
     before = dump_store(harness.store)
     reopened = await harness.reopen()
     assert dump_store(reopened) == before
@@ -193,7 +193,7 @@ async def test_rollback_restores_object_after_history_was_trimmed(tmp_path: Path
         await harness.change("a", 1 << 18, number=str(number))
     with pytest.raises(StoreUnavailableError):
         await harness.store.wait_until_durable(harness.store.revision)
-    harness.store.check_consistency()
+    check_consistency(harness.store)
     assert harness.store.list(MAPS)[0].get_object()["data"] == {"room": ""}
     assert harness.store.list_events_since(MAPS, harness.store.revision) == []
     harness.free_disk()
@@ -231,7 +231,7 @@ async def test_throttled_writer_fails_when_disk_fills(tmp_path: Path, monkeypatc
 
     with pytest.raises(StoreUnavailableError):
         await write_many()
-    harness.store.check_consistency()
+    check_consistency(harness.store)
     assert [stored.name for stored in harness.store.list(MAPS)] == ["first"]
     await harness.store.close()
 

@@ -19,7 +19,7 @@ from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.sqlite.rows import encode_row
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.store_model import MAPS, PODS, Model, step
-from tests.support.stores import dump_store
+from tests.support.stores import check_consistency, dump_store
 
 ACTIONS = ("write", "write", "write", "flush", "fail", "crash", "reopen", "compact", "advance")
 
@@ -65,7 +65,7 @@ class StoreDriver:
             assert [stored.copy() for stored in self.store.list(group_resource)] == self.model.listed(
                 group_resource, ""
             )
-        self.store.check_consistency()
+        check_consistency(self.store)
         self.store.journal._retry()
         await asyncio.wrap_future(self.store.journal._in_flight.commit)  # type: ignore[union-attr,arg-type]
         await self.store.journal.wait_for_commit()
