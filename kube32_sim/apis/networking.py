@@ -36,6 +36,7 @@ from kube32_sim.apis.validation import (
     validate_format,
     validate_immutable,
     validate_label_selector,
+    validate_optional_enum,
     validate_pointer_enum,
     validate_required,
 )
@@ -256,12 +257,9 @@ def validate_network_policy(spec: JsonObject, old_cidrs: frozenset[str] = frozen
 
 
 def _validate_policy_port(port: JsonObject, path: str) -> list[FieldError]:
-    protocol = port.get("protocol")
     number = port.get("port")
     end = port.get("endPort")
-    errors: list[FieldError] = []
-    if protocol is not None and protocol not in _PROTOCOLS:
-        errors.append(not_supported(f"{path}.protocol", protocol, _PROTOCOLS))
+    errors = validate_optional_enum(port.get("protocol"), _PROTOCOLS, f"{path}.protocol")
     if isinstance(number, int):
         errors += validate_format(number, names.validate_port_number, f"{path}.port")
         if end is not None and end < number:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.errors import FieldError, invalid_value, not_supported
+from kube32_sim.apimachinery.errors import FieldError, invalid_value
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.conditions import validate_conditions
@@ -14,6 +14,7 @@ from kube32_sim.apis.validation import (
     validate_label_selector,
     validate_max_100_percent,
     validate_non_negative,
+    validate_optional_enum,
 )
 
 _BUDGET_COUNTS = ("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods")
@@ -37,9 +38,7 @@ def validate_disruption_budget(spec: JsonObject) -> list[FieldError]:
     errors += validate_label_selector(spec.get("selector"), "spec.selector")
     policy = spec.get("unhealthyPodEvictionPolicy")
     policies = ("AlwaysAllow", "IfHealthyBudget")
-    if policy is not None and policy not in policies:
-        errors.append(not_supported("spec.unhealthyPodEvictionPolicy", policy, policies))
-    return errors
+    return errors + validate_optional_enum(policy, policies, "spec.unhealthyPodEvictionPolicy")
 
 
 def validate_disruption_status(status: JsonObject) -> list[FieldError]:

@@ -23,8 +23,16 @@ from kube32_sim.apis.core import node_labels
 from kube32_sim.apis.core.pod.defaults import set_volume_defaults
 from kube32_sim.apis.core.quota_validation import validate_non_negative_quantity
 from kube32_sim.apis.core.volume.sources import validate_driver_name
-from kube32_sim.apis.core.volume.validation import validate_class_name, validate_inline_volume_spec
-from kube32_sim.apis.validation import format_selector, validate_format, validate_immutable, validate_label_selector
+from kube32_sim.apis.core.volume.validation import validate_inline_volume_spec
+from kube32_sim.apis.validation import (
+    format_selector,
+    validate_format,
+    validate_immutable,
+    validate_label_selector,
+    validate_optional_enum,
+    validate_pointer_enum,
+    validate_required,
+)
 
 _BINDING_MODES = ("Immediate", "WaitForFirstConsumer")
 _MAX_PARAMETERS = 512
@@ -37,9 +45,7 @@ def _count_total_bytes(mapping: JsonObject) -> int:
 
 
 def _validate_provisioner(name: str, path: str) -> list[FieldError]:
-    if not name:
-        return [required(path)]
-    return [invalid_value(path, name.lower(), reason) for reason in names.validate_qualified_name(name.lower())]
+    return validate_required(name.lower(), names.validate_qualified_name, path)
 
 
 def _validate_parameters(parameters: JsonObject, path: str = "parameters") -> list[FieldError]:
@@ -74,7 +80,7 @@ def _validate_topology(expression: JsonObject, path: str) -> list[FieldError]:
     errors += [
         duplicate(f"{path}.values[{index}]", value) for index, value in enumerate(values) if value in values[:index]
     ]
-    return errors + [invalid_value(f"{path}.key", key, reason) for reason in names.validate_qualified_name(key)]
+    return errors + validate_format(key, names.validate_qualified_name, f"{path}.key")
 
 
 def validate_storage_class_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
@@ -184,7 +190,7 @@ def _validate_topology_keys(keys: list[str], path: str) -> list[FieldError]:
             errors.append(required(path))
         if key in keys[:index]:
             errors.append(duplicate(path, key))
-        errors += [invalid_value(path, key, reason) for reason in names.validate_qualified_name(key)]
+        errors += validate_format(key, names.validate_qualified_name, path)
     return errors
 
 
@@ -206,10 +212,6 @@ def validate_csi_node_update(new: JsonObject, old: JsonObject) -> list[FieldErro
 def _get_immutable_driver_fields(driver: JsonObject) -> JsonObject:
     fields = (("Name", "name"), ("NodeID", "nodeID"))
     return {go_name: driver.get(field, "") for go_name, field in fields} | {"TopologyKeys": driver.get("topologyKeys")}
-
-
-def _validate_empty_class_name() -> list[FieldError]:
-    return [invalid_value("storageClassName", "", reason) for reason in names.validate_dns1123_subdomain("")]
 
 
 def validate_csi_storage_capacity_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
@@ -234,10 +236,7 @@ class StorageClassStrategy(Strategy):
         policy = obj.get("reclaimPolicy")
         if policy and policy not in ("Delete", "Retain"):
             errors.append(not_supported("reclaimPolicy", policy, ("Delete", "Retain")))
-        mode = obj.get("volumeBindingMode")
-        if mode not in _BINDING_MODES:
-            path = "volumeBindingMode"
-            errors.append(required(path) if mode is None else not_supported(path, mode, _BINDING_MODES))
+        errors += validate_pointer_enum(obj.get("volumeBindingMode"), _BINDING_MODES, "volumeBindingMode")
         return errors + _validate_topologies(obj.get("allowedTopologies") or ())
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
@@ -322,10 +321,7 @@ class CsiDriverStrategy(ConditionalUpdateStrategy):
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         spec = obj["spec"]
-        errors: list[FieldError] = []
-        policy = spec.get("fsGroupPolicy")
-        if policy is not None and policy not in _FS_GROUP_POLICIES:
-            errors.append(not_supported("spec.fsGroupPolicy", policy, _FS_GROUP_POLICIES))
+        errors = validate_optional_enum(spec.get("fsGroupPolicy"), _FS_GROUP_POLICIES, "spec.fsGroupPolicy")
         errors += _validate_token_requests(spec.get("tokenRequests") or ())
         for mode in spec.get("volumeLifecycleModes") or ():
             if mode not in _LIFECYCLES:
@@ -385,7 +381,7 @@ class CsiStorageCapacityStrategy(Strategy):
         name = obj.get("storageClassName", "")
         capacity = obj.get("capacity")
         errors = validate_label_selector(obj.get("nodeTopology"), "nodeTopology")
-        errors += validate_class_name(name, "storageClassName") if name else _validate_empty_class_name()
+        errors += validate_format(name, names.validate_dns1123_subdomain, "storageClassName")
         return errors + (validate_non_negative_quantity(capacity, "capacity") if capacity is not None else [])
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:

@@ -62,6 +62,11 @@ def validate_pointer_enum(value: str | None, supported: Sequence[str], path: str
     return [not_supported(path, value, supported)] if value == "" else validate_enum(value, supported, path)
 
 
+def validate_optional_enum(value: str | None, supported: Sequence[str], path: str) -> list[FieldError]:
+    """Validate that a value is either None or one of `supported`."""
+    return [] if value is None or value in supported else [not_supported(path, value, supported)]
+
+
 def validate_non_negative(parent: JsonObject, path: str, *fields: str) -> list[FieldError]:
     """Return an error for each of `fields` that is set to a negative value."""
     return [
@@ -69,14 +74,6 @@ def validate_non_negative(parent: JsonObject, path: str, *fields: str) -> list[F
         for field in fields
         if parent.get(field) is not None and parent[field] < 0
     ]
-
-
-def validate_one_of(parent: JsonObject, path: str, field: str, supported: Iterable[str]) -> list[FieldError]:
-    """Require `field` to have one of the `supported` values, which the error lists in the given order."""
-    value = parent.get(field, "")
-    if not value:
-        return [required(f"{path}.{field}")]
-    return [] if value in supported else [not_supported(f"{path}.{field}", value, supported)]
 
 
 def validate_lone_wildcard(items: Sequence[str], path: str, noun: str) -> list[FieldError]:
@@ -194,24 +191,3 @@ def validate_requirement(
 
 def is_empty_selector(selector: Mapping[str, Any]) -> bool:
     return not selector.get("matchLabels") and not selector.get("matchExpressions")
-
-
-def selector_matches(selector: Mapping[str, Any] | None, labels: Mapping[str, str]) -> bool:
-    """Return whether a valid label selector matches `labels`. A None selector matches nothing."""
-    if selector is None:
-        return False
-    match_labels = selector.get("matchLabels") or {}
-    if any(labels.get(key) != value for key, value in match_labels.items()):
-        return False
-    return all(_matches_expression(expression, labels) for expression in selector.get("matchExpressions") or ())
-
-
-def _matches_expression(expression: Mapping[str, Any], labels: Mapping[str, str]) -> bool:
-    key = expression.get("key", "")
-    operator = expression.get("operator")
-    values = expression.get("values") or ()
-    if operator == "In":
-        return key in labels and labels[key] in values
-    if operator == "NotIn":
-        return key not in labels or labels[key] not in values
-    return (key in labels) is (operator == "Exists")

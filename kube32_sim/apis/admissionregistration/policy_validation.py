@@ -33,11 +33,16 @@ from kube32_sim.apis.admissionregistration.webhook_validation import (
     validate_expression,
     validate_match_conditions,
     validate_match_resources,
-    validate_optional_enum,
-    validate_required_enum,
 )
 from kube32_sim.apis.cel.types import BOOL, NULL, RESERVED_WORDS, STRING
-from kube32_sim.apis.validation import validate_format, validate_label_selector, validate_one_of, validate_required
+from kube32_sim.apis.validation import (
+    validate_enum,
+    validate_format,
+    validate_label_selector,
+    validate_optional_enum,
+    validate_pointer_enum,
+    validate_required,
+)
 
 _REASONS = ("Forbidden", "Invalid", "RequestEntityTooLarge")
 _ACTIONS = ("Audit", "Deny", "Warn")
@@ -77,13 +82,15 @@ def validate_mutating_policy(policy: JsonObject) -> list[FieldError]:
         errors.append(required(f"{path}.mutations", "mutations must contain at least one item"))
     for index, mutation in enumerate(spec.get("mutations") or ()):
         errors += _validate_mutation(mutation, f"{path}.mutations[{index}]", compiler)
-    return errors + validate_required_enum(spec, path, "reinvocationPolicy", REINVOCATION_POLICIES)
+    return errors + validate_pointer_enum(
+        spec.get("reinvocationPolicy"), REINVOCATION_POLICIES, f"{path}.reinvocationPolicy"
+    )
 
 
 def _validate_common_policy_fields(
     spec: JsonObject, path: str, compiler: ExpressionCompiler, operations: Sequence[str] = OPERATIONS
 ) -> list[FieldError]:
-    errors = validate_required_enum(spec, path, "failurePolicy", FAILURE_POLICIES)
+    errors = validate_pointer_enum(spec.get("failurePolicy"), FAILURE_POLICIES, f"{path}.failurePolicy")
     if spec.get("paramKind") is not None:
         errors += _validate_param_kind(spec["paramKind"], f"{path}.paramKind")
     match = spec.get("matchConstraints")
@@ -180,7 +187,7 @@ def _validate_validation_rule(validation: JsonObject, path: str, compiler: Expre
         errors.append(invalid_value(f"{path}.message", message, "must be non-empty if specified"))
     elif re.search(r"[\n\r]", message.strip()):
         errors.append(invalid_value(f"{path}.message", message, "must not contain line breaks"))
-    return errors + validate_optional_enum(validation, path, "reason", _REASONS)
+    return errors + validate_optional_enum(validation.get("reason"), _REASONS, f"{path}.reason")
 
 
 def _validate_audit_annotations(
@@ -258,7 +265,9 @@ def _validate_param_ref(reference: JsonObject, path: str) -> list[FieldError]:
         errors.append(forbidden_field(f"{path}.selector", exclusive_msg))
     if not name and selector is None:
         errors.append(required(path, "one of name or selector must be specified"))
-    return errors + validate_one_of(reference, path, "parameterNotFoundAction", _NOT_FOUND_ACTIONS)
+    return errors + validate_enum(
+        reference.get("parameterNotFoundAction"), _NOT_FOUND_ACTIONS, f"{path}.parameterNotFoundAction"
+    )
 
 
 def _validate_actions(actions: Sequence[str], path: str) -> list[FieldError]:

@@ -18,6 +18,8 @@ from kube32_sim.apis.validation import (
     validate_format,
     validate_label_selector,
     validate_lone_wildcard,
+    validate_optional_enum,
+    validate_pointer_enum,
     validate_required,
 )
 
@@ -48,27 +50,23 @@ def validate_webhooks(obj: JsonObject) -> list[FieldError]:
     return errors
 
 
-def validate_optional_enum(owner: JsonObject, path: str, field: str, supported: Sequence[str]) -> list[FieldError]:
-    """Check that a field is either absent or one of `supported`."""
-    value = owner.get(field)
-    return [] if value is None or value in supported else [not_supported(f"{path}.{field}", value, supported)]
-
-
 def _validate_webhook(webhook: JsonObject, path: str) -> list[FieldError]:
     errors = validate_fully_qualified_name(webhook.get("name", ""), f"{path}.name")
     errors += validate_each(webhook.get("rules"), validate_rule, f"{path}.rules")
-    errors += validate_optional_enum(webhook, path, "failurePolicy", FAILURE_POLICIES)
-    errors += validate_optional_enum(webhook, path, "matchPolicy", _MATCH_POLICIES)
+    errors += validate_optional_enum(webhook.get("failurePolicy"), FAILURE_POLICIES, f"{path}.failurePolicy")
+    errors += validate_optional_enum(webhook.get("matchPolicy"), _MATCH_POLICIES, f"{path}.matchPolicy")
     if webhook.get("sideEffects") is None:
         errors.append(required(f"{path}.sideEffects", f"must specify one of {', '.join(_SIDE_EFFECTS)}"))
-    errors += validate_optional_enum(webhook, path, "sideEffects", _SIDE_EFFECTS)
+    errors += validate_optional_enum(webhook.get("sideEffects"), _SIDE_EFFECTS, f"{path}.sideEffects")
     seconds = webhook.get("timeoutSeconds", 10)
     if not 1 <= seconds <= 30:
         reason = "the timeout value must be between 1 and 30 seconds"
         errors.append(invalid_value(f"{path}.timeoutSeconds", seconds, reason))
     for field in ("namespaceSelector", "objectSelector"):
         errors += validate_label_selector(webhook.get(field), f"{path}.{field}")
-    errors += validate_optional_enum(webhook, path, "reinvocationPolicy", REINVOCATION_POLICIES)
+    errors += validate_optional_enum(
+        webhook.get("reinvocationPolicy"), REINVOCATION_POLICIES, f"{path}.reinvocationPolicy"
+    )
     errors += validate_client_config(webhook.get("clientConfig") or {}, f"{path}.clientConfig")
     return errors + validate_match_conditions(webhook, f"{path}.matchConditions")
 
@@ -173,7 +171,7 @@ def validate_rule(rule: JsonObject, path: str) -> list[FieldError]:
     errors += validate_lone_wildcard(versions, f"{path}.apiVersions", "API versions")
     errors += [required(f"{path}.apiVersions[{index}]") for index, entry in enumerate(versions) if not entry]
     errors += _validate_resources(rule.get("resources") or [], f"{path}.resources")
-    return errors + validate_optional_enum(rule, path, "scope", _SCOPES)
+    return errors + validate_optional_enum(rule.get("scope"), _SCOPES, f"{path}.scope")
 
 
 def _validate_resources(resources: Sequence[str], path: str) -> list[FieldError]:
@@ -248,7 +246,7 @@ def validate_match_resources(match: JsonObject | None, path: str) -> list[FieldE
     """Validate the MatchResources of an admission policy or binding."""
     if match is None:
         return []
-    errors = validate_required_enum(match, path, "matchPolicy", _MATCH_POLICIES)
+    errors = validate_pointer_enum(match.get("matchPolicy"), _MATCH_POLICIES, f"{path}.matchPolicy")
     for field in ("namespaceSelector", "objectSelector"):
         if match.get(field) is None:
             errors.append(required(f"{path}.{field}"))
@@ -260,13 +258,6 @@ def validate_match_resources(match: JsonObject | None, path: str) -> list[FieldE
                 rule.get("resourceNames") or [], f"{item_path}.resourceNames"
             ) + validate_rule(rule, item_path)
     return errors
-
-
-def validate_required_enum(owner: JsonObject, path: str, field: str, supported: Sequence[str]) -> list[FieldError]:
-    """Check that a field is present and one of `supported`."""
-    if owner.get(field) is None:
-        return [required(f"{path}.{field}")]
-    return validate_optional_enum(owner, path, field, supported)
 
 
 def _validate_resource_names(resource_names: Sequence[str], path: str) -> list[FieldError]:

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value, not_supported, required
+from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apimachinery.validation.meta import validate_template_metadata
@@ -17,7 +18,6 @@ from kube32_sim.apis.validation import (
     format_selector,
     get_int_or_percent_value,
     is_empty_selector,
-    selector_matches,
     validate_format,
     validate_int_or_percent,
     validate_label_selector,
@@ -32,8 +32,12 @@ def get_template_labels(template: JsonObject) -> Mapping[str, str]:
     return (template.get("metadata") or {}).get("labels") or {}
 
 
-def build_selector_mismatch_error(template: JsonObject, path: str) -> FieldError:
-    return invalid_value(f"{path}.metadata.labels", format_map(get_template_labels(template)), SELECTOR_MISMATCH_MSG)
+def validate_template_labels(template: JsonObject, selector: JsonObject | None, path: str) -> list[FieldError]:
+    """Require that a well-formed selector matches a pod template's labels. None matches nothing."""
+    labels = get_template_labels(template)
+    if compile_label_selector(selector).matches(labels):
+        return []
+    return [invalid_value(f"{path}.metadata.labels", format_map(labels), SELECTOR_MISMATCH_MSG)]
 
 
 def validate_restart_always(template: JsonObject, path: str, kind: str) -> list[FieldError]:
@@ -71,12 +75,7 @@ def _validate_selector(spec: JsonObject, kind: str, invalid_message: str) -> tup
 def _validate_matching_template(spec: JsonObject, kind: str) -> list[FieldError]:
     template = spec["template"]
     path = "spec.template"
-    selector = spec.get("selector")
-    errors = []
-    if (selector is None or not is_empty_selector(selector)) and not selector_matches(
-        selector, get_template_labels(template)
-    ):
-        errors.append(build_selector_mismatch_error(template, path))
+    errors = validate_template_labels(template, spec.get("selector"), path)
     return [*errors, *validate_pod_template(template, path), *validate_restart_always(template, path, kind)]
 
 
@@ -143,8 +142,7 @@ def validate_replication_controller(spec: JsonObject) -> list[FieldError]:
     path = "spec.template"
     if template is None:
         return [*errors, required(path)]
-    if selector and not selector_matches({"matchLabels": selector}, get_template_labels(template)):
-        errors.append(build_selector_mismatch_error(template, path))
+    errors += validate_template_labels(template, {"matchLabels": selector}, path)
     errors += validate_pod_template(template, path)
     return errors + validate_restart_always(template, path, "ReplicationController")
 
@@ -153,9 +151,7 @@ def validate_daemon_set(spec: JsonObject) -> list[FieldError]:
     selector = spec.get("selector")
     template = spec["template"]
     path = "spec.template"
-    errors = validate_label_selector(selector, "spec.selector")
-    if not errors and not selector_matches(selector, get_template_labels(template)):
-        errors.append(build_selector_mismatch_error(template, path))
+    errors = validate_label_selector(selector, "spec.selector") or validate_template_labels(template, selector, path)
     if selector is not None and is_empty_selector(selector):
         reason = "empty selector is invalid for daemonset"
         errors.append(invalid_value("spec.selector", format_selector(selector), reason))
@@ -204,10 +200,7 @@ def validate_stateful_set(spec: JsonObject, *, is_create: bool) -> list[FieldErr
     template = spec["template"]
     path = "spec.template"
     if usable:
-        if (spec.get("selector") is None or not is_empty_selector(spec["selector"])) and not selector_matches(
-            spec.get("selector"), get_template_labels(template)
-        ):
-            errors.append(build_selector_mismatch_error(template, path))
+        errors += validate_template_labels(template, spec.get("selector"), path)
         errors += validate_pod_template(_with_claim_volumes(spec), path)
         metadata = template.get("metadata") or {}  # Upstream validates it twice, which duplicates its errors.
         errors += validate_template_metadata(metadata, path)

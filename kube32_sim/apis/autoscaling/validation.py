@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.autoscaling.conversion import SOURCE_FIELDS
 from kube32_sim.apis.core.pod.validation.resources import validate_container_resource_name
-from kube32_sim.apis.validation import validate_each, validate_format
+from kube32_sim.apis.validation import validate_each, validate_format, validate_optional_enum
 
 _MAX_WINDOW_SECONDS = 3600
 _MAX_PERIOD_SECONDS = 1800
@@ -210,15 +210,13 @@ _SOURCE_VALIDATORS: tuple[tuple[str, Callable[[JsonObject, str], list[FieldError
 
 def _validate_scaling_rules(rules: JsonObject, path: str) -> list[FieldError]:
     seconds = rules.get("stabilizationWindowSeconds")
-    select = rules.get("selectPolicy")
     errors = []
     window_path = f"{path}.stabilizationWindowSeconds"
     if seconds is not None and seconds < 0:
         errors.append(invalid_value(window_path, seconds, "must be greater than or equal to zero"))
     if seconds is not None and seconds > _MAX_WINDOW_SECONDS:
         errors.append(invalid_value(window_path, seconds, f"must be less than or equal to {_MAX_WINDOW_SECONDS}"))
-    if select is not None and select not in ("Disabled", "Max", "Min"):
-        errors.append(not_supported(f"{path}.selectPolicy", select, ("Disabled", "Max", "Min")))
+    errors += validate_optional_enum(rules.get("selectPolicy"), ("Disabled", "Max", "Min"), f"{path}.selectPolicy")
     if not rules.get("policies"):
         errors.append(required(f"{path}.policies", "must specify at least one Policy"))
     errors += validate_each(rules.get("policies"), _validate_scaling_policy, f"{path}.policies")

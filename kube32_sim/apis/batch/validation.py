@@ -14,23 +14,23 @@ from kube32_sim.apimachinery.errors import (
     required,
     too_long,
 )
+from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
-from kube32_sim.apis.apps.validation import build_selector_mismatch_error, get_template_labels
+from kube32_sim.apis.apps.validation import get_template_labels, validate_template_labels
 from kube32_sim.apis.batch.cron import validate_schedule, validate_time_zone
 from kube32_sim.apis.core.pod.validation.formatting import to_go_struct
 from kube32_sim.apis.core.pod.validation.spec import validate_pod_template
 from kube32_sim.apis.validation import (
     format_selector,
-    selector_matches,
     validate_domain_prefixed_path,
     validate_each,
+    validate_enum,
     validate_format,
     validate_immutable,
     validate_label_selector,
     validate_max_items,
     validate_non_negative,
-    validate_one_of,
 )
 
 _ACTIONS = ("Count", "FailIndex", "FailJob", "Ignore")
@@ -51,9 +51,9 @@ def validate_pod_failure_policy(policy: JsonObject, spec: JsonObject, path: str)
 
 
 def _validate_enum(parent: JsonObject, path: str, field: str, supported: Sequence[str]) -> list[FieldError]:
-    """Validate an enum like `validate_one_of`, but also list the valid values if the field is missing."""
+    """Validate an enum like `validate_enum`, but also list the valid values if the field is missing."""
     if parent.get(field):
-        return validate_one_of(parent, path, field, supported)
+        return validate_enum(parent[field], supported, f"{path}.{field}")
     return [required(f"{path}.{field}", f"valid values: [{' '.join(format_go_value(value) for value in supported)}]")]
 
 
@@ -245,11 +245,9 @@ def _validate_spec_and_selector(spec: JsonObject, path: str) -> list[FieldError]
     selector = spec.get("selector")
     if selector is None:
         errors.append(required(f"{path}.selector"))
-    selector_errors = validate_label_selector(selector, f"{path}.selector")
-    errors += selector_errors
-    if not selector_errors and not selector_matches(selector, get_template_labels(spec["template"])):
-        errors.append(build_selector_mismatch_error(spec["template"], f"{path}.template"))
-    return errors
+    if selector_errors := validate_label_selector(selector, f"{path}.selector"):
+        return errors + selector_errors
+    return errors + validate_template_labels(spec["template"], selector, f"{path}.template")
 
 
 def _validate_pod_names(job: JsonObject) -> list[FieldError]:
@@ -285,7 +283,7 @@ def _validate_generated_selector(job: JsonObject) -> list[FieldError]:
         elif labels[key] != value:
             errors.append(invalid_value(f"{path}[{key}]", labels[key], f"must be '{value}'"))
     selector = spec["selector"]
-    if not validate_label_selector(selector, "") and not selector_matches(selector, expected):
+    if not validate_label_selector(selector, "") and not compile_label_selector(selector).matches(expected):
         errors.append(invalid_value("spec.selector", format_selector(selector), "`selector` not auto-generated"))
     return errors
 
@@ -487,7 +485,7 @@ def validate_cron_job(cron_job: JsonObject, old: JsonObject | None) -> list[Fiel
     errors += validate_non_negative(spec, path, "startingDeadlineSeconds")
     if zone is not None and (old is None or zone != old_spec.get("timeZone")):
         errors += validate_format(zone, validate_time_zone, f"{path}.timeZone")
-    errors += validate_one_of(spec, path, "concurrencyPolicy", ("Allow", "Forbid", "Replace"))
+    errors += validate_enum(spec.get("concurrencyPolicy"), ("Allow", "Forbid", "Replace"), f"{path}.concurrencyPolicy")
     errors += _validate_job_template(spec["jobTemplate"], f"{path}.jobTemplate")
     errors += validate_non_negative(spec, path, "successfulJobsHistoryLimit", "failedJobsHistoryLimit")
     name = cron_job["metadata"].get("name", "")

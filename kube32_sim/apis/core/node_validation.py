@@ -13,7 +13,7 @@ from kube32_sim.apis.core.pod.validation import formatting
 from kube32_sim.apis.core.pod.validation.resources import validate_quantity
 from kube32_sim.apis.core.pod.validation.scheduling import TAINT_EFFECTS
 from kube32_sim.apis.ip_validation import get_cidr_warnings, parse_cidr_sloppy, validate_cidr
-from kube32_sim.apis.validation import validate_format, validate_one_of
+from kube32_sim.apis.validation import validate_enum, validate_format
 
 _MAX_FEATURE_LENGTH = 253
 _FEATURE = re.compile(r"[A-Z][A-Za-z0-9]*(/[A-Za-z][A-Za-z0-9]*)*").fullmatch
@@ -121,7 +121,7 @@ def _validate_taints(taints: Sequence[JsonObject], path: str) -> list[FieldError
         errors += validate_format(key, validate_qualified_name, f"{item_path}.key")
         if reasons := validate_label_value(value):
             errors.append(invalid_value(f"{item_path}.value", value, ";".join(reasons)))
-        errors += validate_one_of(taint, item_path, "effect", TAINT_EFFECTS)
+        errors += validate_enum(taint.get("effect"), TAINT_EFFECTS, f"{item_path}.effect")
         if (key, effect) in seen:
             error = duplicate(item_path, formatting.to_go_taint(taint))
             text = f"{error.message}: taints must be unique by key and effect pair"

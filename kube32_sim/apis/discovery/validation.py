@@ -12,7 +12,6 @@ from kube32_sim.apis.validation import (
     validate_enum,
     validate_format,
     validate_max_items,
-    validate_one_of,
     validate_pointer_enum,
 )
 
@@ -55,7 +54,7 @@ def _validate_endpoint_port(port: JsonObject, require_name: bool, path: str) -> 
     elif require_name:
         errors.append(required(f"{path}.name"))
     errors += validate_format(number, names.validate_port_number, f"{path}.port")
-    errors += validate_one_of(port, path, "protocol", PROTOCOLS)
+    errors += validate_enum(port.get("protocol"), PROTOCOLS, f"{path}.protocol")
     return errors + _validate_app_protocol(port, path)
 
 

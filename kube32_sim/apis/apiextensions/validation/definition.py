@@ -23,7 +23,7 @@ from kube32_sim.apis.apiextensions.validation.openapi import (
 )
 from kube32_sim.apis.apiextensions.validation.schemas import validate_schema
 from kube32_sim.apis.apiextensions.validation.selectable import validate_selectable_fields
-from kube32_sim.apis.validation import validate_each, validate_immutable, validate_one_of
+from kube32_sim.apis.validation import validate_each, validate_enum, validate_immutable
 
 _HOISTABLE_FIELDS = ("schema", "subresources", "additionalPrinterColumns", "selectableFields")
 _LISTS = ("additionalPrinterColumns", "selectableFields")
@@ -149,7 +149,7 @@ def validate_conversion(conversion: JsonObject | None, *, preserve_unknown: bool
     if preserve_unknown and strategy != "None":
         reason = "must be None if spec.preserveUnknownFields is true"
         errors.append(invalid_value(f"{_CONVERSION_PATH}.strategy", strategy, reason))
-    errors += validate_one_of(conversion, _CONVERSION_PATH, "strategy", _STRATEGIES)
+    errors += validate_enum(conversion.get("strategy"), _STRATEGIES, f"{_CONVERSION_PATH}.strategy")
     if strategy == "Webhook":
         return errors + _validate_webhook(webhook)
     if webhook.get("clientConfig") is not None:
@@ -353,7 +353,7 @@ def _validate_immutable(spec: JsonObject, old_spec: JsonObject, established: boo
 def _validate_spec(spec: JsonObject, ratchet: RatchetOptions) -> list[FieldError]:
     internal = to_internal(spec)
     preserve_unknown = bool(spec.get("preserveUnknownFields"))
-    errors = _validate_group(spec.get("group", "")) + validate_one_of(spec, "spec", "scope", _SCOPES)
+    errors = _validate_group(spec.get("group", "")) + validate_enum(spec.get("scope"), _SCOPES, "spec.scope")
     errors += _validate_schemas_present(internal, ratchet, preserve_unknown)
     if preserve_unknown and _any_schema_matches(spec, lambda node: node.get("default") is not None):
         reason = "must be false in order to use defaults in the schema"

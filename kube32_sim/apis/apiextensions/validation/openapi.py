@@ -19,6 +19,7 @@ from kube32_sim.apis.apiextensions.validation.nodes import (
     is_trivial,
 )
 from kube32_sim.apis.apiextensions.validation.selectable import is_field_path
+from kube32_sim.apis.validation import validate_optional_enum
 
 _ATOMIC_MSG = "must be atomic as item of a list with x-kubernetes-list-type=set"
 _MAP_KEY_MSG = "this property is in x-kubernetes-list-map-keys, so it"
@@ -161,9 +162,7 @@ def validate_rules(schema: JsonObject, path: str) -> list[FieldError]:
         if expression and not expression.strip():
             detail = "messageExpression must be non-empty if specified"
             errors.append(required(f"{rule_path}.messageExpression", detail))
-        reason = rule.get("reason")
-        if reason is not None and reason not in _REASONS:
-            errors.append(not_supported(f"{rule_path}.reason", reason, _REASONS))
+        errors += validate_optional_enum(rule.get("reason"), _REASONS, f"{rule_path}.reason")
         errors += _validate_field_path(schema, rule.get("fieldPath", ""), f"{rule_path}.fieldPath")
     return errors
 

@@ -19,8 +19,9 @@ from kube32_sim.apimachinery.validation.meta import IMMUTABLE_MSG, validate_labe
 from kube32_sim.apis.ip_validation import is_ipv6, parse_ip, validate_cidr, validate_ip, validate_non_special_ip
 from kube32_sim.apis.validation import (
     PROTOCOLS,
+    validate_enum,
     validate_format,
-    validate_one_of,
+    validate_optional_enum,
     validate_pointer_enum,
     validate_required,
 )
@@ -50,9 +51,7 @@ def validate_cluster_ips(spec: JsonObject) -> list[FieldError]:
             errors.append(not_supported(f"{_FAMILIES_PATH}[{index}]", family, FAMILIES))
         if family in families[:index]:
             errors.append(duplicate(f"{_FAMILIES_PATH}[{index}]", family))
-    policy = spec.get("ipFamilyPolicy")
-    if policy is not None and policy not in POLICIES:
-        errors.append(not_supported("spec.ipFamilyPolicy", policy, POLICIES))
+    errors += validate_optional_enum(spec.get("ipFamilyPolicy"), POLICIES, "spec.ipFamilyPolicy")
     ip_errors = _validate_ips(addresses)
     errors += ip_errors
     if len(addresses) > 2:
@@ -196,7 +195,7 @@ def validate_service(service: JsonObject) -> list[FieldError]:
     for index, address in enumerate(spec.get("externalIPs") or ()):
         path = f"spec.externalIPs[{index}]"
         errors += validate_ip(address, path) or validate_non_special_ip(address, path)
-    errors += validate_one_of(spec, "spec", "type", TYPES)
+    errors += validate_enum(spec.get("type"), TYPES, "spec.type")
     errors += _validate_port_numbers(ports, kind)
     errors += _validate_load_balancer(service, spec, kind)
     return errors + _validate_traffic_policies(spec, kind)
@@ -246,7 +245,7 @@ def _validate_port(port: JsonObject, require_name: bool, seen: set[str], path: s
     elif require_name:
         errors.append(required(f"{path}.name"))
     errors += validate_format(number, names.validate_port_number, f"{path}.port")
-    errors += validate_one_of(port, path, "protocol", PROTOCOLS)
+    errors += validate_enum(port.get("protocol"), PROTOCOLS, f"{path}.protocol")
     reasons = names.validate_port_name(target) if isinstance(target, str) else names.validate_port_number(target)
     errors += [invalid_value(f"{path}.targetPort", target, reason) for reason in reasons]
     protocol = port.get("appProtocol")
@@ -256,7 +255,7 @@ def _validate_port(port: JsonObject, require_name: bool, seen: set[str], path: s
 
 
 def _validate_session_affinity(spec: JsonObject) -> list[FieldError]:
-    errors = validate_one_of(spec, "spec", "sessionAffinity", ("ClientIP", "None"))
+    errors = validate_enum(spec.get("sessionAffinity"), ("ClientIP", "None"), "spec.sessionAffinity")
     config = spec.get("sessionAffinityConfig")
     path = "spec.sessionAffinityConfig"
     if spec.get("sessionAffinity") == "ClientIP":
@@ -344,7 +343,7 @@ def _validate_traffic_policies(spec: JsonObject, kind: str) -> list[FieldError]:
     errors: list[FieldError] = []
     external = spec.get("externalTrafficPolicy", "")
     if is_externally_accessible(spec):
-        errors += validate_one_of(spec, "spec", "externalTrafficPolicy", _TRAFFIC_POLICIES)
+        errors += validate_enum(spec.get("externalTrafficPolicy"), _TRAFFIC_POLICIES, "spec.externalTrafficPolicy")
     elif external:
         reason = "may only be set for externally-accessible services"
         errors.append(invalid_value("spec.externalTrafficPolicy", external, reason))
@@ -359,9 +358,7 @@ def _validate_traffic_policies(spec: JsonObject, kind: str) -> list[FieldError]:
         errors += validate_pointer_enum(
             spec.get("internalTrafficPolicy"), _TRAFFIC_POLICIES, "spec.internalTrafficPolicy"
         )
-    distribution = spec.get("trafficDistribution")
-    if distribution is not None and distribution not in _DISTRIBUTIONS:
-        errors.append(not_supported("spec.trafficDistribution", distribution, _DISTRIBUTIONS))
+    errors += validate_optional_enum(spec.get("trafficDistribution"), _DISTRIBUTIONS, "spec.trafficDistribution")
     return errors
 
 

@@ -17,7 +17,12 @@ from kube32_sim.apis.core.pod.validation.scheduling import validate_node_selecto
 from kube32_sim.apis.core.quota_validation import to_nanos
 from kube32_sim.apis.core.volume.sources import SOURCES, get_sources, validate_sources
 from kube32_sim.apis.default_classes import BETA_STORAGE_CLASS_ANNOTATION
-from kube32_sim.apis.validation import validate_format, validate_immutable, validate_label_selector
+from kube32_sim.apis.validation import (
+    validate_format,
+    validate_immutable,
+    validate_label_selector,
+    validate_optional_enum,
+)
 
 ACCESS_MODES = ("ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod")
 VOLUME_MODES = ("Block", "Filesystem")
@@ -57,9 +62,7 @@ def validate_claim(spec: JsonObject, path: str = "spec") -> list[FieldError]:
     subpath = f"{path}.resources[storage]"
     errors += [required(subpath)] if size is None else validate_positive_quantity(size, subpath)
     errors += validate_class_name(spec.get("storageClassName"), f"{path}.storageClassName")
-    mode = spec.get("volumeMode")
-    if mode is not None and mode not in VOLUME_MODES:
-        errors.append(not_supported(f"{path}.volumeMode", mode, VOLUME_MODES))
+    errors += validate_optional_enum(spec.get("volumeMode"), VOLUME_MODES, f"{path}.volumeMode")
     errors += _validate_data_sources(spec, path)
     return errors + validate_class_name(spec.get("volumeAttributesClassName"), f"{path}.volumeAttributesClassName")
 
@@ -284,9 +287,7 @@ def validate_persistent_volume(obj: JsonObject) -> list[FieldError]:
         reason = "may not be 'recycle' for a hostPath mount of '/'"
         errors.append(forbidden_field("spec.persistentVolumeReclaimPolicy", reason))
     errors += validate_class_name(spec.get("storageClassName"), "spec.storageClassName")
-    mode = spec.get("volumeMode")
-    if mode is not None and mode not in VOLUME_MODES:
-        errors.append(not_supported("spec.volumeMode", mode, VOLUME_MODES))
+    errors += validate_optional_enum(spec.get("volumeMode"), VOLUME_MODES, "spec.volumeMode")
     return errors + _validate_attributes_class(spec)
 
 

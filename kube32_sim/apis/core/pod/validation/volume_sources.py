@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.errors import FieldError, invalid_value, not_suppor
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import count_utf8_bytes, format_range_error, validate_dns1123_label
 from kube32_sim.apis.core.pod.validation.mounts import validate_descending_path, validate_no_backsteps
-from kube32_sim.apis.validation import validate_format
+from kube32_sim.apis.validation import validate_format, validate_optional_enum
 
 Validator = Callable[[JsonObject, str], list[FieldError]]
 
@@ -199,13 +199,10 @@ def _validate_flex_volume(source: JsonObject, path: str) -> list[FieldError]:
 
 def _validate_azure_disk(source: JsonObject, path: str) -> list[FieldError]:
     errors = require_fields("diskName", "diskURI")(source, path)
-    caching = source.get("cachingMode")
     kind = source.get("kind")
     uri = source.get("diskURI", "")
-    if caching is not None and caching not in _CACHING_MODES:
-        errors.append(not_supported(f"{path}.cachingMode", caching, _CACHING_MODES))
-    if kind is not None and kind not in _DISK_KINDS:
-        errors.append(not_supported(f"{path}.kind", kind, _DISK_KINDS))
+    errors += validate_optional_enum(source.get("cachingMode"), _CACHING_MODES, f"{path}.cachingMode")
+    errors += validate_optional_enum(kind, _DISK_KINDS, f"{path}.kind")
     if kind == "Managed" and not uri.startswith("/subscriptions/"):
         errors.append(not_supported(f"{path}.diskURI", uri, _MANAGED_URI))
     if kind is not None and kind != "Managed" and not uri.startswith("https://"):
