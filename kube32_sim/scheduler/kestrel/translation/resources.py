@@ -7,7 +7,7 @@ from typing import Any
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.requests import get_container_requests_or_limits
+from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests, get_container_requests_or_limits
 
 Nanos = dict[str, int]  # billionths of a unit by resource, so sums are exact and rounded only once
 
@@ -53,7 +53,7 @@ def compute_effective_requests(pod: JsonObject) -> tuple[int, ...]:
         totals = [] if infeasible else totals
         totals += [_sum_requests(spec, lambda container: _get_allocated_requests(container, statuses, infeasible))]
         totals += [_sum_requests(spec, lambda container: _get_actuated_requests(container, statuses, infeasible))]
-    peak = {name: max(total.get(name, 0) for total in totals) for name in RESOURCES}
+    peak = {name: max(0, *(total.get(name, 0) for total in totals)) for name in RESOURCES}
     overhead = spec.get("overhead") or {}
     return _round_up({name: peak[name] + _to_nanos(overhead.get(name, "0")) for name in RESOURCES})
 
@@ -80,29 +80,14 @@ def find_quantity_error(amount: Any) -> str:
 
 
 def _sum_requests(spec: JsonObject, get_requests: Callable[[JsonObject], Mapping[str, Any]]) -> Nanos:
-    """Return the larger of the containers' total requests and the peak during initialization.
+    """Return the containers' effective requests, without the overhead and the pod-level resources."""
 
-    Sidecars count toward the regular containers and toward all later init containers.
-    """
-    running: Nanos = {}
-    for container in spec.get("containers") or ():
-        _add_quantities(running, get_requests(container))
-    sidecars: Nanos = {}
-    peak: Nanos = {}
-    for container in spec.get("initContainers") or ():
-        sidecar = container.get("restartPolicy") == "Always"
-        current = sidecars if sidecar else dict(sidecars)
-        _add_quantities(current, get_requests(container))
-        if sidecar:
-            _add_quantities(running, get_requests(container))
-        peak = {name: max(peak.get(name, 0), current.get(name, 0)) for name in RESOURCES}
-    return {name: max(running.get(name, 0), peak.get(name, 0)) for name in RESOURCES}
+    def compute_nanos(container: JsonObject) -> Nanos:
+        requests = get_requests(container)
+        return {name: _to_nanos(requests[name]) for name in RESOURCES if name in requests}
 
-
-def _add_quantities(total: Nanos, amounts: Mapping[str, Any]) -> None:
-    for name in RESOURCES:
-        if name in amounts:
-            total[name] = total.get(name, 0) + _to_nanos(amounts[name])
+    containers = {"containers": spec.get("containers"), "initContainers": spec.get("initContainers")}
+    return compute_effective_pod_requests(containers, compute_nanos, defaults={})
 
 
 def _get_allocated_requests(
