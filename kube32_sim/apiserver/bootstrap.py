@@ -28,6 +28,7 @@ from kube32_sim.apiserver.registry.rbac import RulesWriter
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.client import (
     API_SERVICES,
+    CLUSTER_ROLES,
     CONFIG_MAPS,
     FLOW_SCHEMAS,
     NAMESPACES,
@@ -35,6 +36,7 @@ from kube32_sim.client import (
     PRIORITY_LEVELS,
     SERVICE_CIDRS,
     SERVICES,
+    STORAGE_CLASSES,
     Resource,
 )
 from kube32_sim.storage.interface import KeyExistsError, KeyNotFoundError, Store, StoreUnavailableError
@@ -344,11 +346,10 @@ async def ensure_config_maps(client: LocalClient, store: Store, ca: str, now: st
 
 async def ensure_storage_class(client: LocalClient, store: Store) -> None:
     """Create the default StorageClass if the cluster has no StorageClasses."""
-    resource = Resource("storage.k8s.io", "v1", "storageclasses")
-    if not store.list(resource.group_resource):
+    if not store.list(STORAGE_CLASSES.group_resource):
         metadata = {"name": STANDARD_CLASS, "annotations": {DEFAULT_STORAGE_CLASS_KEYS[0]: "true"}}
         obj = {"metadata": metadata, "provisioner": LOCAL_PROVISIONER, "volumeBindingMode": "WaitForFirstConsumer"}
-        await Bootstrapper(client, store).ensure(resource, "", obj)
+        await Bootstrapper(client, store).ensure(STORAGE_CLASSES, "", obj)
 
 
 async def update_server_address(client: LocalClient, store: Store, network: ipaddress.IPv4Network, port: int) -> None:
@@ -392,11 +393,10 @@ async def _store_if_missing(
 
 def create_rules_writer(client: LocalClient) -> RulesWriter:
     """Return a function that writes the rules of an aggregated ClusterRole through `client`."""
-    resource = Resource(RBAC_GROUP, "v1", "clusterroles")
 
     async def write(name: str, rules: Sequence[JsonObject]) -> bool:
         try:
-            await client.patch(resource, "", name, {"rules": list(rules)})
+            await client.patch(CLUSTER_ROLES, "", name, {"rules": list(rules)})
         except ApiError as error:  # must not fail the write that triggered aggregation
             log.warning("failed to aggregate ClusterRole %s: %s", name, error)
             return False

@@ -15,7 +15,7 @@ from kube32_sim.apiserver.authentication.authenticator import Authenticator
 from kube32_sim.apiserver.authentication.client_certificates import X509Authenticator
 from kube32_sim.apiserver.authentication.credentials import Credentials
 from kube32_sim.apiserver.bootstrap import API_SERVER_MANAGER
-from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler, StoreCRDSource
+from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler, get_crd_loaders
 from kube32_sim.apiserver.filters.inflight import InflightLimiter
 from kube32_sim.apiserver.filters.origins import build_origin_filter
 from kube32_sim.apiserver.loopback import LocalClient
@@ -75,7 +75,7 @@ def build_handlers(
         table=registry.table,
         metrics=metrics.render_text,
         ready=is_ready,
-        definitions=StoreCRDSource(deps.store),
+        definitions=partial(get_crd_loaders, deps.store),
         computed=COMPUTED_RESOURCES if profile.api.computed_endpoints else (),
         health_error=lambda: deps.store.health_error,
         liveness_error=lambda: deps.store.connection_error,

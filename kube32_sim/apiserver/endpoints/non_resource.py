@@ -53,14 +53,9 @@ class NonResourceResponse:
     headers: Mapping[str, str] = field(default_factory=dict)
 
 
-class StoreCRDSource:
-    """Implementation of `openapi.CRDSource` that reads from a store."""
-
-    def __init__(self, store: Store) -> None:
-        self._store = store
-
-    def get_loaders(self) -> dict[Hashable, Callable[[], JsonObject]]:
-        return {(stored.uid, stored.revision): stored.copy for stored in self._store.list(CRDS)}
+def get_crd_loaders(store: Store) -> dict[Hashable, Callable[[], JsonObject]]:
+    """Implement `openapi.CRDSource` for a store."""
+    return {(stored.uid, stored.revision): stored.copy for stored in store.list(CRDS)}
 
 
 class NonResourceHandler:
@@ -81,7 +76,7 @@ class NonResourceHandler:
         table: ResourceTable,
         metrics: Callable[[], str],
         ready: Callable[[], bool],
-        definitions: CRDSource | None = None,
+        definitions: CRDSource = dict,
         computed: discovery.GroupResources = (),
         health_error: Callable[[], str] = str,
         *,

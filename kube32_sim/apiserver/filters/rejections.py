@@ -16,25 +16,24 @@ LOG_INTERVAL = 60.0  # real seconds between messages with the same key
 class LogRateLimiter:
     """Rate limiter for repeated log messages that counts the ones it suppresses."""
 
-    def __init__(self) -> None:
+    def __init__(self, logger: logging.Logger) -> None:
+        self._log = logger
         self._clock = RealClock()
         self._quiet_until: dict[str, float] = {}
         self._suppressed: Counter[str] = Counter()
 
-    def acquire(self, key: str) -> int | None:
-        """Decide whether a message with the given key may be logged now.
+    def warn(self, key: str, message: str) -> None:
+        """Log a warning unless one with the same key was logged recently.
 
         Keys are never evicted, so they must come from a small set.
-
-        Returns:
-            None if the message must be suppressed, otherwise the number suppressed since the key was last logged.
         """
         now = self._clock.now()
         if now < self._quiet_until.get(key, now):
             self._suppressed[key] += 1
-            return None
+            return
         self._quiet_until[key] = now + LOG_INTERVAL
-        return self._suppressed.pop(key, 0)
+        suppressed = self._suppressed.pop(key, 0)
+        self._log.warning("%s%s", message, f" ({suppressed} similar messages suppressed)" if suppressed else "")
 
 
 class RejectionCounter:
@@ -42,7 +41,7 @@ class RejectionCounter:
 
     def __init__(self) -> None:
         self.counts: Counter[int] = Counter()
-        self._log_limiter = LogRateLimiter()
+        self._log_limiter = LogRateLimiter(log)
 
     def record(self, error: ApiError) -> None:
         """Count and log an error if a limit caused it."""
@@ -53,7 +52,4 @@ class RejectionCounter:
 
     def log_limit(self, limit: str, message: str) -> None:
         """Log that a limit was reached, unless it was logged recently."""
-        suppressed = self._log_limiter.acquire(limit)
-        if suppressed is not None:
-            suffix = f" ({suppressed} similar messages suppressed)" if suppressed else ""
-            log.warning("%s: %s%s", limit, message, suffix)
+        self._log_limiter.warn(limit, f"{limit}: {message}")

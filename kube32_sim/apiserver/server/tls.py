@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import ssl
 import tempfile
 from collections.abc import Sequence
@@ -60,11 +59,8 @@ def create_self_signed_context(
     authority = authority or generate_ca(now)
     chain, key = issue_server_certificate(hosts, now, authority)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    handle, path = tempfile.mkstemp(suffix=".pem")
-    try:
-        with os.fdopen(handle, "wb") as file:
-            file.write(key + chain)
-        context.load_cert_chain(path)
-    finally:
-        os.unlink(path)
+    with tempfile.NamedTemporaryFile(suffix=".pem") as file:  # `ssl` cannot load a key from memory.
+        file.write(key + chain)
+        file.flush()
+        context.load_cert_chain(file.name)
     return context, authority.certificate

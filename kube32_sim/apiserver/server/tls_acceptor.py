@@ -36,7 +36,7 @@ class TlsAcceptor:
     def __init__(self, factory: Callable[[], asyncio.Protocol], context: ssl.SSLContext) -> None:
         self._factory = factory
         self._context = context
-        self._log_limiter = LogRateLimiter()
+        self._log_limiter = LogRateLimiter(log)
         self._handshakes: set[asyncio.Task[None]] = set()
 
     def create_protocol(self) -> asyncio.Protocol:
@@ -79,10 +79,7 @@ class TlsAcceptor:
                 sock.close()
 
     def _log_failure(self, reason: str, peer: str) -> None:
-        suppressed = self._log_limiter.acquire(reason)
-        if suppressed is not None:
-            suffix = f" ({suppressed} similar messages suppressed)" if suppressed else ""
-            log.warning("TLS handshake error from %s: %s%s", peer, reason, suffix)
+        self._log_limiter.warn(reason, f"TLS handshake error from {peer}: {reason}")
 
 
 class _AcceptProtocol(asyncio.Protocol):

@@ -1,6 +1,6 @@
 """Generate and serve `/openapi/v2` and `/openapi/v3` from the resource table, built-in schemas and stored CRDs."""
 
-from kube32_sim.apiserver.endpoints.openapi.documents import CRDSource, EmptyCRDSource
+from kube32_sim.apiserver.endpoints.openapi.documents import CRDSource
 from kube32_sim.apiserver.endpoints.openapi.handler import OpenAPIHandler, OpenAPIResponse
 
-__all__ = ["CRDSource", "EmptyCRDSource", "OpenAPIHandler", "OpenAPIResponse"]
+__all__ = ["CRDSource", "OpenAPIHandler", "OpenAPIResponse"]

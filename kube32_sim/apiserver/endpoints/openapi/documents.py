@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
-from typing import Protocol
 
 import orjson
 
@@ -58,22 +57,11 @@ _SECURITY = {
 }
 
 
-class CRDSource(Protocol):
-    """Interface for reading the stored CustomResourceDefinitions."""
+CRDSource = Callable[[], Mapping[Hashable, Callable[[], JsonObject]]]
+"""Returns a loader function for each stored CRD, under a key that changes whenever the CRD does.
 
-    def get_loaders(self) -> Mapping[Hashable, Callable[[], JsonObject]]:
-        """Return a loader function for each CRD, under a key that changes whenever the CRD does.
-
-        This method runs for every OpenAPI request, so it must be cheap.
-        """
-        ...
-
-
-class EmptyCRDSource:
-    """A `CRDSource` that has no CRDs."""
-
-    def get_loaders(self) -> Mapping[Hashable, Callable[[], JsonObject]]:
-        return {}
+It is called for every OpenAPI request, so it must be cheap.
+"""
 
 
 class DocumentCache:
@@ -112,7 +100,7 @@ class DocumentCache:
 
     @run_on_event_loop
     def _read_sources(self) -> tuple[ResourceTable, Mapping[Hashable, Callable[[], JsonObject]]]:
-        return self._live_table.copy(), self._crds.get_loaders()
+        return self._live_table.copy(), self._crds()
 
     def encode_index(self) -> bytes:
         """Return the index served at `/openapi/v3`."""

@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.errors import method_not_allowed
 from kube32_sim.apimachinery.paths import Query, RequestInfo
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.serializer.negotiation import JSON
-from kube32_sim.apiserver.endpoints.openapi.documents import CRDSource, DocumentCache, EmptyCRDSource
+from kube32_sim.apiserver.endpoints.openapi.documents import CRDSource, DocumentCache
 
 PROTOBUF = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
 _DEPRECATED_PROTOBUF = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
@@ -36,8 +36,8 @@ class OpenAPIResponse(NamedTuple):
 class OpenAPIHandler:
     """Handler that serves the OpenAPI documents of a resource table and the stored CRDs."""
 
-    def __init__(self, table: ResourceTable, definitions: CRDSource | None = None) -> None:
-        self._documents = DocumentCache(table, definitions or EmptyCRDSource())
+    def __init__(self, table: ResourceTable, definitions: CRDSource = dict) -> None:
+        self._documents = DocumentCache(table, definitions)
         self._lock = Lock()  # Requests are handled in worker threads.
 
     def handle(self, info: RequestInfo, query: Query, accept: str = "", if_none_match: str = "") -> OpenAPIResponse:

@@ -39,7 +39,7 @@ class FakeCrdSource:
         self.crds = list(crds)
         self.load_count = 0
 
-    def get_loaders(self) -> dict[Hashable, Callable[[], dict[str, Any]]]:
+    def __call__(self) -> dict[Hashable, Callable[[], dict[str, Any]]]:
         return {id(item): partial(self._load, item) for item in self.crds}
 
     def _load(self, definition: dict[str, Any]) -> dict[str, Any]:
