@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from kube32_sim.apimachinery.group_resources import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS
+from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import GroupResource
-from kube32_sim.features.strict.surface import get_nested_field
 
 _POD_FIELDS = dict.fromkeys(
     (
@@ -70,21 +70,17 @@ def describe_ignored_fields(group_resource: GroupResource, body: Any) -> list[st
     fields: list[str] = []
     numbers: list[str] = []
     for obj in map(_expand_operation, body) if isinstance(body, list) else (body,):
-        defaults = _DEFAULTS if get_nested_field(obj, "metadata", "uid") else {}
-        spec = get_nested_field(obj, "spec")
+        defaults = _DEFAULTS if get_nested(obj, "metadata.uid") else {}
+        spec = get_nested(obj, "spec")
         fields += _find_ignored_fields(spec, IGNORED_FIELDS[group_resource], "spec", defaults)
         if group_resource == NODES:
             fields += (
-                ["spec.taints"]
-                if any(map(_is_scheduling_taint, _list_or_empty(get_nested_field(spec, "taints"))))
-                else []
+                ["spec.taints"] if any(map(_is_scheduling_taint, _list_or_empty(get_nested(spec, "taints")))) else []
             )
-            numbers += _find_unquoted_quantities(get_nested_field(obj, "status"), "capacity", "allocatable")
+            numbers += _find_unquoted_quantities(get_nested(obj, "status"), "capacity", "allocatable")
         else:
-            for container in _list_or_empty(
-                get_nested_field(get_nested_field(spec, "template", "spec") or spec, "containers")
-            ):
-                numbers += _find_unquoted_quantities(get_nested_field(container, "resources"), "requests", "limits")
+            for container in _list_or_empty(get_nested(get_nested(spec, "template.spec") or spec, "containers")):
+                numbers += _find_unquoted_quantities(get_nested(container, "resources"), "requests", "limits")
     messages = [f"kube32 ignores {_format_names(fields)}"] if fields else []
     if numbers:
         messages.append(f"kube32 counts an unquoted number as 0, so you must quote {_format_names(numbers)}")
@@ -112,20 +108,20 @@ def _find_ignored_fields(obj: Any, tree: Mapping[str, Any], path: str, defaults:
 
 def _find_unquoted_quantities(obj: Any, *sections: str) -> Iterator[str]:
     for section in sections:
-        amounts = get_nested_field(obj, section)
+        amounts = get_nested(obj, section)
         for name, amount in amounts.items() if isinstance(amounts, dict) else ():
             if isinstance(amount, (int, float)) and amount and name.startswith(_COUNTED_RESOURCES):
                 yield name
 
 
 def _is_scheduling_taint(taint: Any) -> bool:
-    from_controller = str(get_nested_field(taint, "key")).startswith("node.kubernetes.io/")
-    return get_nested_field(taint, "effect") in ("NoSchedule", "PreferNoSchedule") and not from_controller
+    from_controller = str(get_nested(taint, "key")).startswith("node.kubernetes.io/")
+    return get_nested(taint, "effect") in ("NoSchedule", "PreferNoSchedule") and not from_controller
 
 
 def _expand_operation(operation: Any) -> Any:
     """Return the partial object that a JSON Patch `add` or `replace` sets, or None for other operations."""
-    if get_nested_field(operation, "op") not in ("add", "replace"):
+    if get_nested(operation, "op") not in ("add", "replace"):
         return None
     value = operation.get("value")
     for name in reversed(str(operation.get("path")).split("/")[1:]):

@@ -30,6 +30,7 @@ from kube32_sim.apimachinery.group_resources import (
     SECRETS,
     SERVICES,
 )
+from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.paths import RequestInfo
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis import sim
@@ -177,24 +178,15 @@ def parse_body(context: RequestContext, data: bytes) -> Any:
         return None
 
 
-def get_nested_field(value: Any, *path: str) -> Any:
-    """Return a nested field of an unvalidated body, or None if it is missing."""
-    for name in path:
-        if not isinstance(value, dict):
-            return None
-        value = value.get(name)
-    return value
-
-
 def check_body(info: RequestInfo, body: Any) -> ApiError | None:
     """Return the error with which kube32 would reject a parsed request body, or None if it is accepted."""
     if body is None:
         return errors.bad_request("kube32 requires the request body to be valid JSON")
     if info.verb != "create":
         return None
-    if info.plural != "events" and not get_nested_field(body, "metadata", "name"):
+    if info.plural != "events" and not get_nested(body, "metadata.name"):
         return errors.bad_request("kube32 requires metadata.name and does not support generateName")
-    if info.plural == "pods" and not isinstance(get_nested_field(body, "spec", "containers"), list):
+    if info.plural == "pods" and not isinstance(get_nested(body, "spec.containers"), list):
         return errors.bad_request("kube32 requires spec.containers to be an array")
     return None
 

@@ -9,6 +9,7 @@ import orjson
 from aiohttp import web
 
 from kube32_sim.apimachinery.leniency import omits_probe_handler
+from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apis.core.pod.validation.containers import PROBES
 from kube32_sim.apis.kube32 import WASM_SHA256, WASM_SIZE, is_sha256
@@ -81,11 +82,11 @@ def _find_wasm_config_errors(blobs: BlobStore, result: bytes, dry_run: bool) -> 
     if not result.startswith(b"{") or not (has_wasm_probe or b'"kube32.io/wasm-s' in result):
         return
     obj = orjson.loads(result)
-    pod = surface.get_nested_field(obj, "spec", "template") or obj
-    for container in surface.get_nested_field(pod, "spec", "containers") or ():
+    pod = get_nested(obj, "spec.template") or obj
+    for container in get_nested(pod, "spec.containers") or ():
         if kinds := ", ".join(kind for kind in PROBES if omits_probe_handler(container, kind)):
             yield f"container {container['name']} has no handler in {kinds}; accepted because kube32 runs no probes"
-    annotations = surface.get_nested_field(pod, "metadata", "annotations") or {}
+    annotations = get_nested(pod, "metadata.annotations") or {}
     if annotations.keys() & (WASM_SHA256, WASM_SIZE) and not dry_run:  # A dry run does not store its module.
         digest = annotations.get(WASM_SHA256, "")
         size = len(blobs.read(digest)) if is_sha256(digest) else 0
