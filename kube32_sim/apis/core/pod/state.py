@@ -29,7 +29,7 @@ def is_pending_or_waiting(status: JsonObject) -> bool:
     """
     if status.get("phase", "Pending") == "Pending":
         return True
-    return any("waiting" in (container.get("state") or ()) for container in list_all_container_statuses(status))
+    return any("waiting" in (container.get("state") or ()) for container in list_container_statuses(status))
 
 
 def list_all_container_statuses(pod: JsonObject) -> list[JsonObject]:
