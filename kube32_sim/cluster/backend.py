@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from kube32_controllers.common.scheduler import Scheduler, build_creation_events
 
@@ -25,9 +24,6 @@ from kube32_sim.cluster.profile import Profile
 from kube32_sim.cluster.registry_factory import build_registry
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.watch import WatchBroadcaster
-
-if TYPE_CHECKING:
-    pass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
