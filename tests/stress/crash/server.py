@@ -20,7 +20,6 @@ from kube32_controllers.kube32 import checkpoint
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Resource
-from kube32_sim.client.runtime.lister import to_group_resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet import firmware, kubelet
 from kube32_sim.options import ServeOptions
@@ -95,7 +94,7 @@ async def _read_history(
     writes = [
         Write(event.revision, event.type, resource, event.stored.get_object())
         for resource in resources
-        for event in store.list_events_since(to_group_resource(resource), after)
+        for event in store.list_events_since(resource.group_resource, after)
     ]
     await store.wait_until_durable(revision)
     return revision, sorted(writes, key=lambda write: write.revision)
@@ -108,4 +107,4 @@ async def _crash_after(cluster: Cluster, resources: Sequence[Resource], writes: 
         if next(seen) == writes:
             os.kill(os.getpid(), signal.SIGKILL)
 
-    cluster.store.subscribe(on_write, [to_group_resource(resource) for resource in resources])
+    cluster.store.subscribe(on_write, [resource.group_resource for resource in resources])
