@@ -17,7 +17,7 @@ from kube32_sim.storage.etcd.store import EtcdStore
 from kube32_sim.storage.interface import StoreUnavailableError
 from tests.support.etcd import Etcd, fresh_prefix
 from tests.support.snapshots import KIND, config_map, load_files, load_objects, save_all
-from tests.support.waiting import eventually
+from tests.support.waiting import WAIT_TIMEOUT, eventually
 
 OWNER = {"apiVersion": "v1", "kind": "ConfigMap", "name": "a"}
 LEASES = ("coordination.k8s.io", "leases")
@@ -152,6 +152,22 @@ async def test_partial_cluster_load_can_be_resumed_with_controllers_running(
             inject_concurrent_create(patched, "shop/settings")
             with pytest.raises(ApiError, match="to load the rest"):
                 await load_files(cluster, KIND)
+
+        async def has_one_proxy_per_node() -> bool:
+            pods = (await cluster.client.list(PODS, "kube-system", label_selector="k8s-app=kube-proxy")).items
+            return sum("deletionTimestamp" not in pod["metadata"] for pod in pods) == 4
+
+        # The DaemonSet was loaded without its pods. Its controller replaces them, and later deletes the duplicates.
+        await eventually(has_one_proxy_per_node, "the DaemonSet creates its own pods")
+        revision = (await cluster.client.list(PODS)).resource_version
         await load_files(cluster, KIND, on_conflict=policy)
         names = {(obj["kind"], obj["metadata"]["name"]) for obj in (await save_all(cluster))[1:]}
-        assert {("Oven", "first"), ("Pod", "kube-proxy-vvvvv"), ("Node", "kind-worker")} <= names
+        assert {("Oven", "first"), ("Pod", "etcd-kind-control-plane"), ("Node", "kind-worker")} <= names
+        async with (
+            asyncio.timeout(WAIT_TIMEOUT),
+            cluster.client.watch(
+                PODS, resource_version=revision, field_selector="metadata.name=kube-proxy-vvvvv"
+            ) as events,
+        ):
+            assert (await anext(events)).type == "ADDED"
+        await eventually(has_one_proxy_per_node, "the DaemonSet deletes the duplicates")
