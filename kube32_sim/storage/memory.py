@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import orjson
 from sortedcontainers import SortedDict
 
+from kube32_sim.apimachinery.group_resources import EVENTS
 from kube32_sim.apimachinery.meta import build_field_reader
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
@@ -497,7 +498,11 @@ class MemoryStore:
         self._log.append(event)
         self._log_bytes += event.retained_bytes
         self._trim(event.time)
-        self._listeners.notify(event)  # last, because listeners read the objects, indexes and history
+        self._listeners.notify(event)  # only now, because listeners read the objects, indexes and history
+        if previous is not None:
+            self._decode_cache.discard(previous)
+        if bucket.group_resource == EVENTS:  # They outnumber all other objects, and are rarely read.
+            self._decode_cache.discard(stored)
         return event
 
     def subscribe(

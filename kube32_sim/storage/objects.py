@@ -10,7 +10,7 @@ than its bytes, so `DecodeCache` retains only the most recent ones.
 
 from __future__ import annotations
 
-from collections import deque
+from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from operator import itemgetter
 from sys import intern
@@ -73,16 +73,20 @@ class DecodeCache:
         self._limit = limit
         self._limit_bytes = limit_bytes
         self._bytes = 0
-        self._entries: deque[StoredObject] = deque()
+        self._sizes: OrderedDict[StoredObject, int] = OrderedDict()
 
     def add(self, stored: StoredObject, obj: JsonObject) -> None:
         stored.decoded = obj
-        self._entries.append(stored)
-        self._bytes += stored.json_size
-        while len(self._entries) > self._limit or (self._bytes > self._limit_bytes and len(self._entries) > 1):
-            oldest = self._entries.popleft()
-            oldest.decoded = None
-            self._bytes -= oldest.json_size
+        size = stored.json_size
+        self._bytes += size - self._sizes.get(stored, 0)
+        self._sizes[stored] = size
+        while len(self._sizes) > self._limit or (self._bytes > self._limit_bytes and len(self._sizes) > 1):
+            self.discard(next(iter(self._sizes)))
+
+    def discard(self, stored: StoredObject) -> None:
+        """Release a decoded object that is unlikely to be read again, so that it does not displace others."""
+        stored.decoded = None
+        self._bytes -= self._sizes.pop(stored, 0)
 
 
 class ObjectAttributes(NamedTuple):

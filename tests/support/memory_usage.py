@@ -88,9 +88,8 @@ def _clear_bounded_caches() -> None:
         elif type(obj) is memoize._ResultCache:
             obj.clear()
         elif type(obj) is DecodeCache:
-            while obj._entries:
-                obj._entries.popleft().decoded = None
-            obj._bytes = 0
+            for stored in tuple(obj._sizes):
+                obj.discard(stored)
         elif type(obj) is ResourceTable:
             for cache in obj._caches:  # routes and write plans, at most one per served type and verb
                 cache.clear()

@@ -143,13 +143,22 @@ async def test_listener_exception_does_not_fail_write(make_store, caplog) -> Non
     assert "boom" in caplog.text
 
 
+async def test_superseded_revisions_and_events_do_not_stay_decoded(make_store) -> None:
+    store = make_store()
+    metadata = {"name": "a", "namespace": "x", "uid": "u"}
+    first = await store.create(MAPS, "x/a", {"metadata": {**metadata}})
+    second = await store.update(MAPS, "x/a", lambda stored: {"metadata": {**metadata}, "data": {"k": "v"}})
+    event = await store.create(("", "events"), "x/a", {"metadata": {**metadata, "uid": "e"}})
+    assert [result.stored.decoded is not None for result in (first, second, event)] == [False, True, False]
+
+
 async def test_decoded_object_cache_is_limited_by_total_size(make_store) -> None:
     store = make_store(history_bytes=1 << 20)
-    key = await store.create(MAPS, "x/a", {"metadata": {"name": "a", "namespace": "x", "uid": "u"}})
-    states = [key.stored]
+    states = []
     for number in range(40):
-        obj = {"metadata": {"name": "a", "namespace": "x", "uid": "u"}, "data": {"k": str(number) * (1 << 20)}}
-        states.append((await store.update(MAPS, "x/a", lambda stored, obj=obj: obj)).stored)
+        metadata = {"name": f"a{number}", "namespace": "x", "uid": f"u{number}"}
+        obj = {"metadata": metadata, "data": {"k": str(number) * (1 << 20)}}
+        states.append((await store.create(MAPS, f"x/a{number}", obj)).stored)
     decoded = [state for state in states if state.decoded is not None]
     assert decoded[-1] is states[-1]
     assert sum(len(state.raw) for state in decoded) <= 16 << 20
