@@ -6,12 +6,10 @@ needs most of those that have triggers.
 
 from __future__ import annotations
 
-from kube32_controllers.common.disruption import DisruptionController
 from kube32_controllers.common.event_ttl import EventTTLController
 from kube32_controllers.common.garbage_collector import GarbageCollector
 from kube32_controllers.common.namespace import UPSTREAM_DELAY, NamespaceController
 from kube32_controllers.common.pod_garbage_collector import CHECK_PERIOD, PodGarbageCollector
-from kube32_controllers.common.resource_quota import ResourceQuotaController
 from kube32_controllers.common.serviceaccount import ServiceAccountController, ServiceAccountTokenController
 from kube32_controllers.common.volume_protection import (
     AttributesClassProtectionController,
@@ -22,6 +20,7 @@ from kube32_controllers.common.volume_protection import (
 from kube32_sim.apimachinery.group_resources import (
     API_SERVICES,
     AUTOSCALERS,
+    BUDGETS,
     CLAIMS,
     CRON_JOBS,
     DAEMONSETS,
@@ -29,6 +28,8 @@ from kube32_sim.apimachinery.group_resources import (
     JOBS,
     NODES,
     PODS,
+    QUOTAS,
+    REPLICATION_CONTROLLERS,
     RESOURCE_CLAIMS,
     ROLES,
     SERVICE_ACCOUNTS,
@@ -192,6 +193,18 @@ def _create_upstream_disruption(context: ControllerContext) -> Controller:
     return UpstreamDisruptionController(context.table)
 
 
+def _create_kube32_disruption(context: ControllerContext) -> Controller:
+    from kube32_controllers.common.disruption import DisruptionController
+
+    return DisruptionController(context.table)
+
+
+def _create_resource_quota(context: ControllerContext) -> Controller:
+    from kube32_controllers.common.resource_quota import ResourceQuotaController
+
+    return ResourceQuotaController(context.store, context.table)
+
+
 def _create_node_taint(context: ControllerContext) -> Controller:
     from kube32_controllers.upstream.node_lifecycle import NodeTaintController
 
@@ -349,21 +362,24 @@ CONTROLLERS = (
         profiles=UPSTREAM,
         aliases=("disruption-controller",),
         service_account="disruption-controller",
+        triggers={BUDGETS: ()},
         enabled=Enabled.WITH_ANY_OTHER,
     ),
     ControllerDescriptor(
         name="disruption",
-        create=lambda context: DisruptionController(context.table),
+        create=_create_kube32_disruption,
         profiles=KUBE32,
         aliases=("disruption-controller",),
         service_account="disruption-controller",
+        triggers={BUDGETS: ()},
         enabled=Enabled.WITH_ANY_OTHER,
     ),
     ControllerDescriptor(
         name="resourcequota",
-        create=lambda context: ResourceQuotaController(context.store, context.table),
+        create=_create_resource_quota,
         aliases=("resourcequota-controller",),
         service_account="resourcequota-controller",
+        triggers={QUOTAS: ()},
         enabled=Enabled.WITH_ANY_OTHER,
     ),
     ControllerDescriptor(
@@ -473,6 +489,7 @@ CONTROLLERS = (
         profiles=UPSTREAM,
         aliases=("replicationcontroller-controller",),
         service_account="replication-controller",
+        triggers={REPLICATION_CONTROLLERS: ()},
     ),
     ControllerDescriptor(
         name="statefulset",

@@ -51,7 +51,7 @@ class OnDemandController:
         trigger = self._triggers[stored.group_resource]
         if callable(trigger):
             return trigger(stored.raw, self._store)
-        return not trigger or any(marker in stored.raw for marker in trigger)
+        return not trigger or any(map(stored.raw.__contains__, trigger))
 
     def _stop_watching(self) -> None:
         if self._unsubscribe is not None:
