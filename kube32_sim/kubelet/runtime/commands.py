@@ -40,6 +40,13 @@ def find_command(spec: JsonObject) -> list[str] | None:
     return args if args and _names_standard_program(args) else None
 
 
+def find_sleep_time(command: Sequence[str]) -> float | None:
+    """Return the seconds for which a command such as `sleep 3600` or `sleep infinity` waits, or None for any other."""
+    if len(command) == 2 and command[0] == "sleep" and re.fullmatch("[0-9]{1,9}|infinity", command[1]):
+        return float(command[1])
+    return None
+
+
 def _names_standard_program(args: Sequence[str]) -> bool:
     from kube32_sim.shell import is_simulated_program
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 import base64
 import json
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
+from functools import lru_cache
 from typing import Literal, NamedTuple
 
 from kube32_sim.apimachinery import quantity
@@ -225,7 +226,11 @@ class PodData:
         start = format_rfc3339(started.attempt.started_at if started else self._owner.clock.now())
         for service in services:
             if service["metadata"]["creationTimestamp"] <= start or get_name(service) == "kubernetes":
-                variables |= _format_service_variables(service)
+                spec = service["spec"]
+                ports = tuple(
+                    (port.get("name"), port["port"], port.get("protocol", "TCP")) for port in spec.get("ports") or ()
+                )
+                variables |= _format_service_variables(get_name(service), spec.get("clusterIP"), ports)
         return variables
 
 
@@ -240,22 +245,23 @@ def _decode_data(resource: DataResource, data: JsonObject) -> dict[str, bytes]:
     return {key: (value or "").encode(errors="replace") for key, value in data.items()}
 
 
-def _format_service_variables(service: JsonObject) -> dict[str, str]:
-    address = service["spec"].get("clusterIP")
-    ports = service["spec"].get("ports")
-    if address in (None, "", "None") or not ports:
+@lru_cache(maxsize=256)  # Containers then share the strings.
+def _format_service_variables(
+    service: str, address: str | None, ports: Sequence[tuple[str | None, int, str]]
+) -> Mapping[str, str]:
+    """Return the variables for a Service with a cluster IP. Each port is a name, a number and a protocol."""
+    if not address or address == "None" or not ports:
         return {}
-    prefix = get_name(service).upper().replace("-", "_")
-    variables = {f"{prefix}_SERVICE_HOST": address, f"{prefix}_SERVICE_PORT": str(ports[0]["port"])}
-    for port in ports:
-        if port.get("name"):
-            variables[f"{prefix}_SERVICE_PORT_{port['name'].upper().replace('-', '_')}"] = str(port["port"])
-        protocol = port.get("protocol", "TCP")
-        url = f"{protocol.lower()}://{address}:{port['port']}"
+    prefix = service.upper().replace("-", "_")
+    variables = {f"{prefix}_SERVICE_HOST": address, f"{prefix}_SERVICE_PORT": str(ports[0][1])}
+    for name, number, protocol in ports:
+        if name:
+            variables[f"{prefix}_SERVICE_PORT_{name.upper().replace('-', '_')}"] = str(number)
+        url = f"{protocol.lower()}://{address}:{number}"
         variables.setdefault(f"{prefix}_PORT", url)
-        link = f"{prefix}_PORT_{port['port']}_{protocol}"
+        link = f"{prefix}_PORT_{number}_{protocol}"
         variables[link] = url
         variables[f"{link}_PROTO"] = protocol.lower()
-        variables[f"{link}_PORT"] = str(port["port"])
+        variables[f"{link}_PORT"] = str(number)
         variables[f"{link}_ADDR"] = address
     return variables

@@ -14,7 +14,7 @@ from kube32_sim.kubelet.runtime.volumes import WritableVolume
 
 if TYPE_CHECKING:
     from kube32_sim.kubelet.runtime.local.rules import LocalRule
-    from kube32_sim.kubelet.runtime.scripts.state import ShellState
+    from kube32_sim.kubelet.runtime.scripts.state import ShellInputs, ShellState
     from kube32_sim.shell import Fork
 
 EnvironmentSources = Mapping[tuple[str, str], JsonObject]  # the `data` of ConfigMaps and Secrets, by resource and name
@@ -38,6 +38,7 @@ class AttemptRecord:
         sigterm_at: The Unix time at which the program got SIGTERM.
         hooks: The results of the lifecycle hooks that have ended.
         environment_sources: The data that the variables refer to, as it was before the attempt started, if known.
+        shell_inputs: What `shell` is created from, once that has been read.
         shell: The files and processes, from the first command that the shell runs until the attempt ends.
     """
 
@@ -54,6 +55,7 @@ class AttemptRecord:
     sigterm_at: float | None = None
     hooks: Mapping[HookKind, HookResult] = field(default_factory=lambda: _NO_HOOKS)
     environment_sources: EnvironmentSources | None = None
+    shell_inputs: ShellInputs | None = None
     shell: ShellState | None = None
 
     def forget_files(self) -> None:

@@ -7,6 +7,7 @@ from functools import partial
 from math import inf
 
 from kube32_sim.apimachinery.remote_command import KILLED_EXIT_CODE, ProcessStreams, RemoteCommandError
+from kube32_sim.apimachinery.util.timers import Callback, do_nothing
 from kube32_sim.kubelet.runtime.interface import HookKind, ProbeResult, find_volume
 from kube32_sim.kubelet.runtime.pod_data import PodData, expand_references, find_unknown_reference
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
@@ -15,7 +16,7 @@ from kube32_sim.kubelet.runtime.records import AttemptRecord
 from kube32_sim.kubelet.runtime.scripts.files import create_shell_state
 from kube32_sim.kubelet.runtime.scripts.projections import read_projection
 from kube32_sim.kubelet.runtime.scripts.runner import ScheduledSession, ScriptRunner
-from kube32_sim.kubelet.runtime.scripts.state import ShellState
+from kube32_sim.kubelet.runtime.scripts.state import ShellInputs, ShellState
 from kube32_sim.shell import NotSimulated, Output, Session, StartError, Volume
 
 MAX_PROBE_OUTPUT_BYTES = 10 << 10  # as upstream
@@ -25,9 +26,14 @@ EXEC_START_ERROR_PREFIX = "OCI runtime exec failed: exec failed: unable to start
 
 
 class ContainerShell:
-    """The shell of one attempt. Its files are created when the first command needs them."""
+    """The shell of one attempt. Its files are created when the first command needs them.
+
+    Attributes:
+        on_open: Called when the files have been created.
+    """
 
     def __init__(self, owner: PodHandle, record: AttemptRecord, runner: ScriptRunner, log: ProgramListener) -> None:
+        self.on_open: Callback = do_nothing
         self._owner = owner
         self._record = record
         self._runner = runner
@@ -47,13 +53,13 @@ class ContainerShell:
             if not session.is_main:
                 session.close_input()  # Its client is connected to the parent.
 
-    async def open(self, *, is_starting: bool = False) -> ShellState:
-        """Return the container's files and processes. Raise RemoteCommandError if the attempt has ended.
+    async def read_inputs(self, *, is_starting: bool = False) -> ShellInputs:
+        """Return what the container takes from the API, which is read only once.
 
         `is_starting` says that the attempt has only just started, so its variables have their current values.
         """
         record = self._record
-        if record.shell is None:
+        if record.shell_inputs is None:
             spec = self._owner.get_container_spec(record.attempt.name)
             environment = await self._data.read_environment(spec, None if is_starting else record)
             projections = {}
@@ -62,12 +68,19 @@ class ContainerShell:
                 if (mount.get("subPath") or mount.get("subPathExpr")) and not self._owner.find_writable_volume(name):
                     pod = self._owner.pod
                     projections[name] = await read_projection(self._data, pod, find_volume(pod, name))
-            if record.shell is None and record.is_running:  # Either may have changed in the meantime.
-                state = create_shell_state(self._owner, record, self._runner.budget, environment, projections)
-                if record.has_unknown_files:
-                    state.add_unknown_writer()
-                state.container.watch(self._on_file_change)
-                record.shell = state
+            # Another command may have read them in the meantime.
+            record.shell_inputs = record.shell_inputs or ShellInputs(environment, projections)
+        return record.shell_inputs
+
+    def open(self, inputs: ShellInputs) -> ShellState:
+        """Return the container's files and processes. Raise RemoteCommandError if the attempt has ended."""
+        record = self._record
+        if record.shell is None and record.is_running:
+            record.shell = create_shell_state(self._owner, record, self._runner.budget, inputs)
+            if record.has_unknown_files:
+                record.shell.add_unknown_writer()
+            record.shell.container.watch(self._on_file_change)
+            self.on_open()
         if record.shell is None:
             raise RemoteCommandError(f'container "{record.attempt.name}" is not running', KILLED_EXIT_CODE)
         return record.shell
@@ -86,6 +99,7 @@ class ContainerShell:
         """End all commands and free the container's own files, because the attempt has ended."""
         for scheduled in tuple(self._scheduled.values()):
             scheduled.close()
+        self._record.shell_inputs = None
         if (state := self._record.shell) is not None:
             self._record.shell = None
             state.container.unwatch(self._on_file_change)
@@ -93,7 +107,7 @@ class ContainerShell:
 
     async def run_probe(self, command: Sequence[str], timeout: float) -> ProbeResult | str:
         """Run an exec probe for at most `timeout` seconds. Return its result, or why it is not simulated."""
-        state = await self.open()
+        state = self.open(await self.read_inputs())
         if obstacle := find_unknown_reference(command, state.variables):
             return obstacle
         now = self._owner.clock.now()
@@ -122,7 +136,7 @@ class ContainerShell:
 
     async def run_hook(self, kind: HookKind, command: Sequence[str]) -> bool | str:
         """Run a lifecycle hook, or continue it in a fork. Return whether it succeeded, or why it is not simulated."""
-        state = await self.open()
+        state = self.open(await self.read_inputs())
         if kind not in state.hooks:
             state.hooks[kind] = Session(state.container, command, self._owner.clock.now())
         session = state.hooks[kind]
@@ -137,7 +151,7 @@ class ContainerShell:
         Raises:
             RemoteCommandError: The command cannot be started.
         """
-        state = await self.open()
+        state = self.open(await self.read_inputs())
         session = Session(
             state.container,
             command,

@@ -12,11 +12,11 @@ from kube32_sim.apimachinery.quantity import parse_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kubelet.runtime import network_files
 from kube32_sim.kubelet.runtime.interface import find_volume, get_security_setting
-from kube32_sim.kubelet.runtime.pod_data import Environment, expand_references
+from kube32_sim.kubelet.runtime.pod_data import expand_references
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
 from kube32_sim.kubelet.runtime.records import AttemptRecord
 from kube32_sim.kubelet.runtime.scripts.projections import Projection
-from kube32_sim.kubelet.runtime.scripts.state import TERMINATION_LOG, LazyVolume, ShellState
+from kube32_sim.kubelet.runtime.scripts.state import TERMINATION_LOG, LazyVolume, ShellInputs, ShellState
 from kube32_sim.kubelet.runtime.stock_images import (
     DEFAULT_PATH,
     SHELL_NAMES,
@@ -35,14 +35,9 @@ _NOBODY = 65534
 _SHARED_MEMORY_BYTES = 64 << 20  # the size of /dev/shm in containerd and CRI-O
 
 
-def create_shell_state(
-    owner: PodHandle,
-    record: AttemptRecord,
-    budget: Budget,
-    environment: Environment,
-    projections: Mapping[str, Projection],
-) -> ShellState:
-    """Create an attempt's container. `projections` has the files of the projected volumes that have a `subPath`."""
+def create_shell_state(owner: PodHandle, record: AttemptRecord, budget: Budget, inputs: ShellInputs) -> ShellState:
+    """Create an attempt's container."""
+    environment, projections = inputs
     pod = owner.pod
     spec = owner.get_container_spec(record.attempt.name)
     stock = find_stock_image(spec.get("image", ""))

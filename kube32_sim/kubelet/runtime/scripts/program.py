@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
+from functools import partial
+from math import inf
 
 from kube32_sim.apimachinery.remote_command import ProcessStreams
+from kube32_sim.apimachinery.util.timers import Callback, do_nothing
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.kubelet.runtime import commands
 from kube32_sim.kubelet.runtime.interface import START_ERROR
@@ -36,6 +39,8 @@ class ShellProgram:
         self._scheduled: ScheduledSession | None = None
         self._early_signals: tuple[int, ...] = ()
         self._has_unreported_probes = False
+        self._is_deferred = False
+        self._cancel_timer: Callback = do_nothing
 
     @property
     def _stand_in(self) -> str | None:
@@ -55,12 +60,14 @@ class ShellProgram:
         self._starting = self._owner.clock.spawn(self._start(words), f"script of {record.attempt.name}")
 
     def signal(self, number: int) -> None:
+        self._wake()
         if self._scheduled is None:
             self._early_signals += (number,)
         else:
             self._scheduled.session.send_signal(number)
 
     def kill(self) -> None:
+        self._cancel_timer()
         if self._starting is not None:
             self._starting.cancel()
         if self._scheduled is not None:
@@ -69,16 +76,51 @@ class ShellProgram:
     async def forward_input(self, streams: ProcessStreams, *, close: bool) -> None:
         if self._starting is not None:
             await asyncio.wait([self._starting])
+        self._wake()
         if self._scheduled is not None:
             await forward_input(streams, self._scheduled, close=close)
 
     async def _start(self, words: Sequence[str]) -> None:
-        state = await self._shell.open(is_starting=not self._record.lacks_history)
+        record = self._record
+        inputs = await self._shell.read_inputs(is_starting=not record.lacks_history)
         self._starting = None
-        if obstacle := find_unknown_reference(words, state.variables):
+        variables = inputs.environment.variables
+        if obstacle := find_unknown_reference(words, variables):
             self._listener.give_up(obstacle)
             return
-        command = [expand_references(word, state.variables) for word in words]
+        command = [expand_references(word, variables) for word in words]
+        is_new = record.shell is None and not record.lacks_history and not self._early_signals
+        seconds = None if self._stand_in is not None or "PATH" in variables else commands.find_sleep_time(command)
+        if is_new and seconds is not None:
+            self._defer(command, record.attempt.started_at + seconds)
+        else:
+            self._run(command, self._shell.open(inputs))
+
+    def _defer(self, command: Sequence[str], until: float) -> None:
+        """Start a `sleep` in retrospect, when it ends or something could observe it.
+
+        Large clusters are often filled with such placeholders, whose files and processes would double their memory.
+        """
+        self._is_deferred = True
+        self._shell.on_open = partial(self._run_deferred, command)
+        self._report_network_probes()
+        if until < inf:
+            self._cancel_timer = self._owner.clock.call_at(until, self._wake)
+
+    def _wake(self) -> None:
+        if self._is_deferred and self._record.shell_inputs is not None:
+            self._shell.open(self._record.shell_inputs)
+
+    def _run_deferred(self, command: Sequence[str]) -> None:
+        self._is_deferred = False
+        self._cancel_timer()
+        state = self._record.shell
+        assert state is not None
+        self._run(command, state)
+        assert state.main is not None
+        state.main.run(self._record.attempt.started_at)  # What comes next must find it asleep.
+
+    def _run(self, command: Sequence[str], state: ShellState) -> None:
         spec = self._owner.get_container_spec(self._record.attempt.name)
         session = Session(
             state.container,
@@ -128,6 +170,10 @@ class ShellProgram:
             self._listener.give_up(str(result))
         elif result is not None:
             self._listener.report_exit(ProgramExit(result, session.time))
-        elif self._has_unreported_probes:  # Only now, because many scripts go on to start a real server.
+        else:  # Only now, because many scripts go on to start a real server.
+            self._report_network_probes()
+
+    def _report_network_probes(self) -> None:
+        if self._has_unreported_probes:
             self._has_unreported_probes = False
             self._owner.report_network_probes(self._record)
