@@ -6,6 +6,7 @@ Legacy fields accept any unambiguous notation. Newer fields require the canonica
 from __future__ import annotations
 
 import ipaddress
+import re
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.errors import FieldError, format_go_value, invalid_value
@@ -14,6 +15,10 @@ from kube32_sim.apimachinery.util.memoize import memoize_short_strings
 
 INVALID_IP_MSG = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)"
 INVALID_CIDR_MSG = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)"
+
+# Every new pod has an address, and parsing it takes much longer than this.
+_OCTET = "(?:25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])"
+_is_canonical_ipv4 = re.compile(rf"(?:{_OCTET}\.){{3}}{_OCTET}").fullmatch
 
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
@@ -54,6 +59,8 @@ def _is_ipv4_mapped(address: Address) -> bool:
 
 
 def validate_ip(text: str, path: str) -> list[FieldError]:
+    if _is_canonical_ipv4(text):
+        return []
     address = parse_ip(text)
     if address is None:
         return [invalid_value(path, text, "must not have leading 0s" if parse_ip_sloppy(text) else INVALID_IP_MSG)]
@@ -131,8 +138,7 @@ def get_ip_warnings(text: str, path: str) -> list[str]:
 
     An address that cannot be parsed produces no warning.
     """
-    address = parse_ip_sloppy(text)
-    if address is None:
+    if _is_canonical_ipv4(text) or (address := parse_ip_sloppy(text)) is None:
         return []
     if parse_ip(text) is None or _is_ipv4_mapped(address):
         plain = getattr(address, "ipv4_mapped", None) or address

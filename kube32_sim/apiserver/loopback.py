@@ -269,7 +269,8 @@ class LocalClient(EventClient, HeartbeatClient):
                             yield WatchEvent("ERROR", error.to_status())
                             return
                     if entry is not None:
-                        yield WatchEvent(entry[0], self._convert_stored_object(resource_type, entry[1]), entry[1].raw)
+                        kind, stored = entry
+                        yield WatchEvent(kind, self._convert_stored_object(resource_type, stored), stored.get_object)
                 await signal.wait()
 
         try:
@@ -312,7 +313,8 @@ class LocalClient(EventClient, HeartbeatClient):
     async def create_event(self, event: JsonObject) -> None:
         resource_type = self._resolve_type(EVENTS)
         request = self._build_request(resource_type, event["metadata"]["namespace"], event["metadata"]["name"])
-        await self._event_writer.create(request, self._decode(resource_type, event))
+        del event["apiVersion"], event["kind"]
+        await self._event_writer.create(request, event)
 
     async def update(self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "") -> JsonObject:
         resource_type = self._resolve_type(resource, "update")

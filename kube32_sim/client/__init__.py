@@ -8,7 +8,7 @@ May import `apis`, `storage`, `options` and the layer below them.
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple, Protocol
@@ -169,12 +169,12 @@ class ListResult:
 class WatchEvent:
     """An event of type ADDED, MODIFIED, DELETED, BOOKMARK or ERROR. For ERROR, `object` is a Status.
 
-    The in-process client sets `stored_json` to the store's own encoding of the object, without apiVersion and kind.
+    The in-process client sets `reload`, which returns the store's own copy of the object, without apiVersion and kind.
     """
 
     type: str
     object: JsonObject
-    stored_json: bytes = field(default=b"", compare=False, repr=False)
+    reload: Callable[[], JsonObject] | None = field(default=None, compare=False, repr=False)
 
 
 PATCHES = {"merge": "application/merge-patch+json", "strategic": "application/strategic-merge-patch+json"}
@@ -255,7 +255,7 @@ class EventClient(ABC):
 
     @abstractmethod
     async def create_event(self, event: JsonObject) -> None:
-        """Create a valid core/v1 Event. Raise ApiError if admission rejects it or its name is taken."""
+        """Store an Event from `recorder.build_event`, which must not be used again. Raise ApiError like `create`."""
 
 
 class HeartbeatClient(ABC):

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from functools import partial
+
 import orjson
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -11,29 +14,34 @@ from kube32_sim.kubelet.runtime.interface import ContainerKind, find_container, 
 class CachedPod:
     """One revision of a pod, decoded on demand. Its JSON takes about a fifth of the memory of the decoded object.
 
+    Args:
+        reload: Returns the pod again after `compact`. With it, an in-process kubelet needs no copy of its own.
+
     Attributes:
-        encoded: The pod's JSON, or b"" if it is not known yet. An in-process kubelet shares these bytes with the store.
         running: The pod's phase is Running.
     """
 
-    __slots__ = ("_containers", "_decoded", "encoded", "resource_version", "running")
+    __slots__ = ("_containers", "_decoded", "_reload", "resource_version", "running")
 
-    def __init__(self, pod: JsonObject, encoded: bytes = b"") -> None:
+    def __init__(self, pod: JsonObject, reload: Callable[[], JsonObject] | None = None) -> None:
         self._decoded: JsonObject | None = pod
         self._containers: dict[str, tuple[JsonObject, ContainerKind]] | None = None
-        self.encoded = encoded
+        self._reload = reload
         self.resource_version: str = pod["metadata"]["resourceVersion"]
         self.running = (pod.get("status") or {}).get("phase") == "Running"
 
     def get_object(self) -> JsonObject:
         """Return the decoded pod, which must not be modified."""
         if self._decoded is None:
-            self._decoded = orjson.loads(self.encoded)
+            self._decoded = self.peek_object()
         return self._decoded
 
     def peek_object(self) -> JsonObject:
         """Return the decoded pod like `get_object`, but do not keep it if it had been released."""
-        return orjson.loads(self.encoded) if self._decoded is None else self._decoded
+        if self._decoded is not None:
+            return self._decoded
+        assert self._reload is not None
+        return self._reload()
 
     def find_container(self, name: str) -> tuple[JsonObject, ContainerKind]:
         """Return a container's spec and kind. Raise KeyError if there is none with that name."""
@@ -43,9 +51,11 @@ class CachedPod:
             self._containers = {spec["name"]: (spec, kind) for spec, kind in iter_containers(self._decoded)}
         return self._containers[name]
 
-    def compact(self) -> None:
-        """Release the decoded pod until the next call of `get_object`."""
-        if not self.encoded:
-            self.encoded = bytes(memoryview(orjson.dumps(self._decoded)))  # The copy drops orjson's spare capacity.
+    def compact(self, reload: Callable[[], JsonObject] | None = None) -> None:
+        """Release the decoded pod until the next call of `get_object`. `reload` replaces the earlier argument."""
+        self._reload = reload or self._reload
+        if self._reload is None:
+            encoded = bytes(memoryview(orjson.dumps(self._decoded)))  # The copy drops orjson's spare capacity.
+            self._reload = partial(orjson.loads, encoded)
         self._decoded = None
         self._containers = None

@@ -344,4 +344,5 @@ class Kubelet:
         else:
             entry.requeue(self._clock.now() + entry.backoff)
             entry.backoff = min(MAX_RETRY_DELAY, entry.backoff * 2)
-        entry.cached.compact()
+        if not entry.unseen_writes:  # Otherwise, the watch is about to deliver a compact form.
+            entry.cached.compact()

@@ -204,13 +204,13 @@ class PodManager:
             if entry is not None and entry.runtime.uid == _get_uid(pod):
                 self._forget(_get_pod_key(pod))
         elif entry is not None and entry.cached.resource_version == version:
-            entry.cached.encoded = event.stored_json or entry.cached.encoded  # The kubelet's own write needs no sync.
+            entry.cached.compact(event.reload)  # The kubelet's own write needs no sync.
             entry.unseen_writes = ()
             return False
         elif entry is not None and version in entry.unseen_writes:  # The kubelet has written again since.
             return False
         else:
-            self._observe(CachedPod(pod, event.stored_json))
+            self._observe(CachedPod(pod, event.reload))
         return True
 
     def _observe(self, cached: CachedPod) -> None:

@@ -72,7 +72,14 @@ def build_status_change_key(state: PodState) -> object:
 
 def build_status_patch(old: JsonObject, new: JsonObject) -> JsonObject:
     """Return a merge patch with the top-level status fields that changed."""
-    return {key: value for key, value in new.items() if old.get(key) != value}
+    patch = {key: value for key, value in new.items() if old.get(key) != value}
+    if "conditions" in patch:  # The API server restores a null `lastProbeTime`, and is faster without any nulls.
+        patch["conditions"] = [_omit_nulls(condition) for condition in patch["conditions"]]
+    return patch
+
+
+def _omit_nulls(fields: JsonObject) -> JsonObject:
+    return {name: value for name, value in fields.items() if value is not None}
 
 
 def _compute_phase(state: PodState) -> str:

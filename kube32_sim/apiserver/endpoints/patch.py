@@ -46,7 +46,7 @@ def _drop_nulls_in_lists(value: Any, *, in_list: bool = False) -> Any:
         return [_drop_nulls_in_lists(item, in_list=True) for item in value]
     if isinstance(value, dict):
         return {
-            name: item if item.__class__ is str else _drop_nulls_in_lists(item, in_list=in_list)  # Most are strings.
+            name: _drop_nulls_in_lists(item, in_list=in_list) if item.__class__ in (dict, list) else item
             for name, item in value.items()
             if item is not None or not in_list
         }
@@ -68,7 +68,7 @@ class Patcher:
 
         The result omits apiVersion and kind, but the patch can refer to them. If the patch does not touch
         managedFields, the result shares them with `current`. For the `status` subresource, the result also shares the
-        untouched top-level fields other than metadata and status.
+        untouched top-level fields other than status, or in the case of metadata, their values.
         """
         resource_type = self._resource_type
         patch, parse_errors = self._parse(field_validation)
@@ -84,9 +84,11 @@ class Patcher:
         untouched = {}
         if subresource == "status":
             untouched = {n: v for n, v in patched.items() if v is current.get(n) and n not in ("metadata", "status")}
+            if resource_type.schema and patched.get("metadata") == current["metadata"]:
+                untouched["metadata"] = current["metadata"].copy()
         warnings: list[str] = []
         touched = {name: value for name, value in patched.items() if name not in untouched}
-        entries = get_nested(patched, "metadata.managedFields")
+        entries = get_nested(touched, "metadata.managedFields")
         if entries and entries is get_managed_fields(current):
             obj, unknown = self._decode(strip_managed_fields(touched), error_context, warnings)
             obj["metadata"]["managedFields"] = entries

@@ -1,10 +1,12 @@
 """Store the Events of the simulator's own controllers and kubelets, which are most of the writes that start a pod.
 
-These Events are valid by construction and differ only in their values, so they are not validated, and share their
-managedFields. The stored object is the same as after a regular create.
+These Events are valid by construction and differ only in their values, so they are neither decoded nor validated, and
+share their managedFields. The stored object is the same as after a regular create.
 """
 
 from __future__ import annotations
+
+from itertools import compress
 
 from kube32_sim.apimachinery.group_resources import EVENTS, QUOTAS
 from kube32_sim.apimachinery.types import JsonObject
@@ -24,7 +26,7 @@ class OwnEventWriter:
         self._managed_fields: dict[tuple[str, ...], list[JsonObject]] = {}  # at `_time`, by manager and set fields
 
     async def create(self, request: WriteRequest, event: JsonObject) -> None:
-        """Store a decoded Event, or raise ApiError like `Registry.create`."""
+        """Store an Event that has no apiVersion or kind, or raise ApiError like `Registry.create`."""
         registry = self._registry
         store = registry.store
         await store.wait_until_writable()
@@ -45,7 +47,7 @@ class OwnEventWriter:
         if now != self._time:
             self._time = now
             self._managed_fields.clear()
-        key = (request.manager, *(name for name, value in event.items() if value), *event["source"])
+        key = (request.manager, *compress(event, event.values()), *event["source"])
         if key in self._managed_fields:
             event["metadata"]["managedFields"] = self._managed_fields[key]
         else:

@@ -67,13 +67,13 @@ def _get_event_namespace(emit: Emit) -> str:
 
 
 def build_event(emit: Emit, name: str, first_seen: float, last_seen: float, count: int, host: str = "") -> JsonObject:
-    """Build a core/v1 Event. `host` is the node name if a kubelet reports the event."""
+    """Build a core/v1 Event as the API server encodes it. `host` is the node name if a kubelet reports the event."""
     source = {"component": emit.component, "host": host} if host else {"component": emit.component}
     event = {
         "apiVersion": "v1",
         "kind": "Event",
         "metadata": {"name": name, "namespace": _get_event_namespace(emit)},
-        "involvedObject": dict(emit.involved_object),
+        "involvedObject": {name: value for name, value in emit.involved_object.items() if value},
         "reason": emit.reason,
         "message": emit.message,
         "source": source,
@@ -83,12 +83,15 @@ def build_event(emit: Emit, name: str, first_seen: float, last_seen: float, coun
         "type": emit.type,
         "reportingComponent": emit.component,
         "reportingInstance": host,
+        "eventTime": None,
     }
     if emit.action:
         event["action"] = emit.action
         event["eventTime"] = format_rfc3339_micro(first_seen)
         event["reportingInstance"] = f"{emit.component}-kube32-sim"
         event["message"] = _truncate_note(emit.message)
+    if not emit.message:
+        del event["message"]
     return event | _build_series(emit, count, last_seen)
 
 

@@ -75,7 +75,7 @@ async def test_kubelet_holds_a_running_pod_only_as_the_stored_bytes() -> None:
         await cluster.client.create(PODS, "default", pod("web", pod_spec()))
         await cluster.settle()
         (stored,) = cluster.store.list(("", "pods"))
-        (cached,) = (holder for holder in gc.get_referrers(stored.raw) if isinstance(holder, CachedPod))
+        (cached,) = (obj for obj in gc.get_objects() if type(obj) is CachedPod and obj._reload == stored.get_object)
         assert cached._decoded is None
         assert cached.get_object()["status"]["phase"] == "Running"
 

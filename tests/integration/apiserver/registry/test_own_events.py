@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from copy import deepcopy
+
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apiserver.registry.own_events import OwnEventWriter
+from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.client import DEPLOYMENTS, EVENTS, PODS, Resource
 from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.client.runtime.recorder import build_event
@@ -30,7 +32,9 @@ async def record_events(profile: str) -> list[bytes]:
 @pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
 async def test_stored_events_equal_those_of_a_regular_create(profile: str, monkeypatch: pytest.MonkeyPatch) -> None:
     events = await record_events(profile)
-    monkeypatch.setattr(OwnEventWriter, "create", lambda self, request, event: self._registry.create(request, event))
+    monkeypatch.setattr(
+        LocalClient, "create_event", lambda self, event: self.create(EVENTS, event["metadata"]["namespace"], event)
+    )
     assert events == await record_events(profile)
     assert len(events) > 8
 
@@ -46,9 +50,9 @@ async def test_own_event_is_rejected_like_any_other(obstacle: str) -> None:
             await cluster.client.create(POLICIES, "", policy("false", rules=rules))
             await cluster.client.create(BINDINGS, "", binding())
         elif obstacle == "name":
-            await cluster.client.create_event(event)
+            await cluster.client.create_event(deepcopy(event))
         with pytest.raises(ApiError) as own:
-            await cluster.client.create_event(event)
+            await cluster.client.create_event(deepcopy(event))
         with pytest.raises(ApiError) as regular:
             await cluster.client.create(EVENTS, namespace, event)
         assert own.value.to_status() == regular.value.to_status()

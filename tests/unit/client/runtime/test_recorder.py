@@ -47,6 +47,7 @@ async def test_recorded_event_has_expected_fields():
             "type": "Normal",
             "reportingComponent": "kubelet",
             "reportingInstance": "",
+            "eventTime": None,
         }
 
 
