@@ -14,7 +14,6 @@ from kube32_sim.apimachinery import selectors
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.floats import is_integral
 from kube32_sim.apimachinery.util.offload import report_work
-from kube32_sim.apis.apiextensions.structural.formats import get_format_checker
 from kube32_sim.apis.apiextensions.structural.patterns import PatternError, compile_matcher
 from kube32_sim.apis.apiextensions.structural.validation import (
     has_duplicates,
@@ -31,6 +30,7 @@ from kube32_sim.apis.apiextensions.structural.values import (
     get_items_schema,
     get_known_format,
 )
+from kube32_sim.apis.string_formats import get_format_checker
 
 Predicate = Callable[[Any], bool]
 PredicatesByType = dict[type, Predicate | None]

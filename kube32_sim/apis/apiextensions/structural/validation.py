@@ -32,7 +32,6 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.floats import is_integral
 from kube32_sim.apimachinery.util.offload import report_work
 from kube32_sim.apis.apiextensions.structural.correlation import CorrelatedObject
-from kube32_sim.apis.apiextensions.structural.formats import get_format_checker
 from kube32_sim.apis.apiextensions.structural.patterns import PatternError, compile_matcher
 from kube32_sim.apis.apiextensions.structural.values import (
     MAX_INT64,
@@ -46,6 +45,7 @@ from kube32_sim.apis.apiextensions.structural.values import (
     get_known_format,
     to_go_json,
 )
+from kube32_sim.apis.string_formats import get_format_checker
 
 
 class ViolationCode(Enum):

@@ -8,7 +8,7 @@ from typing import Any
 
 from kube32_sim.apimachinery.managedfields.gotext import format_value
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.apiextensions.structural.formats import get_format_checker
+from kube32_sim.apis.string_formats import get_format_checker
 
 MAX_INT64 = (1 << 63) - 1
 MIN_INT64 = -(1 << 63)

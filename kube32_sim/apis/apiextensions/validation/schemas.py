@@ -9,11 +9,11 @@ import orjson
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural.default_validation import validate_defaults
-from kube32_sim.apis.apiextensions.structural.formats import get_format_checker
 from kube32_sim.apis.apiextensions.validation.formatting import GO_NAMES, format_schema
 from kube32_sim.apis.apiextensions.validation.nodes import MAX_DEPTH, iter_schemas, walk_schema
 from kube32_sim.apis.apiextensions.validation.openapi import OpenAPIValidator, ValidationOptions
 from kube32_sim.apis.apiextensions.validation.structural import validate_structural
+from kube32_sim.apis.string_formats import get_format_checker
 
 _ROOT_FIELD_NAMES = (
     "Description Type Format Title Maximum ExclusiveMaximum Minimum ExclusiveMinimum MaxLength MinLength Pattern"

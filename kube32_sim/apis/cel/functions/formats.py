@@ -2,26 +2,13 @@
 
 from __future__ import annotations
 
-import base64
-import binascii
-import re
 from collections.abc import Callable
-from datetime import date, datetime
 
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.cel.functions.declarations import FORMAT, Overload, declare_function, declare_method
 from kube32_sim.apis.cel.functions.urls import parse_request_uri
-from kube32_sim.apis.cel.values import (
-    NONE,
-    OpaqueValue,
-    OptionalValue,
-)
-
-_UUID = re.compile(r"(?i)[0-9a-f]{8}-?[0-9a-f]{4}-?[0-9a-f]{4}-?[0-9a-f]{4}-?[0-9a-f]{12}")
-_DATE = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
-_DATETIME = re.compile(
-    r"([0-9]{4}-[0-9]{2}-[0-9]{2})[Tt ]([0-9]{2}):([0-9]{2}):([0-9]{2})(?:\.[0-9]+)?([Zz]|[+-][0-9]{2}:?[0-9]{2})?"
-)
+from kube32_sim.apis.cel.values import NONE, OpaqueValue, OptionalValue
+from kube32_sim.apis.string_formats import get_format_checker
 
 
 def _validate_uri(text: str) -> list[str]:
@@ -32,38 +19,11 @@ def _validate_uri(text: str) -> list[str]:
     return []
 
 
-def _validate_uuid(text: str) -> list[str]:
-    return [] if _UUID.fullmatch(text) else ["does not match the UUID format"]
-
-
-def _validate_base64(text: str) -> list[str]:
-    try:
-        base64.b64decode(text, validate=True)
-    except (binascii.Error, ValueError):
-        return ["invalid base64"]
-    return []
-
-
-def is_date(text: str) -> bool:
-    try:
-        return bool(_DATE.fullmatch(text)) and bool(date.fromisoformat(text))
-    except ValueError:
-        return False
-
-
-def _validate_date(text: str) -> list[str]:
-    return [] if is_date(text) else ["invalid date"]
-
-
-def _validate_datetime(text: str) -> list[str]:
-    match = _DATETIME.fullmatch(text)
-    if match is None or not is_date(match[1]):
-        return ["invalid datetime"]
-    try:
-        datetime(2000, 1, 1, int(match[2]), int(match[3]), int(match[4]))
-    except ValueError:
-        return ["invalid datetime"]
-    return []
+def _build_schema_validator(name: str, message: str) -> Callable[[str], list[str]]:
+    """Return a validator that accepts what the format of the same name accepts in a CRD's schema."""
+    is_valid = get_format_checker(name)
+    assert is_valid is not None
+    return lambda text: [] if is_valid(text) else [message]
 
 
 VALIDATORS: dict[str, Callable[[str], list[str]]] = {
@@ -76,10 +36,10 @@ VALIDATORS: dict[str, Callable[[str], list[str]]] = {
     "dns1035LabelPrefix": lambda text: names.validate_dns1035_label(text, prefix=True),
     "labelValue": names.validate_label_value,
     "uri": _validate_uri,
-    "uuid": _validate_uuid,
-    "byte": _validate_base64,
-    "date": _validate_date,
-    "datetime": _validate_datetime,
+    "uuid": _build_schema_validator("uuid", "does not match the UUID format"),
+    "byte": _build_schema_validator("byte", "invalid base64"),
+    "date": _build_schema_validator("date", "invalid date"),
+    "datetime": _build_schema_validator("datetime", "invalid datetime"),
 }
 
 

@@ -143,6 +143,8 @@ def test_url_ip_and_cidr_functions_return_expected_values(expression: str, value
         ("format.byte().validate('a').orValue([])", ["invalid base64"]),
         ("format.date().validate('2021-02-30').orValue([])", ["invalid date"]),
         ("format.datetime().validate('2021-02-03T25:00:00Z').orValue([])", ["invalid datetime"]),
+        ("format.datetime().validate('2021-02-03 05:06:07Z').orValue([])", ["invalid datetime"]),
+        ("format.datetime().validate('2021-02-03T05:06:07').orValue([])", ["invalid datetime"]),
         ("format.datetime().validate('2021-02-03T05:06:07.89Z').hasValue()", False),
         ("format.named('uuid').value().validate('1').hasValue()", True),
         ("format.named('none').hasValue()", False),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.apis.apiextensions.structural.formats import get_format_checker
+from kube32_sim.apis.string_formats import get_format_checker
 
 VALID = {
     "bsonobjectid": ["507f1f77bcf86cd799439011"],
