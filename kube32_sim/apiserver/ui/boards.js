@@ -7,7 +7,10 @@ import { objectLink } from "./location.js";
 import { RovingFocus } from "./roving.js";
 import { createFaultButtons, drawBars, drawFaultButtons, drawPods } from "./widgets.js";
 
+// The pods that a collapsed card lists. A few nodes leave room for more.
 const MAX_PODS = 6;
+const FEW_NODES = 3;
+const MAX_PODS_ON_FEW_NODES = 15;
 const ROVING = { tabindex: "-1" };
 
 export class Boards {
@@ -20,8 +23,11 @@ export class Boards {
 
   /** Show the cards of the named nodes. Existing cards are updated only if `isDirty(name)`. */
   draw(names, isDirty) {
+    const maxPods = names.length <= FEW_NODES ? MAX_PODS_ON_FEW_NODES : MAX_PODS;
+    const resized = maxPods !== this.maxPods;
+    this.maxPods = maxPods;
     sync(this.list, names, (name) => this.create(name), (element, name) => {
-      if (isDirty(name) || !element.dataset.state) this.update(element.card);
+      if (resized || isDirty(name) || !element.dataset.state) this.update(element.card);
     });
     this.focus.refresh();
   }
@@ -61,9 +67,9 @@ export class Boards {
 
   drawPodList(card) {
     const pods = [...this.state.podsOnNode(card.name).values()].sort(comparePods);
-    const shown = card.expanded ? pods : pods.slice(0, MAX_PODS);
+    const shown = card.expanded ? pods : pods.slice(0, this.maxPods);
     drawPods(card.pods, shown, ROVING);
-    card.more.hidden = pods.length <= MAX_PODS;
+    card.more.hidden = pods.length <= this.maxPods;
     setText(card.more, card.expanded ? "Show fewer" : `Show ${pods.length - shown.length} more`);
   }
 

@@ -37,7 +37,7 @@ export function abnormalConditions(node) {
   });
 }
 
-/** Return {title, percent, text} for each resource that the node has. The percentage is the share that is not free. */
+/** Return the percentage that is used, and the formatted amounts, for each resource that the node has. */
 export function nodeUsage(node) {
   return RESOURCES.flatMap((resource, index) => {
     const title = node.reportsFree ? resource.title : resource.ordinary;
@@ -45,6 +45,7 @@ export function nodeUsage(node) {
     if (!title || !capacity) return [];
     const free = node.free[index] ?? 0;
     const percent = Math.min(100, Math.max(0, Math.round((100 * (capacity - free)) / capacity)));
-    return [{ title, percent, text: `${formatAmount(free, resource)} free of ${formatAmount(capacity, resource)}` }];
+    const format = (amount) => formatAmount(amount, resource);
+    return [{ title, percent, used: format(Math.max(0, capacity - free)), free: format(free), capacity: format(capacity) }];
   });
 }

@@ -7,6 +7,7 @@ import { compareNames } from "./kinds.js";
 import { NodeMap } from "./map.js";
 
 const MAX_CARDS = 12; // with more nodes, the automatic view is the map
+const MAX_CARDS_ABOVE_EVENTS = 6;
 const CONTROLS = ["filter", "only", "view", "color"];
 
 export class Nodes {
@@ -44,6 +45,7 @@ export class Nodes {
     const only = $("only").value;
     const names = this.sortedNames.filter((name) => this.matches(this.state.nodes.get(name), words, only));
     const useMap = $("view").value === "map" || ($("view").value === "auto" && names.length > MAX_CARDS);
+    $("nodes").dataset.crowded = useMap || names.length > MAX_CARDS_ABOVE_EVENTS;
     $("map-view").hidden = !useMap || !names.length;
     $("color").hidden = !useMap;
     this.boards.draw(useMap ? [] : names, isDirty);

@@ -37,10 +37,12 @@ export function drawBars(container, node) {
   const create = (title) => h("div", { class: "bar" },
     h("span", { class: "resource" }, title), h("span", { class: "amount" }), createMeter(`${title} of ${node.name}`));
   sync(container, [...usage.keys()], create, (element, title) => {
-    const { percent, text } = usage.get(title);
+    const { percent, used, free, capacity } = usage.get(title);
     const [, amount, meter] = element.children;
-    setText(amount, text);
-    drawMeter(meter, percent, `${percent}% used, ${text}`);
+    const description = `${percent}% used, ${free} free of ${capacity}`;
+    setText(amount, `${used} of ${capacity} used`);
+    set(element, "title", description);
+    drawMeter(meter, percent, description);
     set(element, "data-full", String(percent >= FULL_PERCENT));
   });
 }

@@ -38,6 +38,26 @@ def test_board_cards_show_free_resources(page: Browser) -> None:
     assert page.text("#total-boards") == "4 of 4"
 
 
+def test_bar_and_its_label_both_show_the_used_amount(page: Browser) -> None:
+    bar = f"{card('esp32-s3-0')}.querySelector('.bar')"
+    assert page.run(f"return {bar}.querySelector('.amount').innerText") == "96Ki of 384Ki used"
+    assert page.run(f"return {bar}.querySelector('.used').style.width") == "25%"
+
+
+def test_few_cards_fill_the_row_and_show_whole_pod_names(page: Browser, api: Http) -> None:
+    for number in range(8):
+        body = pod(f"{'collector-' * 20}{number}", requests={})
+        body["spec"]["nodeName"] = "linux-0"
+        api.post(PODS, body)
+    page.type("#filter", "linux-0")
+    page.wait("document.querySelectorAll('.board').length === 1 && document.querySelectorAll('.pod').length === 8")
+    page.wait("document.querySelector('#events .about')")
+    assert page.run(f"return {card('linux-0')}.offsetWidth === document.querySelector('#boards').offsetWidth")
+    assert page.run(
+        "return [...document.querySelectorAll('.pod, .about')].every((e) => e.scrollWidth <= e.clientWidth)"
+    )
+
+
 def test_scheduled_pod_appears_on_card_and_reduces_free_memory(page: Browser, api: Http) -> None:
     created = api.post(PODS, pod("lamp", requests={"memory": "40Ki", "esp32.io/gpio": "3"}))
     node = created["spec"]["nodeName"]
