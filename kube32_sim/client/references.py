@@ -67,7 +67,10 @@ def parse_reference(table: ResourceTable, text: str, namespace: str = DEFAULT_NA
     kind, slash, name = text.partition("/")
     if not kind or (slash and not name) or "/" in name:
         raise ValueError(f"{text!r} is not a valid reference: use TYPE/NAME, or TYPE for all objects")
-    resource_type = find_type(table, kind)
+    try:
+        resource_type = find_type(table, kind)
+    except ValueError as error:
+        raise ValueError(str(error) if slash else f"{error} (to name an object, use TYPE/NAME)") from None
     return Reference(resource_type, namespace if resource_type.namespaced else "", name)
 
 

@@ -123,7 +123,7 @@ def _check_keys(fields: Mapping[str, Any], declared: type, path: str) -> JsonObj
         name = names.get(_to_camel_case(str(key)))
         if name is None:
             subject, noun = (f"key {key!r} in {path}", "keys") if path else (f"argument {key!r}", "arguments")
-            raise TypeError(f"unknown {subject}{suggest(str(key), types)}; valid {noun}: {', '.join(types)}")
+            raise TypeError(f"unknown {subject}; valid {noun}: {', '.join(types)}{suggest(str(key), types)}")
         if value is not None:
             _check_value(value, types[name], f"{path}[{key!r}]" if path else key, _EXAMPLES.get(name))
         checked[name] = value

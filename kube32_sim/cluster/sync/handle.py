@@ -12,9 +12,10 @@ from contextvars import copy_context
 from datetime import UTC, datetime
 from functools import wraps
 from pathlib import Path
-from typing import Any, Concatenate, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, ParamSpec, TypeVar
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.util.terminal import suggest
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.client.kubeconfig import to_absolute_path, write_kubeconfig
 from kube32_sim.client.models import convert_models
@@ -199,6 +200,14 @@ class BlockingCluster:
     def __repr__(self) -> str:
         closed = ", closed" if self._closed else ""
         return f"<cluster at {self.url}, {self.options.clock} clock{closed}>"
+
+    if not TYPE_CHECKING:  # Type checkers would accept every attribute.
+
+        def __getattr__(self, name: str) -> NoReturn:
+            __tracebackhide__ = True
+            public = [known for known in dir(self) if not known.startswith("_")]
+            hint = suggest(name, public) or f"; it has {', '.join(public)}"
+            raise AttributeError(f"the cluster has no attribute {name!r}{hint}")
 
     async def _start(self) -> None:
         await self.cluster.start()

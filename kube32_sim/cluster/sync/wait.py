@@ -10,7 +10,7 @@ from math import inf
 from typing import TYPE_CHECKING, Any, Protocol
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.meta import get_conditions
+from kube32_sim.apimachinery.meta import get_conditions, get_nested
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import IDLE_POLL_SECONDS, Clock, RealClock, VirtualClock, format_rfc3339
 from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
@@ -40,6 +40,9 @@ from kube32_sim.options import ServeOptions
 
 if TYPE_CHECKING:
     from kube32_sim.kubelet.runtime.local.rules import LocalRule
+
+
+_PHASES = ("Pending", "Running", "Succeeded", "Failed", "Bound")
 
 
 class WaitCondition(Protocol):
@@ -108,7 +111,10 @@ class _StatusCondition:
         condition = self._find(obj)
         if condition is None:
             kinds = [str(item.get("type")) for item in get_conditions(obj)]
-            return f"condition not found; existing conditions: {', '.join(kinds) or 'none'}"
+            text = f"condition not found; existing conditions: {', '.join(kinds) or 'none'}"
+            if (phase := self._kind.capitalize()) in _PHASES and get_nested(obj, "status.phase"):
+                text += f"; {phase} is a phase, so use jsonpath={{.status.phase}}={phase}"
+            return text
         return format_condition(condition)
 
 
@@ -148,6 +154,10 @@ class _PredicateCondition:
             return obj is not None and bool(self._predicate(obj))
         except (LookupError, TypeError):
             return False
+        except AttributeError as error:
+            if error.obj is obj:
+                raise AttributeError(f'{error}; the function gets a dict, so write obj["status"]["phase"]') from None
+            raise
 
     def describe(self, obj: JsonObject) -> str:
         description = f"status is {json.dumps(obj.get('status'), default=repr)}"
@@ -163,7 +173,10 @@ def _format_value(value: Any) -> str:
 
 
 _JSONPATH_PATTERN = re.compile(r"""['"]?(\{.*?\})['"]?(?:=(.*))?""", re.S)
-SYNTAX_HINT = "condition=NAME[=VALUE], jsonpath={PATH}[=VALUE], delete or create"
+SYNTAX_HINT = (
+    "condition=NAME[=VALUE], jsonpath={PATH}[=VALUE], delete or create, "
+    "as in condition=Ready or jsonpath={.status.phase}=Succeeded"
+)
 
 
 def parse_condition(condition: str | Callable[[JsonObject], object]) -> WaitCondition:

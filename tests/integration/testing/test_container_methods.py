@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from datetime import timedelta
 from typing import Any
@@ -54,11 +55,11 @@ def test_keyword_arguments_become_a_container_behavior(cluster: Kube32) -> None:
 @pytest.mark.parametrize(
     ("arguments", "error", "message"),
     [
-        ({"exitcode": 1}, TypeError, "unknown argument 'exitcode'; did you mean .exit_code.*valid arguments: "),
+        ({"exitcode": 1}, TypeError, "unknown argument 'exitcode'; valid arguments: .*did you mean .exit_code"),
         ({"runs": [{}], "log": "a"}, ValueError, "runs cannot be combined with log"),
         ({"runs": [{}, {"exit": 1}]}, TypeError, r"unknown key 'exit' in runs\[1\].*valid keys: duration, exit_code"),
         ({"probes": {"ready": False}}, TypeError, "unknown key 'ready' in probes; valid keys: startup, readiness"),
-        ({"exec": [{"cmd": "ls"}]}, TypeError, r"unknown key 'cmd' in exec\[0\]; did you mean .command"),
+        ({"exec": [{"cmd": "ls"}]}, TypeError, r"unknown key 'cmd' in exec\[0\];.* did you mean .command"),
         ({"runs": {"exit_code": 1}}, TypeError, "runs must be a list of dicts, such as"),
         ({"runs": [1, 0]}, TypeError, r"runs\[0\] must be a dict with some of the keys duration"),
         ({"runs": [{"exitCode": "1"}]}, TypeError, r"runs\[0\]\['exitCode'\] must be an integer, not str"),
@@ -142,6 +143,22 @@ def test_pull_error_and_reason_with_an_exit_code_cause_no_warning(cluster: Kube3
 def test_unknown_argument_of_a_method_lists_the_valid_ones(cluster: Kube32) -> None:
     with pytest.raises(TypeError, match=r"^list.*'label_selector'; valid arguments: kind, namespace, labels, fields"):
         cluster.list("pods", label_selector="app=etl")  # type: ignore[call-arg]
+
+
+@pytest.mark.parametrize(
+    ("guess", "remedy"),
+    [
+        (lambda cluster: cluster.wait_for("pod/task", "phase=Running"), "jsonpath={.status.phase}=Succeeded"),
+        (lambda cluster: cluster.wait_for("pod/task", "condition=Running"), "use jsonpath={.status.phase}=Running"),
+        (lambda cluster: cluster.wait_for("pod/task", lambda pod: pod.status.phase), "the function gets a dict"),
+        (lambda cluster: cluster.wait_for("task", "condition=Ready"), "use TYPE/NAME"),
+        (lambda cluster: cluster.advance_time("5s"), 'did you mean "advance"?'),
+    ],
+)
+def test_wrong_guess_is_answered_with_the_remedy(cluster: Kube32, guess, remedy) -> None:
+    cluster.apply(with_kind("Pod", pod("task")))
+    with pytest.raises(Exception, match=re.escape(remedy)):
+        guess(cluster)
 
 
 def test_command_pattern_must_be_a_string(cluster: Kube32) -> None:
