@@ -3,7 +3,8 @@
 The package has no threads, no I/O and no clock. The caller mounts `Volume`s in a `Container`, starts a `Session` for
 each command, and drives it:
 
-    session = Session(container, ["sh", "-c", "sleep 5; echo done"], now, is_main=True, on_wake=schedule)
+    session = Session(container, ["sh", "-c", "sleep 5; echo done"], now, is_main=True)
+    session.on_wake = schedule
     while session.run(now, steps=2000):
         ...  # Fill `session.stale_volume` if it is set, call `read_output`, and serve requests.
     ...      # Call `read_output`. Unless `is_finished`, run again at `wake_time` or after `on_wake`.
@@ -17,7 +18,7 @@ from kube32_sim.shell.errors import HistoryLost, NotSimulated, StartError
 from kube32_sim.shell.fork import Fork
 from kube32_sim.shell.session import Output, Session, is_simulated_program, list_simulated_programs
 from kube32_sim.shell.system.container import Container
-from kube32_sim.shell.system.image import Dialect, Image, Toolset, User
+from kube32_sim.shell.system.image import Image, User
 from kube32_sim.shell.system.limits import Budget
 from kube32_sim.shell.system.loader import is_never_a_program
 from kube32_sim.shell.system.signals import SIGNALS
@@ -27,7 +28,6 @@ __all__ = [
     "SIGNALS",
     "Budget",
     "Container",
-    "Dialect",
     "Fork",
     "HistoryLost",
     "Image",
@@ -36,7 +36,6 @@ __all__ = [
     "Output",
     "Session",
     "StartError",
-    "Toolset",
     "User",
     "Volume",
     "is_never_a_program",

@@ -84,7 +84,6 @@ class Session:
         has_input: bool = False,
         has_terminal: bool = False,
         max_burst_output: int = 4 << 20,
-        on_wake: Callable[[], None] = lambda: None,
     ) -> None:
         """Prepare to run a command, which starts in the first call of `run`.
 
@@ -102,7 +101,7 @@ class Session:
         self.has_input = has_input
         self.has_terminal = has_terminal
         self.max_burst_output = max_burst_output
-        self.on_wake = on_wake
+        self.on_wake: Callable[[], None] = lambda: None
         self.result: int | NotSimulated | StartError | None = None
         self.is_finished = False
         self.needs_exit_code = True

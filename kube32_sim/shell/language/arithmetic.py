@@ -21,7 +21,6 @@ _LEVELS = ("||", "&&", "|", "^", "&", "== !=", "< <= > >=", "<< >>", "+ -", "* /
 _PRECEDENCE = {symbol: level for level, symbols in enumerate(_LEVELS, 3) for symbol in symbols.split()}
 _ASSIGNMENTS = ("=", "+=", "-=", "*=", "/=", "%=", "&=", "|=", "^=", "<<=", ">>=")
 _PRECEDENCE |= {",": 0, "?": 2} | dict.fromkeys(_ASSIGNMENTS, 1)
-_UNARY_PRECEDENCE = max(_PRECEDENCE.values()) + 1
 _SYMBOLS = sorted([*_PRECEDENCE, "++", "--", *"!~():[]"], key=len, reverse=True)
 
 _OPERATIONS: dict[str, Callable[[int, int], int]] = {
@@ -223,12 +222,10 @@ class _Parser:
             return self._parse_until(")")
         if token in ("+", "-"):
             return _Operation(token, (0, self._parse_unary()))
-        if token in ("!", "~"):
-            return (
-                _Operation("==", (0, self._parse_unary()))
-                if token == "!"
-                else _Operation("^", (-1, self._parse_unary()))
-            )
+        if token == "!":
+            return _Operation("==", (0, self._parse_unary()))
+        if token == "~":
+            return _Operation("^", (-1, self._parse_unary()))
         if token in ("++", "--"):
             return _Update(self._require_variable(self._parse_unary()), token[0], 1)
         if is_name(token):

@@ -65,13 +65,10 @@ def apply_options(shell: Shell, arguments: list[str], extra: str = "") -> tuple[
 
 async def read_script(process: Process, path: str) -> str:
     """Return a script's text, or enough of it to exceed the limit."""
-    stream = await process.open(path, "read")
     text = ""
-    try:
+    with await process.open(path, "read") as stream:
         while len(text) <= MAX_SCRIPT_BYTES and (chunk := await process.read(stream)):
             text += chunk
-    finally:
-        stream.release()
     if "\0" in text:
         raise unsupported(f"the binary file {quote(path)}")
     return text
@@ -81,14 +78,6 @@ def _parse_count(name: str, arguments: list[str], default: int) -> int:
     if len(arguments) > 1 or (arguments and not (is_digits(arguments[0]) and int(arguments[0]) < 1 << 31)):
         raise unsupported(quote(" ".join([name, *arguments])))
     return int(arguments[0]) if arguments else default
-
-
-async def _succeed(shell: Shell, arguments: list[str]) -> int:
-    return 0
-
-
-async def _fail(shell: Shell, arguments: list[str]) -> int:
-    return 1
 
 
 async def _echo(shell: Shell, arguments: list[str]) -> int:
@@ -238,7 +227,7 @@ async def _command(shell: Shell, arguments: list[str]) -> int:
         if name in shell.functions or (name in BUILTINS and name not in ("source", "let")):
             await shell.process.write(name + "\n")
             return 0
-        if loader.is_shell_word(name):
+        if name in loader.SHELL_WORDS:
             raise unsupported(f"command -v {name}")
         if path := await _find_program(shell, name):
             await shell.process.write(path + "\n")
@@ -356,7 +345,7 @@ def _adapt(program: Program) -> Builtin:
 
 
 BUILTINS: dict[str, Builtin] = {
-    ":": _succeed,
+    ":": _adapt(conditions.succeed),
     ".": partial(_source, name="."),
     "[": partial(_test, is_bracket=True),
     "break": partial(_jump, is_break=True),
@@ -367,7 +356,7 @@ BUILTINS: dict[str, Builtin] = {
     "eval": _eval,
     "exec": _exec,
     "exit": _exit,
-    "false": _fail,
+    "false": _adapt(conditions.fail),
     "kill": _kill,
     "let": _let,
     "printf": _printf,
@@ -379,7 +368,7 @@ BUILTINS: dict[str, Builtin] = {
     "source": partial(_source, name="source"),
     "test": partial(_test, is_bracket=False),
     "trap": _trap,
-    "true": _succeed,
+    "true": _adapt(conditions.succeed),
     "umask": _umask,
     "unset": _unset,
     "wait": _wait,

@@ -10,7 +10,7 @@ from kube32_sim.shell.language.state import Shell
 from kube32_sim.shell.language.syntax import INTEGER_TESTS, Logic, Test, Word
 from kube32_sim.shell.patterns import Pattern, has_wildcards
 from kube32_sim.shell.text import is_name
-from kube32_sim.shell.utilities.conditions import compare_integers, evaluate_test, test_binary, test_unary
+from kube32_sim.shell.utilities.conditions import COMPARISONS, evaluate_test, test_binary, test_unary
 
 
 async def run_conditional(shell: Shell, expression: Test | Logic) -> int:
@@ -73,7 +73,7 @@ async def _evaluate(shell: Shell, expression: Test | Logic) -> bool:
         return _match(shell, left, pieces)
     right = "".join(piece.text for piece in pieces)
     if operator in INTEGER_TESTS:
-        return compare_integers(operator, arithmetic.evaluate(shell, left), arithmetic.evaluate(shell, right))
+        return COMPARISONS[operator](arithmetic.evaluate(shell, left), arithmetic.evaluate(shell, right))
     return test_binary(operator, left, right)
 
 

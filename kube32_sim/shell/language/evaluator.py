@@ -20,7 +20,7 @@ from kube32_sim.shell.language.state import EXIT_TRAP, Exit, LoopJump, Return, S
 from kube32_sim.shell.language.syntax import Assignment, Command, ScriptSyntaxError
 from kube32_sim.shell.language.variables import Variables
 from kube32_sim.shell.system import loader
-from kube32_sim.shell.system.limits import MAX_PROCESSES, MAX_SCRIPT_BYTES, check_size, exceeded
+from kube32_sim.shell.system.limits import MAX_PROCESSES, check_script_size, check_size, exceeded
 from kube32_sim.shell.system.processes import Process
 from kube32_sim.shell.system.signals import KILLED, SIGINT, SIGQUIT, SIGTERM
 from kube32_sim.shell.system.streams import Device, PipeReader, PipeWriter, Stream
@@ -57,8 +57,7 @@ class Interpreter(Shell):
         return status
 
     async def run_text(self, text: str, tail: Tail = "no") -> int:
-        if len(text) > MAX_SCRIPT_BYTES:
-            raise exceeded(f"{MAX_SCRIPT_BYTES >> 10} KiB for a script")
+        check_script_size(text)
         self.process.allocate(len(text) * _TREE_BYTES_PER_CHARACTER)
         parser = Parser(text, self.dialects, self.meter)
         end = len(text.rstrip(" \t\n"))

@@ -13,7 +13,7 @@ from kube32_sim.shell.language.state import DEFAULT_SEPARATORS, Exit
 from kube32_sim.shell.language.syntax import IncompleteScriptError, ScriptSyntaxError, Simple
 from kube32_sim.shell.language.variables import Variables
 from kube32_sim.shell.system.image import Dialect
-from kube32_sim.shell.system.limits import MAX_SCRIPT_BYTES, exceeded
+from kube32_sim.shell.system.limits import check_script_size
 from kube32_sim.shell.system.loader import NOT_FOUND
 from kube32_sim.shell.system.mounts import UNKNOWN_DIRECTORY
 from kube32_sim.shell.system.processes import Process
@@ -106,8 +106,7 @@ async def _read_command(shell: Interpreter) -> str | None:
             await shell.run_traps()
         line = await process.read(stream, delimiter="\n")
         text += line.replace("\0", "")
-        if len(text) > MAX_SCRIPT_BYTES:
-            raise exceeded(f"{MAX_SCRIPT_BYTES >> 10} KiB for a script")
+        check_script_size(text)
         if not line or (text.endswith("\n") and await _is_complete(shell, text)):
             return text or None
 

@@ -72,14 +72,9 @@ class Redirections:
             try:
                 stream = await process.open(target, _MODES[redirect.operator])
             except OSError as error:
-                verb = (
-                    ""
-                    if self._shell.dialects.is_bash
-                    else "can't open "
-                    if redirect.operator == "<"
-                    else "can't create "
-                )
-                await process.report(f"{verb}{target}: {error.strerror}")
+                verb = "open" if redirect.operator == "<" else "create"
+                subject = target if self._shell.dialects.is_bash else f"can't {verb} {target}"
+                await process.report(f"{subject}: {error.strerror}")
                 return False
             self._replace(redirect.descriptor, stream)
             stream.release()

@@ -34,11 +34,7 @@ def measure_words(words: Sequence[str]) -> int:
     return sum(map(len, words)) + 64 * len(words)
 
 
-class Unwind(Exception):  # noqa: N818
-    """Leaves the commands that are running."""
-
-
-class Exit(Unwind):
+class Exit(Exception):  # noqa: N818
     """Ends the shell, unless it is interactive and `is_error` is set."""
 
     def __init__(self, status: int, message: str = "", *, is_error: bool = False) -> None:
@@ -47,14 +43,14 @@ class Exit(Unwind):
         self.is_error = is_error
 
 
-class Return(Unwind):
+class Return(Exception):  # noqa: N818
     """Ends a function or a sourced file."""
 
     def __init__(self, status: int) -> None:
         self.status = status
 
 
-class LoopJump(Unwind):
+class LoopJump(Exception):  # noqa: N818
     """`break` or `continue`."""
 
     def __init__(self, levels: int, *, is_break: bool) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import Literal, NamedTuple
 
 Dialect = Literal["ash", "dash", "bash"]
@@ -23,21 +22,16 @@ class Image(NamedTuple):
         programs: The absolute paths of shells and utilities, which may include ones that are not simulated. If None,
             each simulated program is taken to be in /bin, /usr/bin and /usr/local/bin.
         absent_programs: Names that none of the image's directories has, such as `bash` in Alpine.
-        user_names: Names by user ID. A missing ID has an unknown name.
-        group_names: Names by group ID.
     """
 
     shell: Dialect | None = None
     toolset: Toolset | None = None
     programs: frozenset[str] | None = None
     absent_programs: frozenset[str] = frozenset()
-    user_names: Mapping[int, str] = {0: "root"}
-    group_names: Mapping[int, str] = {0: "root"}
 
     def lacks_account(self, identity: Identity) -> bool:
-        """Return whether an ID certainly has no name. An image with known programs lists its ordinary accounts."""
-        is_listed = identity in self.user_names or identity in self.group_names
-        return self.programs is not None and identity in _ORDINARY_IDS and not is_listed
+        """Return whether an ID certainly has no name. An image with known programs has only system accounts."""
+        return self.programs is not None and identity in _ORDINARY_IDS
 
 
 class User(NamedTuple):

@@ -29,6 +29,11 @@ def check_size(size: int) -> None:
         raise exceeded(f"{MAX_VALUE_BYTES >> 20} MiB for one value")
 
 
+def check_script_size(text: str) -> None:
+    if len(text) > MAX_SCRIPT_BYTES:
+        raise exceeded(f"{MAX_SCRIPT_BYTES >> 10} KiB for a script")
+
+
 @dataclass(slots=True)
 class Quota:
     """A number of bytes that several users share."""

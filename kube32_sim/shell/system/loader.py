@@ -24,7 +24,8 @@ _MAX_ARGUMENT_BYTES = 128 << 10  # Linux's limit for one argument; the limit for
 _ARGUMENT_OVERHEAD = 64
 _MAX_INTERPRETER_LINE = 256
 _MAX_NESTED_PROGRAMS = 16
-_SHELL_WORDS = frozenset(
+# The keywords and built-in commands of some shells that are never programs.
+SHELL_WORDS = frozenset(
     "[[ declare eval exec exit export for if let set source trap typeset until while".split()  # noqa: SIM905
 )
 
@@ -95,14 +96,9 @@ async def start_command(process: Process, arguments: Sequence[str]) -> int:
     return await _run(process, executable, arguments)
 
 
-def is_shell_word(name: str) -> bool:
-    """Return whether a name is a keyword or built-in command of some shell, and never a program."""
-    return name in _SHELL_WORDS
-
-
 def is_never_a_program(name: str) -> bool:
     """Return whether a name is a usual mistake, such as a whole command line in one word."""
-    return not name or name.startswith("-") or " " in name or "\n" in name or name in _SHELL_WORDS
+    return not name or name.startswith("-") or " " in name or "\n" in name or name in SHELL_WORDS
 
 
 def _is_program_path(process: Process, path: str) -> bool:
@@ -137,10 +133,8 @@ async def _read_interpreter(process: Process, path: str) -> list[str]:
         stream = await process.open(path, "read")
     except OSError:
         raise unsupported(f"executing the unreadable file {quote(path)}") from None
-    try:
+    with stream:
         line = await process.read(stream, _MAX_INTERPRETER_LINE, "\n")
-    finally:
-        stream.release()
     if "\0" in line or line.startswith("\x7fELF"):
         raise unsupported(f"the program {quote(path)}")
     if not line.startswith("#!"):

@@ -18,7 +18,7 @@ from kube32_sim.shell.system.limits import BUFFER_BYTES, BYTES_PER_STEP, MAX_PRO
 from kube32_sim.shell.system.meter import Meter
 from kube32_sim.shell.system.mounts import UNKNOWN_DIRECTORY, create_error
 from kube32_sim.shell.system.signals import KILLED, SIGKILL, SIGPIPE, SIGWINCH
-from kube32_sim.shell.system.streams import Device, FileStream, Stream, WaitQueue, check_position
+from kube32_sim.shell.system.streams import Device, FileStream, Stream, WaitQueue
 from kube32_sim.shell.system.volumes import Copier
 from kube32_sim.shell.text import is_digits
 
@@ -135,7 +135,8 @@ class Process:
         return (await self._open(path, mode, permission)).retain()
 
     async def read(self, stream: Stream, size: int = BUFFER_BYTES, delimiter: str = "") -> str:
-        check_position(stream)
+        if stream.is_position_unknown:
+            raise NotSimulated("it reads input of which another program has consumed an unknown part")
         text = await stream.read(min(size, BUFFER_BYTES), delimiter)
         await self.meter.step(1 + len(text) // BYTES_PER_STEP)
         return text

@@ -7,7 +7,6 @@ import types
 from collections import deque
 from collections.abc import Callable, Generator
 
-from kube32_sim.shell.errors import NotSimulated
 from kube32_sim.shell.system.files import Files, OpenMode
 from kube32_sim.shell.system.limits import BUFFER_BYTES
 from kube32_sim.shell.system.meter import Meter
@@ -56,6 +55,13 @@ class Stream:
     def retain(self) -> Stream:
         self.references += 1
         return self
+
+    def __enter__(self) -> Stream:
+        """Take over the caller's reference, which is released at the end of the block."""
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.release()
 
     def release(self) -> None:
         self.references -= 1
@@ -188,8 +194,3 @@ class PipeWriter(Stream):
 
     def close(self) -> None:
         self._reader.end()
-
-
-def check_position(stream: Stream) -> None:
-    if stream.is_position_unknown:
-        raise NotSimulated("it reads input of which another program has consumed an unknown part")

@@ -79,21 +79,14 @@ class Volume:
     """
 
     def __init__(
-        self,
-        budget: Budget,
-        *,
-        is_known: bool = True,
-        mode: int | None = 0o777,
-        uid: Identity = 0,
-        gid: Identity = 0,
-        created: float | None = None,
+        self, budget: Budget, *, is_known: bool = True, mode: int | None = 0o777, created: float | None = None
     ) -> None:
         """Create a volume that is empty if `is_known`, and otherwise has unknown files.
 
         A mode of None is unknown. `created` is the Unix time of the files that the provider adds, if it is known.
         """
         self.budget = budget
-        self.root = Node("directory", mode, uid, gid, created, is_complete=is_known)
+        self.root = Node("directory", mode, modified=created, is_complete=is_known)
         self.created = created
         self.used = 0
         self.capacity: int | None = None
@@ -109,11 +102,9 @@ class Volume:
         """Add or replace a file. If `data` is None, its contents are unknown."""
         self._add(path, Node("file", mode, uid, gid, data=data))
 
-    def add_directory(
-        self, path: str, *, is_known: bool = True, mode: int | None = 0o755, uid: Identity = 0, gid: Identity = 0
-    ) -> None:
+    def add_directory(self, path: str, *, is_known: bool = True, mode: int | None = 0o755) -> None:
         """Add or replace a directory, which is empty if `is_known` and otherwise has unknown files."""
-        self._add(path, Node("directory", mode, uid, gid, is_complete=is_known))
+        self._add(path, Node("directory", mode, is_complete=is_known))
 
     def add_symlink(self, path: str, target: str) -> None:
         self._add(path, Node("symlink", 0o777, data=target.encode()))

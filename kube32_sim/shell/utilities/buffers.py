@@ -36,14 +36,6 @@ class Reader:
         self.is_at_end = not text
         return text
 
-    async def read_exactly(self, size: int) -> str:
-        """Return `size` bytes, or fewer at the end."""
-        chunks = []
-        while size and (chunk := await self.read(size)):
-            chunks.append(chunk)
-            size -= len(chunk)
-        return "".join(chunks)
-
     async def read_line(self) -> str:
         """Return the next line with its newline, if it has one, or "" at the end."""
         await self.process.meter.step()

@@ -5,13 +5,14 @@ from __future__ import annotations
 import errno
 import posixpath
 import string
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 
 from kube32_sim.shell.errors import NotSimulated, quote, unsupported
 from kube32_sim.shell.system.files import Stat, is_temporary
 from kube32_sim.shell.system.mounts import create_error
 from kube32_sim.shell.system.processes import Process
 from kube32_sim.shell.text import is_digits, skip
+from kube32_sim.shell.utilities.copying import copy_bytes
 from kube32_sim.shell.utilities.listing import get_base_name, get_mode
 from kube32_sim.shell.utilities.options import Options, choose, parse_options, reject, report_error
 
@@ -256,21 +257,15 @@ async def _copy_directory(process: Process, found: Stat, source: str, target: st
 async def _copy_file(
     process: Process, found: Stat, source: str, target: str, existing: Stat | None, options: Options
 ) -> None:
-    reader = await process.open(source, "read")
-    try:
+    with await process.open(source, "read") as reader:
         try:
             writer = await process.open(target, "write", 0o666 if found.kind == "device" else get_mode(found) & 0o777)
         except PermissionError:
             if existing:
                 raise unsupported("copying over a file that is not writable") from None
             raise
-        try:
-            while chunk := await process.read(reader):
-                await process.write(chunk, writer)
-        finally:
-            writer.release()
-    finally:
-        reader.release()
+        with writer:
+            await copy_bytes(process, reader, writer)
     # BusyBox replaces an existing file, and so its mode and owner, where GNU writes into it.
     if existing and existing.kind == "file" and not options.has_any("ap") and process.toolset == "busybox":
         await process.files.change_mode(target, get_mode(found) & 0o777 & ~process.files.umask)
@@ -371,14 +366,13 @@ async def chmod(process: Process, arguments: list[str]) -> int:
     return await _change_trees(process, operands[1:], change, is_recursive="R" in options)
 
 
-def _parse_identity(text: str, names: Mapping[int, str]) -> int | None:
+def _parse_identity(text: str) -> int | None:
     if not text:
         return None
     if is_digits(text) and int(text) < 1 << 31:
         return int(text)
-    for identity, name in names.items():
-        if name == text:
-            return identity
+    if text == "root":
+        return 0
     raise NotSimulated(f"it needs the user or group {quote(text)}, which is unknown")
 
 
@@ -388,8 +382,8 @@ async def chown(process: Process, arguments: list[str]) -> int:
     if len(operands) < 2 or not operands[0] or operands[0].endswith(":"):
         raise reject(process, arguments)
     user, _, group = ("", "", operands[0]) if process.name == "chgrp" else operands[0].partition(":")
-    image = process.kernel.container.image
-    uid, gid = _parse_identity(user, image.user_names), _parse_identity(group, image.group_names)
+    uid = _parse_identity(user)
+    gid = _parse_identity(group)
 
     async def change(path: str, found: Stat) -> None:
         await process.files.change_owner(path, uid, gid, follow="R" not in options)

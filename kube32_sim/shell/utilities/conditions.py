@@ -18,7 +18,7 @@ from kube32_sim.shell.utilities.options import reject
 _MAX_ARGUMENTS = 64
 _ACCESS_TESTS = {"-r": READ, "-w": WRITE, "-x": EXECUTE}
 _KIND_TESTS = {"-f": "file", "-d": "directory", "-L": "symlink", "-h": "symlink", "-c": "device"}
-_COMPARISONS: dict[str, Callable[[Any, Any], bool]] = {
+COMPARISONS: dict[str, Callable[[Any, Any], bool]] = {
     **dict.fromkeys(("-eq", "=", "=="), operator.eq),
     **dict.fromkeys(("-ne", "!="), operator.ne),
     **dict.fromkeys(("-lt", "<"), operator.lt),
@@ -60,10 +60,6 @@ async def evaluate_test(process: Process, arguments: list[str]) -> int:
         return 2
 
 
-def compare_integers(name: str, left: int, right: int) -> bool:
-    return _COMPARISONS[name](left, right)
-
-
 async def test_unary(process: Process, name: str, operand: str) -> bool:
     if name in ("-n", "-z"):
         return bool(operand) == (name == "-n")
@@ -87,8 +83,8 @@ async def test_unary(process: Process, name: str, operand: str) -> bool:
 
 def test_binary(name: str, left: str, right: str) -> bool:
     if name in INTEGER_TESTS:
-        return compare_integers(name, _parse_operand(left), _parse_operand(right))
-    return _COMPARISONS[name](left, right)
+        return COMPARISONS[name](_parse_operand(left), _parse_operand(right))
+    return COMPARISONS[name](left, right)
 
 
 def _parse_operand(text: str) -> int:
@@ -192,9 +188,9 @@ def _apply(process: Process, left: str, symbol: str, right: str) -> str:
         for number, text in ((first, left), (second, right))
     ):
         return _refuse(symbol)
-    if symbol in _COMPARISONS:
+    if symbol in COMPARISONS:
         is_numeric = first is not None and second is not None
-        return str(int(_COMPARISONS[symbol](first, second) if is_numeric else _COMPARISONS[symbol](left, right)))
+        return str(int(COMPARISONS[symbol](first, second) if is_numeric else COMPARISONS[symbol](left, right)))
     if first is None or second is None:
         raise _UsageError("non-numeric argument")
     if symbol in "/%" and not second:

@@ -45,8 +45,7 @@ async def tee(process: Process, arguments: list[str]) -> int:
     with ExitStack() as stack:
         for path in paths:
             try:
-                outputs.append(await process.open(path, "append" if "a" in options else "write"))
-                stack.callback(outputs[-1].release)
+                outputs.append(stack.enter_context(await process.open(path, "append" if "a" in options else "write")))
             except OSError as error:
                 await report_error(process, path, error)
         while chunk := await process.read(process.get_stream(0)):
@@ -160,14 +159,14 @@ async def dd(process: Process, arguments: list[str]) -> int:
             try:
                 if name in settings:
                     streams[position] = await process.open(settings[name], "write" if position else "read")
-                    stack.callback(streams[position].release)
+                    stack.enter_context(streams[position])
             except OSError as error:
                 await report_error(process, settings[name], error, "open")
                 return 1
         if limit is not None and size > 1 and "if" not in settings and not isinstance(streams[0], FileStream):
             raise unsupported("counting blocks from a pipe, whose sizes depend on timing,")
         try:
-            copied = await _copy_bytes(process, streams[0], streams[1], limit)
+            copied = await copy_bytes(process, streams[0], streams[1], limit)
         except OSError as error:
             await report_error(process, settings.get("of", "standard output"), error, "write to")
             return 1
@@ -177,7 +176,7 @@ async def dd(process: Process, arguments: list[str]) -> int:
     return 0
 
 
-async def _copy_bytes(process: Process, source: Stream, target: Stream, limit: int | None) -> int:
+async def copy_bytes(process: Process, source: Stream, target: Stream, limit: int | None = None) -> int:
     copied = 0
     while copied != limit and (chunk := await process.read(source, BUFFER_BYTES if limit is None else limit - copied)):
         await process.write(chunk, target)

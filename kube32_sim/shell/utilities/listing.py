@@ -163,8 +163,8 @@ async def _describe_entry(process: Process, options: Options, entry: Stat, name:
         kinds = [(await process.files.stat(f"{entry.path}/{child}", follow=False)).kind for child in children]
         links = 2 + kinds.count("directory")
     image = process.kernel.container.image
-    user = format_identity(entry.uid, None if "n" in options or image.lacks_account(entry.uid) else image.user_names)
-    group = format_identity(entry.gid, None if "n" in options or image.lacks_account(entry.gid) else image.group_names)
+    user = format_identity(entry.uid, as_name="n" not in options and not image.lacks_account(entry.uid))
+    group = format_identity(entry.gid, as_name="n" not in options and not image.lacks_account(entry.gid))
     modified = _get_modified(entry)
     is_recent = 0 <= process.kernel.read_clock() - modified < _RECENT_SECONDS
     rest = f"{format_time(process, '%b %e %R' if is_recent else '%b %e  %Y', modified)} {name}"
@@ -187,14 +187,11 @@ async def stat(process: Process, arguments: list[str]) -> int:
             continue
         first, *others = options["c"].split("%")
         process.meter.charge(len(others))
-        await process.write(
-            first + "".join(_format_field(process, part[:1], path, found) + part[1:] for part in others) + "\n"
-        )
+        await process.write(first + "".join(_format_field(part[:1], path, found) + part[1:] for part in others) + "\n")
     return status
 
 
-def _format_field(process: Process, letter: str, path: str, found: Stat) -> str:
-    image = process.kernel.container.image
+def _format_field(letter: str, path: str, found: Stat) -> str:
     if letter in "uUgG":
         get_mode(found)
     fields: dict[str, Callable[[], object]] = {
@@ -204,8 +201,8 @@ def _format_field(process: Process, letter: str, path: str, found: Stat) -> str:
         "A": lambda: modes.filemode(get_mode(found) | _TYPE_BITS[found.kind]),
         "u": lambda: format_identity(found.uid),
         "g": lambda: format_identity(found.gid),
-        "U": lambda: format_identity(found.uid, image.user_names),
-        "G": lambda: format_identity(found.gid, image.group_names),
+        "U": lambda: format_identity(found.uid, as_name=True),
+        "G": lambda: format_identity(found.gid, as_name=True),
         "Y": lambda: int(_get_modified(found)),
     }
     if letter not in fields:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from functools import partial
 from math import inf
 
@@ -165,13 +164,13 @@ async def pwd(process: Process, arguments: list[str]) -> int:
     return await print_logical_directory(process, arguments or ["-P"])
 
 
-def format_identity(identity: Identity, names: Mapping[int, str] | None = None) -> str:
-    """Return a user or group ID, or its name in `names`. Raise NotSimulated if that is unknown."""
+def format_identity(identity: Identity, *, as_name: bool = False) -> str:
+    """Return a user or group ID, or its name. Raise NotSimulated if that is unknown."""
     if isinstance(identity, str):
         raise NotSimulated("it needs the image's user, which is unknown")
-    if names is not None and identity not in names:
+    if as_name and identity != 0:
         raise NotSimulated(f"it needs the name for the ID {identity}, which is unknown")
-    return str(identity) if names is None else names[identity]
+    return "root" if as_name else str(identity)
 
 
 async def print_identity(process: Process, arguments: list[str]) -> int:
@@ -182,20 +181,20 @@ async def print_identity(process: Process, arguments: list[str]) -> int:
     image = process.kernel.container.image
     groups = list(dict.fromkeys([user.gid, *sorted(user.groups, key=lambda gid: int(format_identity(gid)))]))
 
-    def describe(identity: Identity, names: Mapping[int, str]) -> str:
+    def describe(identity: Identity) -> str:
         if options:
-            return format_identity(identity, names if "n" in options else None)
+            return format_identity(identity, as_name="n" in options)
         if image.lacks_account(identity):
             return str(identity)
-        return f"{format_identity(identity)}({format_identity(identity, names)})"
+        return f"{format_identity(identity)}({format_identity(identity, as_name=True)})"
 
     if "u" in options:
-        text = describe(user.uid, image.user_names)
+        text = describe(user.uid)
     elif options:
-        text = " ".join(describe(gid, image.group_names) for gid in (groups if "G" in options else groups[:1]))
+        text = " ".join(map(describe, groups if "G" in options else groups[:1]))
     else:
-        listed = [describe(gid, image.group_names) for gid in groups]
-        text = f"uid={describe(user.uid, image.user_names)} gid={listed[0]} groups={','.join(listed)}"
+        listed = [describe(gid) for gid in groups]
+        text = f"uid={describe(user.uid)} gid={listed[0]} groups={','.join(listed)}"
     await process.write(text + "\n")
     return 0
 

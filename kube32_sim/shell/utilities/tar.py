@@ -51,8 +51,7 @@ async def tar(process: Process, arguments: list[str]) -> int:
             if archive == "-":
                 stream = process.get_stream(int("c" in options))
             else:
-                stream = await process.open(archive, "write" if "c" in options else "read")
-                stack.callback(stream.release)
+                stream = stack.enter_context(await process.open(archive, "write" if "c" in options else "read"))
             if "C" in options:
                 await _change_directory(process, options["C"])
             if "c" in options:
@@ -137,8 +136,7 @@ async def _add_member(writer: _ArchiveWriter, options: Options, path: str) -> li
     with ExitStack() as stack:
         if found.kind == "file":
             member.size = get_size(found)
-            source = await process.open(path, "read")
-            stack.callback(source.release)
+            source = stack.enter_context(await process.open(path, "read"))
         await writer.write(member.tobuf(tarfile.GNU_FORMAT, "latin-1").decode("latin-1"))
         remaining = member.size
         while remaining:
@@ -281,11 +279,8 @@ async def _extract(reader: _ArchiveReader, member: tarfile.TarInfo, options: Opt
         await files.make_link(member.linkname, path)
         return
     if member.isreg():
-        target = await process.open(path, "write")
-        try:
+        with await process.open(path, "write") as target:
             await _copy_contents(reader, member, target)
-        finally:
-            target.release()
     is_root = process.kernel.container.user.uid == 0
     mode = member.mode & (0o7777 if (is_root or "p" in options) and "U" not in options else 0o777 & ~files.umask)
     if member.isdir() and not is_root:
