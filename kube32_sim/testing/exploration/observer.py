@@ -106,7 +106,9 @@ class TestObserver:
         if isinstance(error, pytest.skip.Exception | pytest.xfail.Exception):
             return failure._replace(kind="skip")
 
-        callees = [frame for frame, _ in frames if not _is_tool(frame)][1:]  # The first is the test or a fixture.
+        # The hook wrappers of any pytest plugin may come before the test.
+        start = next((index for index, (frame, _) in enumerate(frames) if frame.f_code is self._test), 0)
+        callees = [frame for frame, _ in frames[start:] if not _is_tool(frame)][1:]  # The first is a test or fixture.
         libraries = [frame for frame in callees if _get_package(frame) in CLIENT_LIBRARIES]
         if not all(self._is_helper(frame.f_code) for frame in callees if frame not in libraries):
             return failure

@@ -17,6 +17,7 @@ from kube32_sim.apis import sim
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync import ClientRequest
 from kube32_sim.features.faults.scenario import WRITE_VERBS
+from kube32_sim.options import LINUX
 from kube32_sim.storage.objects import Event, StoredObject
 from kube32_sim.testing.exploration.faults import CHATTER, RequestNamer, identify_poll
 from kube32_sim.testing.exploration.observer import TestObserver
@@ -206,7 +207,7 @@ class Recorder:
                 record.target = f"pod-{self._targets_by_owner.total()}"
             if self.cluster.clock.mode == "Real" or _survives_node(stored.get_object()):
                 record.inapplicable.add("node-lost")
-            if self.cluster.options.profile != "kubernetes":  # kube32's kubelet never evicts pods.
+            if all(kind != LINUX for _, kind in self.cluster.options.boards):  # A board never evicts pods.
                 record.inapplicable.add("evicted")
         self.records[stored.uid] = record
         self.outcome.objects.append(record)

@@ -32,6 +32,13 @@ def test_ignores_errors(kube32):
     is_fine = send(kube32) == 200
     assert is_fine
 """
+WRAPPING_PLUGIN = """
+import pytest
+
+@pytest.hookimpl(wrapper=True)
+def pytest_pyfunc_call():
+    return (yield)
+"""
 FIRST_FAULT = ("--kube32-explore", "--kube32-explore-max-runs=1")
 
 
@@ -61,6 +68,43 @@ def test_findings_are_grouped_into_an_ordinary_failure(suite: Suite) -> None:
     )
     (failure,) = ElementTree.parse(suite.home / "report.xml").iter("failure")
     assert "--kube32-fault list-secrets-1:500" in str(failure.text)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("nodes", "is_evicted"), [("linux=1", True), ("1", False)])
+def test_only_pods_on_linux_nodes_are_evicted(suite: Suite, nodes: str, is_evicted: bool) -> None:
+    write_tests(
+        suite,
+        f"""
+        @pytest.mark.kube32(nodes="{nodes}")
+        def test_runs(kube32):
+            pod = '{{"metadata": {{"name": "p"}}, "spec": {{"containers": [{{"name": "c", "image": "i"}}]}}}}'
+            send(kube32, "POST", "pods", pod)
+            kube32.wait_for("pod/p", "condition=Ready")
+        """,
+    )
+    valid_faults = suite.run("--kube32-fault", "unknown").stdout.str()
+    assert "pod-1-running:deleted" in valid_faults
+    assert ("pod-1-running:evicted" in valid_faults) == is_evicted
+
+
+@pytest.mark.slow
+def test_hook_wrapper_of_another_plugin_does_not_change_a_verdict(suite: Suite) -> None:
+    write_tests(
+        suite,
+        """
+        import urllib3
+
+        def test_ignores_errors(kube32):
+            url = kube32.url + "/api/v1/namespaces/default/secrets"
+            urllib3.PoolManager().request("POST", url, body='{"metadata": {"name": "s"}}')
+            assert kube32.list("secrets")
+        """,
+    )
+    suite.write(wrapper=WRAPPING_PLUGIN)
+    result = suite.run("-p", "wrapper", "--kube32-fault", "create-secrets-1:500")
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["Wrong result: create-secrets-1:500 *"])
 
 
 @pytest.mark.slow
