@@ -13,6 +13,7 @@ from kube32_sim.shell.patterns import Pattern
 from kube32_sim.shell.system.limits import BYTES_PER_STEP, check_size
 from kube32_sim.shell.text import is_digits, is_name
 
+_BOUNDARY = Piece("", "boundary")
 _NOT_PLAIN = frozenset("*?]{~")
 _ALL_ELEMENTS: dict[Word | None, str] = {(Text(sign, is_quoted=True),): sign for sign in "@*"}
 
@@ -166,7 +167,7 @@ def _spread(shell: Shell, values: list[str], sign: str, *, is_quoted: bool, will
         raise unsupported("splitting an unquoted list that has empty fields")
     pieces = []
     for value in values:
-        pieces += [Piece("", "boundary"), Piece(value, "quoted" if is_quoted else "expanded")]
+        pieces += [_BOUNDARY, Piece(value, "quoted" if is_quoted else "expanded")]
     return pieces[1:]
 
 
