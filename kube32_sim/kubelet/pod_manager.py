@@ -143,7 +143,7 @@ class PodManager:
         """Restore the state of pods that a previous kubelet started."""
         for entry in sorted(self._entries.values(), key=lambda entry: get_grant_restore_sort_key(entry.pod)):
             if entry.state is None:
-                self._restore(entry)
+                self._restore(entry, inherited=entry.runtime.record.stopping_state)
 
     def requeue_all(self) -> None:
         for entry in self._entries.values():
@@ -286,7 +286,10 @@ class PodManager:
         entry.runtime.stop_all_except(running)
         script_ended = bool(result.starts) and entry.runtime.start(result.starts, running)
         entry.collect_notices()
+        entry.runtime.record.stopping_state = None
         for container in result.state.all_containers:
+            if container.stop is not None:
+                entry.runtime.record.stopping_state = result.state
             if container.in_post_start:
                 entry.runtime.run_hook(container.name, "postStart")
             if container.stop is not None and container.stop.in_pre_stop:
@@ -386,10 +389,10 @@ class PodManager:
         if result.state.is_terminal:  # Only now is it safe for another pod to report the same address.
             self._release_ip(entry)
 
-    def _restore(self, entry: PodEntry, recovered: JsonObject | None = None) -> None:
+    def _restore(self, entry: PodEntry, recovered: JsonObject | None = None, inherited: PodState | None = None) -> None:
         """Restore a pod's state, IP address and resources from its status, if a kubelet has already reported one."""
         pod = recovered or self._get_effective_pod(entry)
-        state = restore_pod_state(pod, self._clock.now(), on_board=self._on_board)
+        state = inherited or restore_pod_state(pod, self._clock.now(), on_board=self._on_board)
         if state is None:
             return
         entry.state = state
@@ -397,6 +400,7 @@ class PodManager:
         if state.is_terminal:
             return
         entry.resume_due = True
+        entry.owes_final_status = is_finished(pod)
         # A pod that has not reported an address gets one when it is admitted again, after the others have theirs.
         if state.blocked is None and (self._on_board or state.admit_at is None or "podIP" in pod["status"]):
             self._allocate_ip(entry)

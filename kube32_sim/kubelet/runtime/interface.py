@@ -81,7 +81,7 @@ class HookResult(NamedTuple):
 
 
 class DiskUsage(NamedTuple):
-    """The bytes in a pod's `emptyDir` volumes and in its running containers' writable layers, by name.
+    """The bytes in a pod's `emptyDir` volumes and in its containers' writable layers and logs, by name.
 
     A volume or container that no script has used may be missing.
     """

@@ -49,6 +49,8 @@ if TYPE_CHECKING:
 MAX_TERMINATION_MESSAGE_LENGTH = 4096
 MIN_MEMORY_LIMIT = 1 << 20  # bytes; the container runtime's own setup needs more
 
+LOG_CHECK_BYTES = 64 << 10  # how much a log grows between two checks of the pod's disk usage
+MAX_LOG_FILE_BYTES = 10 << 20  # upstream rotates a larger log, and compresses the older files
 _SUCCESS = ProbeResult(success=True)
 _NO_RUN = AttemptBehavior()
 
@@ -203,11 +205,11 @@ class PodRuntime:
         return self._get_record(attempt).hooks.get(kind)
 
     def get_disk_usage(self) -> DiskUsage:
-        """Return what scripts have written. The kubelet is woken when that changes, if the pod limits it."""
+        """Return the size of scripts' files and of logs. The kubelet is woken when it changes, if the pod limits it."""
         volumes = {name: volume.files for name, volume in self.record.volumes.items() if volume.files is not None}
         return DiskUsage(
             {name: files.used for name, files in volumes.items() if "emptyDir" in find_volume(self.pod, name)},
-            {name: record.shell.root.used for name, record in self.record.attempts.items() if record.shell is not None},
+            {name: _measure_disk_usage(record) for name, record in self.record.attempts.items()},
         )
 
     def _find_behavior(self, name: str) -> ContainerBehavior | None:
@@ -514,6 +516,9 @@ class PodRuntime:
             self._identity = {"metadata": metadata, "spec": {"nodeName": self._node_name}}
         attempt = record.attempt
         self._node.runtime.logs.write(self._identity, attempt.name, attempt.restart_count, data, time, stream)
+        record.log_bytes += len(data)
+        if record.log_bytes % LOG_CHECK_BYTES < len(data):
+            self.notify_files_changed()
 
     def wake(self) -> None:
         self._node.wake(self)
@@ -524,6 +529,10 @@ class PodRuntime:
         outdated = [attempt.outdate_probes() for attempt in self.running.values()]
         if self._limits_disk_usage or any(outdated):
             self.wake()
+
+
+def _measure_disk_usage(record: AttemptRecord) -> int:
+    return min(record.log_bytes, MAX_LOG_FILE_BYTES) + (0 if record.shell is None else record.shell.root.used)
 
 
 def _limits_disk_usage(pod: JsonObject) -> bool:

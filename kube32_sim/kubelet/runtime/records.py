@@ -13,6 +13,7 @@ from kube32_sim.kubelet.runtime.program import ProgramExit
 from kube32_sim.kubelet.runtime.volumes import WritableVolume
 
 if TYPE_CHECKING:
+    from kube32_sim.kubelet.pod_state import PodState
     from kube32_sim.kubelet.runtime.local.rules import LocalRule
     from kube32_sim.kubelet.runtime.scripts.state import ShellInputs, ShellState
     from kube32_sim.shell import Fork
@@ -36,6 +37,7 @@ class AttemptRecord:
         has_unknown_files: Something that is not simulated may have written to the container's own files.
         exit: Set once the program has exited. A ContainerBehavior can keep the container running after that.
         sigterm_at: The Unix time at which the program got SIGTERM.
+        log_bytes: How much the attempt has logged.
         hooks: The results of the lifecycle hooks that have ended.
         environment_sources: The data that the variables refer to, as it was before the attempt started, if known.
         shell_inputs: What `shell` is created from, once that has been read.
@@ -53,6 +55,7 @@ class AttemptRecord:
     is_running: bool = True
     exit: ProgramExit | None = None
     sigterm_at: float | None = None
+    log_bytes: int = 0
     hooks: Mapping[HookKind, HookResult] = field(default_factory=lambda: _NO_HOOKS)
     environment_sources: EnvironmentSources | None = None
     shell_inputs: ShellInputs | None = None
@@ -75,12 +78,14 @@ class PodRecord:
         attempts: The latest attempt of each container that has started, by name.
         volumes: The writable volumes that belong to the pod and have been used, by name.
         notices: What the user has been told is not run, by container name and by what it is, such as "command".
+        stopping_state: The kubelet's state while it stops a container, which a fork cannot tell from the status.
         has_lost_state: A restart, a snapshot load or a fork has lost files or scripts. That must not fail the pod.
     """
 
     attempts: dict[str, AttemptRecord] = field(default_factory=dict)
     volumes: dict[str, WritableVolume] = field(default_factory=dict)
     notices: dict[tuple[str, str], str] = field(default_factory=dict)
+    stopping_state: PodState | None = None
     has_lost_state: bool = False
 
     def copy(self, fork: Fork | None) -> PodRecord:
@@ -89,5 +94,6 @@ class PodRecord:
             {name: attempt.copy(fork) for name, attempt in self.attempts.items()},
             {name: volume.copy(fork) for name, volume in self.volumes.items()},
             self.notices.copy(),
+            self.stopping_state,
             self.has_lost_state,
         )

@@ -293,3 +293,30 @@ async def test_run_as_non_root_checks_the_user_of_the_image(
 async def test_invalid_user_is_rejected(pods: PodCluster, user: int | str) -> None:
     with pytest.raises(ApiError, match=r"spec\.user: .* must be a user ID or name"):
         await pods.set_behavior(user=user)
+
+
+async def test_log_counts_as_ephemeral_storage(pods: PodCluster) -> None:
+    limits = {"resources": {"limits": {"ephemeral-storage": "200Ki"}}}
+    await pods.create(running("for i in 1 2 3; do sleep 4; head -c 99999 /dev/zero; done; sleep 99", **limits))
+    await pods.advance(19)
+    assert await pods.get_state() == "Running"
+    await pods.advance(5)
+    assert pods.list_statuses()[-1] == "Failed/Evicted Error:137"
+
+
+@pytest.mark.parametrize("cause", ["evict", "deadline", "liveness", "client"])
+async def test_fork_completes_a_stop_that_is_in_progress(pods: PodCluster, cause: str) -> None:
+    probe = {"exec": {"command": ["false"]}, "initialDelaySeconds": 10, "failureThreshold": 1}
+    main = running("sleep 999", livenessProbe=probe) if cause == "liveness" else running("sleep 999")
+    await pods.create(main, restartPolicy="Never", activeDeadlineSeconds=10 if cause == "deadline" else 999)
+    await pods.advance(10)
+    if cause == "evict":
+        await pods.fault("pod/p", "evict")
+    elif cause == "client":
+        await pods.client.patch(PODS, "default", "p", {"status": {"phase": "Failed"}}, subresource="status")
+    await pods.advance(1)
+    async with pods.cluster.fork() as cluster:
+        await cluster.advance(60)
+        await pods.advance(60)
+        assert await pods.get_state() == "Error:137"
+        assert await PodCluster(cluster).get_status() == await pods.get_status()
