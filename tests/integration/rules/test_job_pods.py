@@ -110,6 +110,7 @@ async def test_failing_job_waits_for_terminating_pod_on_lost_node(env: ClusterEn
     current = await wait_until_finished(env, 10)
     assert [entry["type"] for entry in current["status"]["conditions"]] == ["FailureTarget", "Failed"]
     assert (current["status"]["failed"], current["status"]["terminating"]) == (1, 0)
+    await env.wait(1)  # The pod stopped only when its node came back, and its removal takes --pod-stop-latency.
     assert await owned_pods(env, owner) == []
 
 
