@@ -12,6 +12,7 @@ from tests.support.documents import Page, blocks, find_missing_lines, run, user_
 pytestmark = pytest.mark.slow
 
 MISTAKES = """
+import asyncio
 import pytest
 from kubernetes import client, config
 
@@ -36,6 +37,23 @@ def test_polling_on_virtual_clock(kube32):
     kube32.apply(POD)
     api = client.CoreV1Api(config.new_client_from_config())
     assert "Running" in [api.read_namespaced_pod("etl", "default").status.phase for _ in range(3)]
+
+@pytest.mark.kube32(clock="virtual")
+def test_blocking_wait_in_coroutine(kube32):
+    async def main():
+        task = asyncio.create_task(kube32.aio.apply(POD))
+        kube32.wait_for("pod/etl", "create", timeout="1s")
+    asyncio.run(main())
+
+@pytest.mark.kube32(nodes=0, clock="virtual")
+def test_kubelet_that_only_renews_its_lease(kube32):
+    api = config.new_client_from_config()
+    status = {"capacity": {"memory": "256Ki"}, "conditions": [{"type": "Ready", "status": "True"}]}
+    client.CoreV1Api(api).create_node({"metadata": {"name": "desk"}, "status": status})
+    for pause in ("1m", "5s", "5s"):
+        lease = {"metadata": {"name": "desk"}, "spec": {"leaseDurationSeconds": 15}}
+        client.CoordinationV1Api(api).replace_namespaced_lease("desk", "kube-node-lease", lease)
+        kube32.advance(pause)
 """
 
 
