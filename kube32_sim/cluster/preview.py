@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import partial
-from itertools import chain
 from typing import Any
 
 from kube32_sim.apimachinery.group_resources import CRDS, LEASES
@@ -20,7 +19,7 @@ from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE
 from kube32_sim.apiserver.authentication.credentials import Credentials
 from kube32_sim.apiserver.bootstrap import bootstrap
 from kube32_sim.apiserver.registry.custom_types import CRDController
-from kube32_sim.client import NODES, PODS, Resource
+from kube32_sim.client import NODES
 from kube32_sim.client.runtime.controller import Controller
 from kube32_sim.client.runtime.runner import ControllerRunner
 from kube32_sim.cluster.backend import build_backend
@@ -28,7 +27,8 @@ from kube32_sim.cluster.controller_descriptor import ControllerContext, Controll
 from kube32_sim.cluster.controller_manager import ControllerManager
 from kube32_sim.cluster.dependencies import ClusterDependencies
 from kube32_sim.cluster.profile import KUBERNETES, Profile, resolve_profile
-from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneSpec, RunScope
+from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneSpec
+from kube32_sim.features.preview.cluster_copy.scope import RunScope
 from kube32_sim.features.preview.source.server_options import INHERITED_OPTIONS
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.kubelet.node_object import LEASE_NAMESPACE, build_heartbeat_patch
@@ -41,25 +41,6 @@ from kube32_sim.kubelet.usage import simulate_pod_usage
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.logs import LogStore
 from kube32_sim.storage.memory import MemoryStore
-
-# These controllers affect no pod, act only because time passes, or would delete objects that a partial export lacks
-# the context for.
-_OMITTED_CONTROLLERS = frozenset(
-    (
-        *("cronjob", "endpoints", "event-ttl", "ingress", "metrics-apiservice", "namespace", "pod-garbage-collector"),
-        *(
-            "endpointslice",
-            "endpointslice-mirroring",
-            "service-lb",
-            "serviceaccount-token",
-            "ttl-after-finished",
-            "device-discovery",
-            "csrcleaner",
-            "firmware-rollout",
-        ),
-    )
-)
-_INDEXED_RESOURCES = ("nodes", "volumeattachments")  # Controllers learn of these only from their watches.
 
 
 class PreviewControlPlane:
@@ -114,24 +95,25 @@ class PreviewControlPlane:
             service=False,
         )
 
-    def start(self, scope: RunScope) -> None:
+    def start(self, scope: RunScope, errors: dict[str, dict[str, str]]) -> None:
         registry = self.registry
         self._controllers = _ScopedControllerManager(
             scope,
+            errors,
             binds_daemon_pods=self._spec.binds_daemon_pods,
             options=self._options,
             scheduler=self._spec.scheduler,
             table=registry.table,
             store=registry.store,
             client=self.client,
-            recorder=scope.events,
+            recorder=self._spec.events,
             clock=registry.clock,
             ca="",
             key=self._key,
         )
         self._controllers.start()
         runtime = _FreezingRuntime(
-            registry.clock, scope.is_frozen, strict=self._options.strict or not scope.runs_scripts
+            registry.clock, scope.is_frozen, strict=self._options.strict or not scope.watched_pods
         )
         runtime.follow_store(registry.store)
         self._kubelets = KubeletGroup(
@@ -209,52 +191,35 @@ class _FreezingRuntime(ContainerRuntime):
 class _ScopedControllerManager(ControllerManager):
     """A controller manager that works only within a `RunScope`."""
 
-    def __init__(self, scope: RunScope, *, binds_daemon_pods: bool, **arguments: Any) -> None:
+    def __init__(
+        self, scope: RunScope, errors: dict[str, dict[str, str]], *, binds_daemon_pods: bool, **arguments: Any
+    ) -> None:
         self._scope = scope
+        self._errors = errors
         self._binds_daemon_pods = binds_daemon_pods
         super().__init__(**arguments)
 
     def _select_rows(self, profile: Profile) -> Iterable[ControllerDescriptor]:
-        if self._scope.runs_scripts:
-            return
         for row in profile.controllers.values():
+            if not self._scope.runs_controller(row.name):
+                continue
             if row.name == "horizontalpodautoscaling":
                 yield replace(row, create=_create_autoscaler)
             elif row.name == "daemonset" and profile.replica_sets and not self._binds_daemon_pods:
                 yield replace(row, create=_create_daemon_set_controller)
-            elif row.name not in _OMITTED_CONTROLLERS and (row.name != "node-lifecycle" or self._scope.monitors_nodes):
+            else:
                 yield row
 
     def _create_runner(self, row: ControllerDescriptor) -> ControllerRunner:
         scope = self._scope
-        store = self._context.store
-
-        def list_initial(resource: Resource) -> Iterable[Any]:
-            group_resource = resource.group_resource
-            if resource == PODS and not scope.needs_pods(row.name):
-                return ()
-            if resource == NODES and row.name == "node-lifecycle":  # It must know how many nodes are healthy.
-                return store.list(group_resource)
-            if resource == PODS and group_resource in row.triggers:
-                # The controller starts only after the first pod that needs it was created, and so missed that event.
-                pending = (pod for pod in scope.list_indexed_pods() if pod.get_field_value("status.phase") == "Pending")
-                return chain(scope.list_active(group_resource), pending)
-            return scope.list_active(group_resource)
-
-        def list_observed(resource: Resource) -> Iterable[Any]:
-            if not scope.needs_pods(row.name):
-                return ()
-            if resource == PODS:
-                return scope.list_indexed_pods()
-            is_indexed = resource.plural in _INDEXED_RESOURCES and row.name != "node-lifecycle"
-            return store.list(resource.group_resource) if is_indexed else ()
-
         runner = super()._create_runner(row)
         runner.restrict(
-            list_initial=list_initial,
-            list_observed=list_observed,
+            list_initial=lambda resource: scope.list_initial(
+                row.name, resource.group_resource, is_trigger=resource.group_resource in row.triggers
+            ),
+            list_observed=lambda resource: scope.list_observed(row.name, resource.group_resource),
             accepts_key=partial(scope.may_reconcile, row.name),
-            errors=scope.errors.setdefault(row.name, {}),
+            errors=self._errors.setdefault(row.name, {}),
         )
         return runner
 

@@ -23,6 +23,7 @@ from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_mirror_pod, is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.cluster_copy.stand_ins import build_twin
 from kube32_sim.features.preview.scheduling.boards import copy_nodes_without_pods
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
@@ -140,11 +141,21 @@ async def add_nodes(cluster: ClusterCopy, templates: Mapping[str, NodeTemplate])
             NODES, {**node, "metadata": {**node["metadata"], "name": name, "labels": labels}}
         )
         for pod in template.pods:
-            await cluster.add_running_pod(pod, f"{get_name(pod).removesuffix(f'-{template.name}')}-{name}", name)
+            await _add_running_pod(cluster, pod, f"{get_name(pod).removesuffix(f'-{template.name}')}-{name}", name)
             cluster.experiment.note("assuming that each new node runs a pod like", get_name(pod))
     await cluster.settle()
     cluster.scheduler.only_daemon_pods = False
     await cluster.settle()
+
+
+async def _add_running_pod(cluster: ClusterCopy, original: JsonObject, name: str, node: str) -> None:
+    uid = cluster.registry.ids.generate_uid()
+    cluster.loaded.frozen_pods[uid] = node
+    pod = build_twin(original)
+    pod["metadata"]["name"] = name
+    pod["spec"]["nodeName"] = node
+    pod["status"] = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
+    await cluster.create_unchecked(PODS, pod, uid)
 
 
 async def _add_drivers(cluster: ClusterCopy, template: NodeTemplate, node: str) -> None:

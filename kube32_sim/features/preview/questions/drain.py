@@ -161,7 +161,7 @@ def _describe_denial(cluster: ClusterCopy, node: str, pod: JsonObject, error: Ap
 
 
 def _explain_terminating(cluster: ClusterCopy, pod: JsonObject) -> str:
-    if not cluster.has_kubelet(pod["spec"]["nodeName"]):
+    if not cluster.scope.has_kubelet(pod["spec"]["nodeName"]):
         return "the pod would remain Terminating, because its node is not Ready"
     if finalizers := pod["metadata"].get("finalizers"):
         return f"the pod would remain Terminating until a controller removes the finalizers {', '.join(finalizers)}"

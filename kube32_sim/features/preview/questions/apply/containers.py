@@ -16,7 +16,8 @@ from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.core.pod.state import is_ready, list_container_statuses
 from kube32_sim.apis.sim.annotations import is_job_or_hook_pod
 from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload
-from kube32_sim.features.preview.cluster_copy.running import MAX_RESTARTS, STARTUP_PERIOD, ClusterCopy
+from kube32_sim.features.preview.cluster_copy.running import STARTUP_PERIOD, ClusterCopy
+from kube32_sim.features.preview.cluster_copy.scope import MAX_RESTARTS
 from kube32_sim.features.preview.questions.apply.placements import describe_startup_problem
 from kube32_sim.scheduler.cache import get_pod_key
 
@@ -49,7 +50,7 @@ async def find_container_problems(cluster: ClusterCopy, pods: Iterable[JsonObjec
             stored = store.get(PODS, key)
             assert stored is not None  # No controller runs in this trial.
             warning = experiment.log.pod_warnings.get(stored.uid, "")
-            problems += _iter_problems(workload, stored.get_object(), warning, is_hook=workload in cluster.hooks)
+            problems += _iter_problems(workload, stored.get_object(), warning, is_hook=workload in cluster.scope.hooks)
     return problems
 
 

@@ -19,6 +19,7 @@ from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.preview.cluster_copy.change_log import Workload, list_workload_pods
 from kube32_sim.features.preview.cluster_copy.loading import remove_deadline
 from kube32_sim.features.preview.cluster_copy.running import UNSETTLED_MESSAGE, ClusterCopy
+from kube32_sim.features.preview.cluster_copy.stand_ins import list_autoscalers
 from kube32_sim.features.preview.questions.apply.containers import find_container_problems
 from kube32_sim.features.preview.questions.apply.manifests import Applier, Release, list_hook_events, plan_release
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, describe_startup_problem
@@ -131,7 +132,7 @@ async def predict(
         failures += _iter_rollout_races(cluster)
     if scripts:
         started = (item.pod for item in placements if item.node and not item.note)
-        pods = [pod.obj for pod in started if pod.workload not in cluster.hooks]
+        pods = [pod.obj for pod in started if pod.workload not in cluster.scope.hooks]
         for problem in await find_container_problems(cluster, pods):
             (failures if problem.is_fatal else warnings).append(str(problem))
     return Prediction(
@@ -229,7 +230,7 @@ async def _run_hooks(cluster: ClusterCopy, applier: Applier, hooks: Iterable[Man
         if hook.kind not in ("Job", "Pod") or not is_workload(hook):
             continue
         obj = applier.applied[-1][1]
-        cluster.hooks.add(_identify(obj))
+        cluster.scope.hooks.add(_identify(obj))
         await cluster.settle()
         stored = cluster.store.get_by_uid(obj["metadata"]["uid"])
         if stored is None or not _has_run(stored.get_object()):
@@ -353,7 +354,7 @@ def _iter_manifest_warnings(
     for record in cluster.experiment.log.created.values():
         if record.is_outdated:
             yield f"{record.workload[1]} scales up with its old template before the rollout starts"
-    owners = (item.pod.owner for item in placements if item.pod.workload not in cluster.hooks)
+    owners = (item.pod.owner for item in placements if item.pod.workload not in cluster.scope.hooks)
     kinds = list(dict.fromkeys(owner.partition("/")[0] for owner in owners if owner))
     if len(kinds) > 1:
         yield f"controllers may create pods in any order; this preview assumes the order {', '.join(kinds)}"
@@ -392,7 +393,7 @@ def _explain_no_pods(workload: JsonObject) -> str:
 
 
 def _iter_autoscaler_warnings(cluster: ClusterCopy, workload: Workload) -> Iterator[str]:
-    for stored in cluster.list_autoscalers(workload):
+    for stored in list_autoscalers(cluster.store, workload):
         autoscaler = stored.get_object()
         spec = autoscaler["spec"]
         replicas = get_nested(autoscaler, "status.desiredReplicas") or 0

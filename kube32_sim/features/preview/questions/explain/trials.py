@@ -20,7 +20,8 @@ from kube32_sim.client import PRIORITY_CLASSES, REPLICA_SETS, Resource
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.new_nodes import add_nodes
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
-from kube32_sim.features.preview.cluster_copy.running import ClusterCopy, build_twin
+from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.cluster_copy.stand_ins import build_twin
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter
 from kube32_sim.features.preview.questions.explain.pod_changes import ProposedChange
 from kube32_sim.features.preview.results import Placement

@@ -13,7 +13,8 @@ from kube32_sim.apimachinery.group_resources import QUOTAS
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.manifests import Manifest
-from kube32_sim.features.preview.cluster_copy.running import ClusterCopy, get_scale_target
+from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.cluster_copy.stand_ins import get_scale_target, list_autoscalers
 from kube32_sim.features.preview.questions.apply.manifests import Applier, list_hook_events
 from kube32_sim.features.preview.questions.apply.prediction import count_requested_pods, is_workload, predict
 from kube32_sim.features.preview.questions.how_many.capacity import (
@@ -74,7 +75,7 @@ class CapacityAnalysis:
             name = f"{workload.kind}/{workload.name}"
             new = [item.obj for item in manifests if item.kind == "HorizontalPodAutoscaler"]
             autoscalers = [item for item in new if get_scale_target(item) == name] or [
-                stored.get_object() for stored in self._cluster.list_autoscalers((workload.namespace, name))
+                stored.get_object() for stored in list_autoscalers(self._cluster.store, (workload.namespace, name))
             ]
             for autoscaler in autoscalers:
                 maximum = get_nested(autoscaler, "spec.maxReplicas")

@@ -1,0 +1,162 @@
+"""Decide which part of the copy runs.
+
+The cost of a preview must depend on the size of the change, not of the cluster. Controllers therefore ignore objects
+at rest until those change, and kubelets leave running pods alone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+from dataclasses import dataclass
+from itertools import chain
+
+from kube32_sim.apimachinery.group_resources import NODES, PODS
+from kube32_sim.apimachinery.meta import get_annotations, get_nested
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apis.core.pod.state import is_terminating, list_container_statuses
+from kube32_sim.apis.sim.annotations import FOREVER, RUN_SECONDS
+from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload
+from kube32_sim.features.preview.cluster_copy.gaps import LoadedState
+from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
+from kube32_sim.scheduler.cache import get_pod_key
+from kube32_sim.storage.interface import Store
+from kube32_sim.storage.objects import StoredObject
+
+MAX_RESTARTS = 3  # after which a container counts as crash-looping
+
+# These controllers affect no pod, act only because time passes, or would delete objects that a partial export lacks
+# the context for.
+_OMITTED_CONTROLLERS = (
+    "cronjob",
+    "csrcleaner",
+    "device-discovery",
+    "endpoints",
+    "endpointslice",
+    "endpointslice-mirroring",
+    "event-ttl",
+    "firmware-rollout",
+    "ingress",
+    "metrics-apiservice",
+    "namespace",
+    "pod-garbage-collector",
+    "service-lb",
+    "serviceaccount-token",
+    "ttl-after-finished",
+)
+_KINDS_BY_CONTROLLER = {  # Without an object of these kinds, the controller has no use for existing pods and nodes.
+    "daemonset": ("DaemonSet",),
+    "deployment": ("Deployment",),
+    "disruption": ("PodDisruptionBudget",),
+    "job": ("Job",),
+    "replicaset": ("Deployment", "ReplicaSet"),
+    "replicationcontroller": ("ReplicationController",),
+    "statefulset": ("StatefulSet",),
+}
+_INDEXED_RESOURCES = ("nodes", "volumeattachments")  # Controllers learn of these only from their watches.
+
+
+@dataclass(frozen=True, slots=True)
+class RunScope:
+    """The controllers, objects and kubelets that are at work. Everything else stays as it is and costs no time.
+
+    Attributes:
+        planned_kinds: The kinds of the manifests that may be applied.
+        hooks: The workloads whose pods run to completion.
+        failed_nodes: The nodes whose kubelets are silent, as if their machines had lost power.
+        watched_pods: The keys of the pods that run their scripts. If there are any, nothing else runs.
+    """
+
+    store: Store
+    loaded: LoadedState
+    planned_kinds: Collection[str]
+    hooks: set[Workload]
+    failed_nodes: Collection[str] = ()
+    watched_pods: Collection[str] = ()
+
+    def runs_controller(self, controller: str) -> bool:
+        if self.watched_pods or controller in _OMITTED_CONTROLLERS:
+            return False
+        return controller != "node-lifecycle" or bool(self.failed_nodes)
+
+    def may_reconcile(self, controller: str, key: str) -> bool:
+        if controller == "node-lifecycle":  # Most nodes have no kubelet, and therefore send no heartbeats.
+            return key in self.failed_nodes
+        if controller == "node-taint":
+            return key in self.failed_nodes or key not in self.loaded.unhealthy_nodes
+        if controller == "garbage-collector":  # An owner that was not loaded still exists.
+            stored = self.store.get_by_uid(key)
+            return stored is None or stored.deleting or self.loaded.unknown_owners.isdisjoint(stored.owners)
+        return (controller, *key.split("/")[:2]) not in self.loaded.paused_workloads
+
+    def list_initial(
+        self, controller: str, group_resource: GroupResource, *, is_trigger: bool
+    ) -> Iterable[StoredObject]:
+        """Return the objects that a controller reconciles when it starts. Others wait for their next change.
+
+        `is_trigger` means that the controller starts only once an object of this resource needs it.
+        """
+        if group_resource == PODS and not self._needs_pods(controller):
+            return ()
+        if group_resource == NODES and controller == "node-lifecycle":  # It must know how many nodes are healthy.
+            return self.store.list(NODES)
+        if group_resource == PODS and is_trigger:  # The controller has missed the creation of the first such pod.
+            indexed = self._list(PODS, self.loaded.indexed_pods)
+            pending = (pod for pod in indexed if pod.get_field_value("status.phase") == "Pending")
+            return chain(self.list_active(PODS), pending)
+        return self.list_active(group_resource)
+
+    def list_observed(self, controller: str, group_resource: GroupResource) -> Iterable[StoredObject]:
+        """Return the objects that a controller must index when it starts, although they need no work."""
+        if not self._needs_pods(controller):
+            return ()
+        if group_resource == PODS:
+            return self._list(PODS, self.loaded.indexed_pods)
+        is_indexed = group_resource[1] in _INDEXED_RESOURCES and controller != "node-lifecycle"
+        return self.store.list(group_resource) if is_indexed else ()
+
+    def list_active(self, group_resource: GroupResource) -> Iterator[StoredObject]:
+        """Yield the objects that are not at rest."""
+        return self._list(group_resource, self.loaded.active[group_resource])
+
+    def _list(self, group_resource: GroupResource, keys: Iterable[str]) -> Iterator[StoredObject]:
+        for key in list(keys):
+            if (stored := self.store.get(group_resource, key)) is not None:
+                yield stored
+
+    def _needs_pods(self, controller: str) -> bool:
+        kinds = _KINDS_BY_CONTROLLER.get(controller, ())
+        return not kinds or any(
+            kind in self.planned_kinds or self.store.count(SCHEDULING_KINDS[kind]) for kind in kinds
+        )
+
+    def has_kubelet(self, node: str) -> bool:
+        return node not in self.loaded.down_nodes and node not in self.failed_nodes
+
+    def is_frozen(self, pod: JsonObject) -> bool:
+        """Return whether kubelets must leave a pod as it is."""
+        if self.watched_pods:
+            return get_pod_key(pod) not in self.watched_pods or _keeps_failing(pod)
+        if is_terminating(pod):
+            return pod["metadata"]["uid"] in self.loaded.stuck_pods or self.is_overdue_task(pod)
+        # kube32 moves a pod without changing its UID, and the pod must then start on its new node.
+        if self.loaded.frozen_pods.get(pod["metadata"]["uid"]) == pod["spec"].get("nodeName", ""):
+            return True
+        # A pod that keeps failing would never settle. Nobody knows when a task will finish, so it keeps its resources.
+        return _keeps_failing(pod) or self._is_running_task(pod)
+
+    def is_overdue_task(self, pod: JsonObject) -> bool:
+        """Return whether a pod is a task that its kubelet would report as finished if it were not frozen."""
+        return self._is_running_task(pod) and get_annotations(pod).get(RUN_SECONDS) != FOREVER
+
+    def _is_running_task(self, pod: JsonObject) -> bool:
+        is_running = pod["status"].get("phase") == "Running" and pod["spec"].get("restartPolicy") != "Always"
+        return is_running and find_workload(self.store, pod) not in self.hooks
+
+
+def _keeps_failing(pod: JsonObject) -> bool:
+    """Return whether a container is waiting to retry a failed pull, or to restart after repeated exits."""
+    for container in list_container_statuses(pod["status"]):
+        reason = get_nested(container, "state.waiting.reason")
+        if reason == "ImagePullBackOff" or (reason and container.get("restartCount", 0) >= MAX_RESTARTS):
+            return True
+    return False
