@@ -13,9 +13,9 @@ from kube32_sim.cli.commands.output import write_stdout
 from kube32_sim.cli.progress import show_progress_bar
 from kube32_sim.client.manifests import Manifest, read_manifests
 from kube32_sim.features.preview.output.placements import render
-from kube32_sim.features.preview.questions.kestrel import admit_pods, is_kestrel_preview, place_pods
-from kube32_sim.features.preview.results import Prediction, PreviewError
-from kube32_sim.features.preview.scheduling import placer
+from kube32_sim.features.preview.questions.kestrel.admission import admit_pods, is_kestrel_preview
+from kube32_sim.features.preview.questions.kestrel.placer import place_pods
+from kube32_sim.features.preview.results import MAX_NODE_RESULTS, Prediction, PreviewError
 from kube32_sim.features.preview.scheduling.profiles import detect_profile
 from kube32_sim.features.preview.source.reading import add_board_types, assume_pod_limits, read_cluster, read_file
 from kube32_sim.features.preview.source.state import ClusterState
@@ -103,9 +103,9 @@ def wants_details(parsed: argparse.Namespace) -> bool:
 
 def check_output_size(parsed: argparse.Namespace, pods: int, nodes: int) -> None:
     nodes = min(nodes, parsed.limit or nodes)
-    if wants_details(parsed) and pods * nodes > placer.MAX_NODE_RESULTS:
+    if wants_details(parsed) and pods * nodes > MAX_NODE_RESULTS:
         raise PreviewError(
-            f"-o {parsed.output} is limited to {placer.MAX_NODE_RESULTS} per-node results: "
+            f"-o {parsed.output} is limited to {MAX_NODE_RESULTS} per-node results: "
             f"{pods} pods on {nodes} nodes would produce {pods * nodes}; use -o table or --limit"
         )
 

@@ -28,9 +28,9 @@ from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneF
 from kube32_sim.features.preview.cluster_copy.running import open_copy
 from kube32_sim.features.preview.output.placements import build_document
 from kube32_sim.features.preview.questions.apply.prediction import check_manifests, predict
-from kube32_sim.features.preview.questions.kestrel import admit_pods, is_kestrel_preview, place_pods
-from kube32_sim.features.preview.results import Prediction, PreviewError
-from kube32_sim.features.preview.scheduling.placer import MAX_NODE_RESULTS
+from kube32_sim.features.preview.questions.kestrel.admission import admit_pods, is_kestrel_preview
+from kube32_sim.features.preview.questions.kestrel.placer import place_pods
+from kube32_sim.features.preview.results import MAX_NODE_RESULTS, Prediction, PreviewError
 from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, PROFILES
 from kube32_sim.features.preview.source.live import CapturedState, MayList, TranslationCache
 from kube32_sim.features.preview.source.state import ClusterState

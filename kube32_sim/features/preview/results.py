@@ -10,6 +10,8 @@ from typing import NamedTuple
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.options import CommandError
 
+MAX_NODE_RESULTS = 250_000  # per response; one result takes a few hundred bytes as JSON and ten times that in memory
+
 
 class PreviewError(CommandError):
     """A preview cannot be computed. The message has one line per problem."""

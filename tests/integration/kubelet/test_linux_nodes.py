@@ -12,7 +12,6 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.preview.results import CandidatePod
-from kube32_sim.features.preview.scheduling.placer import create_placer
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kubelet import addresses
@@ -21,6 +20,7 @@ from kube32_sim.kubelet.cached_pod import CachedPod
 from kube32_sim.kubelet.node_object import build_node
 from kube32_sim.kubelet.node_types import load_board_types, load_machine_types
 from kube32_sim.options import LINUX
+from tests.integration.features.preview.helpers import create_placer, simulate_pods
 from tests.support import objects
 
 MACHINE = load_machine_types()[LINUX]
@@ -199,14 +199,10 @@ def board(name: str = "esp32-node-01") -> JsonObject:
     return {**node, "metadata": {**node["metadata"], "resourceVersion": "5"}}
 
 
-def test_preview_places_pods_on_matching_node_type() -> None:
-    placer = create_placer("kube32", ClusterState([board(), machine(15 << 30)], []))
-    spec = linux_deployment(1)["spec"]["template"]["spec"]
-    placement = placer.place(CandidatePod(pod("web", spec)), details=True)
-    assert (placement.node, placement.note) == ("linux-0", "")
-    assert (
-        placer.place(CandidatePod(pod("led", pod_spec({"esp32.io/gpio": "1"}))), details=True).node == "esp32-node-01"
-    )
+async def test_preview_places_pods_on_matching_node_type() -> None:
+    pods = pod("web", linux_deployment(1)["spec"]["template"]["spec"]), pod("led", pod_spec({"esp32.io/gpio": "1"}))
+    state = ClusterState([board(), machine(15 << 30)], [])
+    assert await simulate_pods(state, *pods) == [("linux-0", ""), ("esp32-node-01", "")]
 
 
 def test_preview_counts_a_running_pod_once_on_a_simulated_linux_node() -> None:
@@ -217,14 +213,11 @@ def test_preview_counts_a_running_pod_once_on_a_simulated_linux_node() -> None:
         CandidatePod(pod("b", pod_spec({"memory": "5Gi"}))),
         CandidatePod(pod("c", pod_spec({"memory": "1Gi"}))),
     ]
-    for placer in (create_placer("kube32", state), create_placer("kestrel", state, candidates)):
-        assert [placer.place(item, details=False).node for item in candidates] == ["linux-0", ""], placer.profile
-    (warning,) = create_placer("kube32", state).warnings
-    assert warning.startswith("no boards found")
+    for profile in ("kube32", "kestrel"):
+        assert list(map(create_placer(profile, state, candidates), candidates)) == ["linux-0", ""], profile
 
 
-def test_preview_warns_about_kubelet_rejection() -> None:
-    placer = create_placer("kube32", ClusterState([machine(15 << 30)], []))
+async def test_preview_warns_about_kubelet_rejection() -> None:
     spec = pod_spec({"hardware.kube32.io/wifi": "1"})
-    note = placer.place(CandidatePod(pod("p", spec)), details=False).note
-    assert note == "linux-0 rejects the pod: OutOfhardware.kube32.io/wifi"
+    ((_, note),) = await simulate_pods(ClusterState([machine(15 << 30)], []), pod("p", spec))
+    assert note.startswith("linux-0 rejects the pod: OutOfhardware.kube32.io/wifi")

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import orjson
+from kube32_controllers.common.util.pod_control import get_controller_ref
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.group_resources import (
@@ -25,7 +26,7 @@ from kube32_sim.features.preview.cluster_copy.pod_roles import is_mirror_pod, is
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import build_twin
 from kube32_sim.features.preview.scheduling.boards import copy_nodes_without_pods
-from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
+from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS, is_custom_group
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 
 _STORAGE_CAPACITIES = SCHEDULING_KINDS["CSIStorageCapacity"]
@@ -47,11 +48,13 @@ class NodeTemplate:
     Attributes:
         pods: The pods that every such node runs, but that no simulated controller creates, such as static pods.
         slices: The node's ResourceSlices.
+        operator_kinds: The custom kinds that control a pod on every such node, and so may put one on a new node.
     """
 
     node: JsonObject
     pods: Sequence[JsonObject] = ()
     slices: Sequence[JsonObject] = ()
+    operator_kinds: frozenset[str] = frozenset()
 
     @property
     def name(self) -> str:
@@ -87,7 +90,9 @@ def list_node_templates(cluster: ClusterCopy) -> list[NodeTemplate]:
             [container.get("resources") for pod in template.pods for container in pod["spec"]["containers"]],
             template.size[0],
         ]
-        templates.setdefault(orjson.dumps(identity, option=orjson.OPT_SORT_KEYS), template)
+        key = orjson.dumps(identity, option=orjson.OPT_SORT_KEYS)
+        first = templates.get(key, template)
+        templates[key] = replace(first, operator_kinds=first.operator_kinds & template.operator_kinds)
     return sorted(templates.values(), key=lambda template: template.size)
 
 
@@ -98,11 +103,13 @@ def _iter_templates(cluster: ClusterCopy) -> Iterator[NodeTemplate]:
         slices.setdefault(stored.get_object()["spec"].get("nodeName", ""), []).append(stored.get_object())
     for stored in store.list(NODES):
         pods = [pod.get_object() for pod in store.list_by_field(PODS, "spec.nodeName", stored.name)]
-        unmanaged = [pod for pod in pods if is_mirror_pod(pod) or cluster.has_absent_controller(pod)]
+        unmanaged = [pod for pod in filter(is_active, pods) if is_mirror_pod(pod) or cluster.has_absent_controller(pod)]
+        owners = (get_controller_ref(pod) or {} for pod in unmanaged if not is_tied_to_node(pod))
         yield NodeTemplate(
             _reset_node(copy_nodes_without_pods([stored.get_object()], pods)[0]),
-            [pod for pod in unmanaged if is_tied_to_node(pod) and is_active(pod)],
+            list(filter(is_tied_to_node, unmanaged)),
             slices.get(stored.name, ()),
+            frozenset(owner["kind"] for owner in owners if is_custom_group(owner["apiVersion"].rpartition("/")[0])),
         )
 
 
@@ -143,6 +150,8 @@ async def add_nodes(cluster: ClusterCopy, templates: Mapping[str, NodeTemplate])
         for pod in template.pods:
             await _add_running_pod(cluster, pod, f"{get_name(pod).removesuffix(f'-{template.name}')}-{name}", name)
             cluster.experiment.note("assuming that each new node runs a pod like", get_name(pod))
+        for kind in sorted(template.operator_kinds):
+            cluster.experiment.note("unlike the existing nodes, the new ones are assumed to run no pod of", kind)
     await cluster.settle()
     cluster.scheduler.only_daemon_pods = False
     await cluster.settle()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kube32_controllers.common.util.pod_control import get_controller_ref
 from kube32_controllers.common.util.unbinding import is_daemon_pod
 
 from kube32_sim.apimachinery.meta import get_annotations
@@ -16,4 +17,5 @@ def is_mirror_pod(pod: JsonObject) -> bool:
 
 def is_tied_to_node(pod: JsonObject) -> bool:
     """Return whether a pod is a DaemonSet or static pod, which exists only for its node and never moves."""
-    return is_daemon_pod(pod) or is_mirror_pod(pod)
+    is_custom_daemon_pod = (get_controller_ref(pod) or {}).get("kind") == "DaemonSet"  # such as OpenKruise's
+    return is_daemon_pod(pod) or is_custom_daemon_pod or is_mirror_pod(pod)

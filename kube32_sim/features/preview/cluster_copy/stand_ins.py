@@ -55,16 +55,15 @@ class StandIns:
         return [{"op": "replace", "path": "/spec", "value": spec}]
 
     def observe_pod(self, event: Event) -> None:
-        cluster = self._cluster
         stored = event.stored
         pod = stored.get_object()
+        is_started = pod["status"].get("phase") == "Running" and stored.uid not in self._cluster.loaded.frozen_pods
         if event.type == "DELETED":
             self._replace_if_managed(pod)
         elif stored.deleting:
             self.observe_terminating_pod(stored)
-        elif pod["spec"].get("readinessGates") and pod["status"].get("phase") == "Running":
-            if stored.uid not in cluster.loaded.frozen_pods:
-                cluster.defer("gates", stored.key, partial(self._set_readiness_gates, stored.key))
+        elif is_started and pod["spec"].get("readinessGates"):
+            self._cluster.defer("gates", stored.key, partial(self._set_readiness_gates, stored.key))
 
     def observe_terminating_pod(self, stored: StoredObject) -> None:
         if self._cluster.scope.is_overdue_task(stored.get_object()):

@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterable, Sequence
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
-from kube32_sim.apis.core.pod.state import is_active, is_pending_or_waiting
-from kube32_sim.features.preview.scheduling.boards import find_node_type
+from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.features.preview.scheduling.boards import find_node_type, is_running
 from kube32_sim.features.preview.source.state import get_object_key
 from kube32_sim.kubelet.admission import RUNTIME_OVERHEAD, BoardLedger
 from kube32_sim.kubelet.node_types import KIB
@@ -38,13 +38,8 @@ def _lacks_room(
     if node is None or (node_type := find_node_type(node)) is None or not node_type.reports_free_resources:
         return False
     placed_keys = set(map(get_object_key, placed))
-    running = [
-        pod
-        for pod in pods_on(node["metadata"]["name"])
-        if get_object_key(pod) not in placed_keys
-        and is_active(pod)
-        and not is_pending_or_waiting(pod.get("status") or {})
-    ]
+    others = (pod for pod in pods_on(node["metadata"]["name"]) if get_object_key(pod) not in placed_keys)
+    running = [pod for pod in others if is_running(pod) and not is_terminating(pod)]
     ledger = BoardLedger(node_type, RUNTIME_OVERHEAD)
     needed = sum(ledger.restore(pod).amounts["memory"] for pod in (*running, *placed))
     return needed > node_type.compute_allocatable()["memory"]

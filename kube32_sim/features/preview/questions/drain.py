@@ -21,6 +21,7 @@ from kube32_sim.features.preview.questions.apply.placements import explain_missi
 from kube32_sim.features.preview.questions.survive import find_stranded_pods
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.scheduler.cache import get_pod_key
+from kube32_sim.storage.objects import StoredObject
 
 _NO_CONTROLLER = "the pod has no controller, so kubectl drain requires --force, which deletes it for good"
 
@@ -154,10 +155,14 @@ def _describe_refusal(cluster: ClusterCopy, node: str, pod: JsonObject) -> Block
 
 def _describe_denial(cluster: ClusterCopy, node: str, pod: JsonObject, error: ApiError) -> BlockedPod:
     message = "; ".join(cause["message"] for cause in (error.details or {}).get("causes") or ()) or error.message
-    budgets = _find_budgets(cluster, pod) if error.code == 429 or "PodDisruptionBudget" in message else ""
-    return BlockedPod(
-        get_pod_key(pod), node, budgets, f"PodDisruptionBudget {budgets}: {message}" if budgets else message
-    )
+    budgets = _find_budgets(cluster, pod) if error.code == 429 or "PodDisruptionBudget" in message else []
+    if not budgets:
+        return BlockedPod(get_pod_key(pod), node, "", message)
+    names = ", ".join(budget.key for budget in budgets)
+    for budget in budgets:
+        if owner := get_controller_ref(budget.get_object()):  # Operators relax their budgets for a cordoned node.
+            message += f"; its controller {owner['kind']}/{owner['name']} is not simulated, and may unblock the drain"
+    return BlockedPod(get_pod_key(pod), node, names, f"PodDisruptionBudget {names}: {message}")
 
 
 def _explain_terminating(cluster: ClusterCopy, pod: JsonObject) -> str:
@@ -168,12 +173,12 @@ def _explain_terminating(cluster: ClusterCopy, pod: JsonObject) -> str:
     return f"the pod would remain Terminating; it should have stopped by {pod['metadata']['deletionTimestamp']}"
 
 
-def _find_budgets(cluster: ClusterCopy, pod: JsonObject) -> str:
-    return ", ".join(
-        budget.key
+def _find_budgets(cluster: ClusterCopy, pod: JsonObject) -> list[StoredObject]:
+    return [
+        budget
         for budget in cluster.store.list(BUDGETS, pod["metadata"]["namespace"])
         if compile_label_selector(budget.get_object().get("spec", {}).get("selector")).matches(get_labels(pod))
-    )
+    ]
 
 
 def _has_local_storage(pod: JsonObject) -> bool:

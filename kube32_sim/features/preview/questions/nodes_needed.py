@@ -12,10 +12,11 @@ from typing import NamedTuple
 from kube32_controllers.common.util.unbinding import is_daemon_pod
 
 from kube32_sim.apimachinery.group_resources import NODES, PODS
+from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.new_nodes import NodeTemplate, add_nodes, list_node_templates
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
-from kube32_sim.features.preview.cluster_copy.running import UNSETTLED_MESSAGE, ClusterCopy
+from kube32_sim.features.preview.cluster_copy.running import UNSETTLED_MESSAGE, ClusterCopy, open_copy
 from kube32_sim.features.preview.questions.apply.containers import find_container_problems
 from kube32_sim.features.preview.questions.apply.placements import (
     PlacementReporter,
@@ -89,7 +90,7 @@ async def count_needed_nodes(
     retried = filter(None, (cluster.store.get_by_uid(pod.uid) for pod in pending))
     latest = [*map(reporter.describe_existing, retried), *reporter.list_placements()]
     placements = {item.pod.key: item for item in (*denied, *prediction.placements, *latest)}
-    failing = {key: item for key, item in placements.items() if not item.node or item.note}
+    failing = {key: item for key, item in placements.items() if not item.would_run}
     failures = list(
         prediction.failures if new_nodes else replace(prediction, placements=(), unstarted=0).list_problems()
     )
@@ -102,9 +103,27 @@ async def count_needed_nodes(
     if unhelped and len(new_nodes) >= MAX_NODES:
         warnings.append(f"the search stopped at {len(new_nodes)} nodes")
         unhelped = []
+    # Pods of one size fill the nodes alike in any order.
+    if new_nodes and not failing and len({item.pod.workload for item in prediction.placements}) > 1:
+        warnings += await _check_adding_nodes_first(cluster, manifests, new_nodes)
     return NodesNeeded(
         _summarize(cluster, new_nodes), list(failing), unhelped, failures, [*warnings, *list_reasons(failing.values())]
     )
+
+
+async def _check_adding_nodes_first(
+    cluster: ClusterCopy, manifests: Sequence[Manifest], new_nodes: Mapping[str, NodeTemplate]
+) -> list[str]:
+    """Return a warning if the nodes suffice only when they arrive as an autoscaler's do, after the pods."""
+    async with open_copy(cluster.state, cluster.profile, cluster.factory, manifests) as fresh:
+        await add_nodes(fresh, new_nodes)
+        failing = (await predict(fresh, manifests, scripts=False)).list_failing_pods()
+    if not failing:
+        return []
+    return [
+        "add the nodes after applying the manifests, or add more; otherwise the scheduler spreads the first pods "
+        f"over them and leaves no room for {format_names(failing)}"
+    ]
 
 
 def _summarize(cluster: ClusterCopy, new_nodes: Mapping[str, NodeTemplate]) -> list[NodeAddition]:

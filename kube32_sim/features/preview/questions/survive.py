@@ -12,12 +12,13 @@ from dataclasses import dataclass
 
 from kube32_controllers.common.util.pod_control import get_controller_ref
 
-from kube32_sim.apimachinery.group_resources import PODS
-from kube32_sim.apimachinery.meta import get_labels, get_name
+from kube32_sim.apimachinery.group_resources import JOBS, PODS
+from kube32_sim.apimachinery.meta import get_conditions, get_labels, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
+from kube32_sim.features.preview.cluster_copy.owners import REVISION_LABEL
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import RETRY_PERIOD, UNSETTLED_MESSAGE, ClusterCopy
 from kube32_sim.features.preview.questions.apply.placements import describe_startup_problem, explain_missing_pods
@@ -174,24 +175,21 @@ def _waits_for_deletion(cluster: ClusterCopy, pod: JsonObject) -> bool:
 def find_stranded_pods(cluster: ClusterCopy, displaced: Sequence[JsonObject], nodes: Collection[str]) -> list[str]:
     """Return the pods that left `nodes`, or were preempted, in the current experiment and that nothing replaces.
 
-    Doubts about the replacements are noted in the experiment.
+    Caveats about the replacements are noted in the experiment.
     """
     store = cluster.store
     log = cluster.experiment.log
+    _note_caveats(cluster, displaced, nodes)
+    were_unready = {find_workload(store, pod) for pod in displaced if _is_running_but_unready(pod)}
 
     def is_running_elsewhere(stored: StoredObject | None) -> bool:
         if stored is None or stored.deleting or stored.get_field_value("spec.nodeName") in ("", *nodes):
             return False
-        return not describe_startup_problem(stored.get_object())
+        pod = stored.get_object()
+        is_no_worse = _is_running_but_unready(pod) and find_workload(store, pod) in were_unready
+        return is_no_worse or not describe_startup_problem(pod)
 
     running = [record for uid, record in log.created.items() if is_running_elsewhere(store.get_by_uid(uid))]
-    for record in log.created.values():
-        is_back = not record.is_deleted and record.latest.get_field_value("spec.nodeName") in nodes
-        if is_back and not is_tied_to_node(record.admitted):
-            cluster.experiment.note("replacements would return to the same nodes for", record.workload[1])
-    for pod in displaced:
-        if pod["status"]["phase"] == "Running" and describe_startup_problem(pod):
-            cluster.experiment.note("assuming that a replacement becomes ready, unlike", get_pod_key(pod))
     same_names = {record.latest.key for record in running}
     lost = {pod["metadata"]["uid"]: pod for pod in displaced}
     lost |= {uid: pod for uid, pod in log.deleted.items() if uid in log.preemptors and uid not in log.created}
@@ -207,3 +205,27 @@ def find_stranded_pods(cluster: ClusterCopy, displaced: Sequence[JsonObject], no
         if replacements[workload] < 0:
             stranded.append(get_pod_key(pod))
     return stranded
+
+
+def _is_running_but_unready(pod: JsonObject) -> bool:
+    return pod["status"].get("phase") == "Running" and bool(describe_startup_problem(pod))
+
+
+def _note_caveats(cluster: ClusterCopy, displaced: Sequence[JsonObject], nodes: Collection[str]) -> None:
+    """Note what the user should know about the replacements, beyond whether they run."""
+    experiment = cluster.experiment
+    for record in experiment.log.created.values():
+        is_back = not record.is_deleted and record.latest.get_field_value("spec.nodeName") in nodes
+        if is_back and not is_tied_to_node(record.admitted):
+            experiment.note("replacements would return to the same nodes for", record.workload[1])
+    for pod in displaced:
+        key = get_pod_key(pod)
+        if _is_running_but_unready(pod):
+            experiment.note("assuming that a replacement becomes ready, unlike", key)
+        successor = cluster.store.get(PODS, key)
+        if successor is not None and successor.labels.get(REVISION_LABEL) != get_labels(pod).get(REVISION_LABEL):
+            experiment.note("assuming that the newer template of its StatefulSet works for the replacement of", key)
+        owner = cluster.store.get_by_uid((get_controller_ref(pod) or {}).get("uid", ""))
+        for condition in get_conditions(owner.get_object()) if owner and owner.group_resource == JOBS else ():
+            if condition["type"] in ("FailureTarget", "Failed"):
+                experiment.note(f"a Job would fail with {condition.get('reason')} on losing", key)

@@ -1,8 +1,8 @@
-"""Predict the free resources that boards report and the pods that their kubelets reject."""
+"""Work out the type of a board, and what it would report without some of its pods."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -12,12 +12,14 @@ from kube32_sim.apis.core.node_state import get_node_type_name, get_simulated_no
 from kube32_sim.apis.core.pod.state import is_finished, is_pending_or_waiting
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel.policies import KUBE32
-from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kube32.model import read_node
 
 if TYPE_CHECKING:
-    from kube32_sim.kubelet.admission import ResourceGrant, ResourceLedger
     from kube32_sim.kubelet.node_types import NodeType
+
+
+def is_running(pod: JsonObject) -> bool:
+    return not is_finished(pod) and not is_pending_or_waiting(pod.get("status") or {})
 
 
 def get_revision(obj: JsonObject) -> int:
@@ -45,7 +47,7 @@ def copy_nodes_without_pods(
     """
     freed: dict[str, list[JsonObject]] = {}
     for pod in pods:
-        if not is_finished(pod) and _is_running(pod):  # A board's report includes no other pods.
+        if is_running(pod):  # A board's report includes no other pods.
             freed.setdefault(pod["spec"].get("nodeName", ""), []).append(pod)
     return [
         _copy_node_without_pods(node, freed[name], revision)
@@ -69,96 +71,6 @@ def _copy_node_without_pods(node: JsonObject, pods: Iterable[JsonObject], revisi
             allocatable[alias] = amount
     metadata = {**node["metadata"], "resourceVersion": str(revision)}
     return {**node, "metadata": metadata, "status": {**status, "allocatable": allocatable}}
-
-
-class KubeletAdmission:
-    """A model of kubelet admission, in which a board can reject a pod that the scheduler bound to it.
-
-    Args:
-        get_node: Returns the Node with the given name, or None.
-        pods_on: Returns the pods that are already bound to a node.
-    """
-
-    def __init__(
-        self, get_node: Callable[[str], JsonObject | None], pods_on: Callable[[str], Iterable[JsonObject]]
-    ) -> None:
-        self.get_node = get_node
-        self.pods_on = pods_on
-        self._ledgers: dict[str, ResourceLedger | None] = {}
-        self._grants: dict[tuple[str, str], list[ResourceGrant]] = {}  # by node and pod; replicas may share a name
-
-    @classmethod
-    def from_state(cls, state: ClusterState) -> KubeletAdmission:
-        nodes = {node["metadata"]["name"]: node for node in state.nodes}
-        pods: dict[str, list[JsonObject]] = {}
-        for pod in state.pods:
-            pods.setdefault(pod["spec"].get("nodeName", ""), []).append(pod)
-        return cls(nodes.get, lambda name: pods.get(name, ()))
-
-    def _get_ledger(self, name: str) -> ResourceLedger | None:
-        """Return a node's resource ledger, or None if the node or its type is unknown.
-
-        The first call for a node creates the ledger and adds the node's existing pods to it.
-        """
-        if name not in self._ledgers:
-            self._ledgers[name] = None
-            if (node := self.get_node(name)) is not None and (node_type := find_node_type(node)) is not None:
-                from kube32_sim.kubelet.admission import create_ledger, get_grant_restore_sort_key
-
-                ledger = self._ledgers[name] = create_ledger(node_type)
-                deferred = []  # pods whose grant depends on the other pods
-                for pod in self.pods_on(name):
-                    if is_finished(pod):
-                        continue
-                    if _is_running(pod) and not (grant := ledger.restore(pod)).units:
-                        self._record_grant(ledger, pod, name, grant)
-                    else:
-                        deferred.append(pod)
-                for pod in sorted(
-                    deferred, key=lambda pod: (0, get_grant_restore_sort_key(pod)) if _is_running(pod) else (1,)
-                ):
-                    self.add(pod, name)
-        return self._ledgers[name]
-
-    def add(self, pod: JsonObject, node: str) -> None:
-        """Reserve a pod's resources on a node. A pod that is not running reserves them only if the node admits it."""
-        if (ledger := self._get_ledger(node)) is None:
-            return
-        if _is_running(pod):
-            self._record_grant(ledger, pod, node, ledger.restore(pod))
-        else:
-            self.admit(pod, node)
-
-    def _record_grant(self, ledger: ResourceLedger, pod: JsonObject, node: str, grant: ResourceGrant) -> None:
-        ledger.add(grant)
-        self._grants.setdefault((node, format_namespaced_name(pod)), []).append(grant)
-
-    def remove(self, pod: JsonObject, node: str) -> None:
-        """Release a pod's resources on a node."""
-        if (ledger := self._get_ledger(node)) and (grants := self._grants.get((node, format_namespaced_name(pod)))):
-            ledger.remove(grants.pop())
-
-    def find_rejection_reason(self, pod: JsonObject, node: str) -> str:
-        """Return the reason why the kubelet would not start the pod, or "". Nodes of unknown type admit all pods."""
-        return self.admit(pod, node, dry_run=True)
-
-    def admit(self, pod: JsonObject, node: str, *, dry_run: bool = False) -> str:
-        """Return the kubelet's rejection message for a pod, or "" if the node admits it.
-
-        An admitted pod's resources are reserved on the node unless `dry_run` is set.
-        """
-        if (ledger := self._get_ledger(node)) is None:
-            return ""
-        result = ledger.check(pod, self.get_node(node))
-        if not isinstance(result, tuple):
-            return f"{node} rejects the pod: {result.summary}"
-        if not dry_run:
-            self._record_grant(ledger, pod, node, result)
-        return ""
-
-
-def _is_running(pod: JsonObject) -> bool:
-    return not is_pending_or_waiting(pod.get("status") or {})
 
 
 def find_node_type(node: JsonObject) -> NodeType | None:

@@ -1,4 +1,4 @@
-"""Add and remove hypothetical pods in a scheduler cache, including kubelet admission."""
+"""Add and remove hypothetical pods in a scheduler cache. Searches use this, because a simulation is too slow."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import cached_property
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.features.preview.scheduling.boards import KubeletAdmission, get_revision
+from kube32_sim.features.preview.scheduling.boards import find_node_type, get_revision, is_running
 from kube32_sim.kestrel.bindings import Pod
 from kube32_sim.kestrel.filters import find_static_rejection_reason
 from kube32_sim.kestrel.models import Amounts, PodSpec, Request
@@ -18,6 +18,9 @@ from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.scheduler.kestrel.translation.affinity import ParsedTerm
 from kube32_sim.scheduler.kestrel.translation.unsupported import FieldProblem
 from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
+
+if TYPE_CHECKING:
+    from kube32_sim.kubelet.admission import ResourceGrant, ResourceLedger
 
 
 class BoundPod(NamedTuple):
@@ -37,36 +40,35 @@ class BoundPod(NamedTuple):
 
 
 class DryRunScheduler:
-    """A simulation that adds and removes hypothetical pods in a scheduling algorithm's cache.
+    """A scheduling algorithm, and the kubelets' resource ledgers, with hypothetical pods.
 
-    A `cache.transaction()` rolls back `add` and `remove`, including their effect on kubelet admission.
+    A `cache.transaction()` rolls back `add` and `remove`.
 
     Args:
         algorithm: Holds the initial state.
-        admission: Predicts kubelet admission.
-        warnings: Messages about the parts of the initial state that the simulation ignores.
+        warnings: Messages about the parts of the initial state that are ignored.
         list_existing: Lists the initially bound pods, oldest first. Called on demand.
-        pod_limits: Pod counts by node above which a preview warns.
+        kubelet_nodes: The Nodes whose kubelets can reject a pod, by name.
     """
 
     def __init__(
         self,
         algorithm: SchedulingAlgorithm,
-        admission: KubeletAdmission,
         warnings: Iterable[str],
-        list_existing: Callable[[], Iterable[BoundPod]] = tuple,
-        pod_limits: Mapping[str, int | None] | None = None,
+        list_existing: Callable[[], Iterable[BoundPod]],
+        kubelet_nodes: Mapping[str, JsonObject],
     ) -> None:
         self.algorithm = algorithm
         self.cache = algorithm.cache
         self.table = algorithm.cache.table
         self.policy = self.cache.model.policy
         self.resources = self.cache.model.resources
-        self.admission = admission
+        self.kubelet_nodes = kubelet_nodes
         self.is_upstream = isinstance(algorithm, KubernetesAlgorithm)  # Its filters go beyond `policy`.
         self.warnings = tuple(warnings)
         self.list_existing = list_existing
-        self.pod_limits = pod_limits or {}
+        self._ledgers: dict[str, ResourceLedger | None] = {}
+        self._grants: dict[Pod, ResourceGrant] = {}
         self._specs: dict[int, tuple[JsonObject, PodSpec]] = {}
 
     @cached_property
@@ -98,7 +100,7 @@ class DryRunScheduler:
         best = self.algorithm.select_node(spec)
         if best is None:
             return ""
-        if rejection := self.admission.find_rejection_reason(obj, best[1].name):
+        if rejection := self.find_kubelet_rejection(obj, best[1].name):
             return rejection
         pod = BoundPod(obj, best[1].name, self.cache.new_pod(spec))
         self.add(pod)
@@ -106,13 +108,43 @@ class DryRunScheduler:
 
     def add(self, pod: BoundPod) -> None:
         self.cache.assume(pod.entry, pod.node)
-        self.admission.add(pod.obj, pod.node)
-        self.cache.on_rollback(self.admission.remove, pod.obj, pod.node)
+        self._grant(pod)
+        self.cache.on_rollback(self._release, pod)
 
     def remove(self, pod: BoundPod) -> None:
         self.cache.forget(pod.entry)
-        self.admission.remove(pod.obj, pod.node)
-        self.cache.on_rollback(self.admission.add, pod.obj, pod.node)
+        self._release(pod)
+        self.cache.on_rollback(self._grant, pod)
+
+    def find_kubelet_rejection(self, obj: JsonObject, node: str) -> str:
+        """Return why the kubelet of a node would not start a pod, or ""."""
+        ledger = self._get_ledger(node)
+        result = ledger.check(obj, self.kubelet_nodes[node]) if ledger else ()
+        return "" if isinstance(result, tuple) else f"{node} rejects the pod: {result.summary}"
+
+    def _get_ledger(self, node: str) -> ResourceLedger | None:
+        """Return a node's ledger, which starts with its existing pods, or None if the node admits every pod."""
+        if node in self.kubelet_nodes and node not in self._ledgers:
+            from kube32_sim.kubelet.admission import create_ledger, get_grant_restore_sort_key  # slow to import
+
+            node_type = find_node_type(self.kubelet_nodes[node])
+            self._ledgers[node] = create_ledger(node_type) if node_type else None
+            pods = self.existing_pods.get(node, ())
+            for pod in sorted(pods, key=lambda pod: (not is_running(pod.obj), get_grant_restore_sort_key(pod.obj))):
+                self._grant(pod)
+        return self._ledgers.get(node)
+
+    def _grant(self, pod: BoundPod) -> None:
+        if ledger := self._get_ledger(pod.node):
+            node = self.kubelet_nodes[pod.node]
+            result = ledger.restore(pod.obj) if is_running(pod.obj) else ledger.check(pod.obj, node)
+            if isinstance(result, tuple):  # A rejected pod holds nothing.
+                self._grants[pod.entry] = result
+                ledger.add(result)
+
+    def _release(self, pod: BoundPod) -> None:
+        if (ledger := self._get_ledger(pod.node)) and pod.entry in self._grants:
+            ledger.remove(self._grants.pop(pod.entry))
 
     @contextmanager
     def override_node(self, obj: JsonObject) -> Iterator[None]:
@@ -129,9 +161,7 @@ class DryRunScheduler:
         """Yield the nodes that pass both the filters and kubelet admission."""
         rejected = self.algorithm.run_filters(self.get_spec(obj), self.table.nodes.values())
         return (
-            name
-            for name in self.table.nodes
-            if name not in rejected and not self.admission.find_rejection_reason(obj, name)
+            name for name in self.table.nodes if name not in rejected and not self.find_kubelet_rejection(obj, name)
         )
 
     def can_run(self, obj: JsonObject) -> bool:
@@ -140,7 +170,7 @@ class DryRunScheduler:
         best = self.algorithm.select_node(spec)
         if best is None:
             return self.algorithm.find_preemption(spec) is not None
-        return not self.admission.find_rejection_reason(obj, best[1].name) or any(self.iter_feasible_nodes(obj))
+        return not self.find_kubelet_rejection(obj, best[1].name) or any(self.iter_feasible_nodes(obj))
 
 
 def count_shortages(scheduler: DryRunScheduler, obj: JsonObject) -> dict[str, int]:

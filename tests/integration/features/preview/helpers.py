@@ -1,6 +1,6 @@
 """Build ordinary nodes and workloads, and request previews through the API."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from kube32_sim import Cluster
@@ -10,7 +10,9 @@ from kube32_sim.client.manifests import Manifest, parse_manifests
 from kube32_sim.cluster.preview import PreviewControlPlane
 from kube32_sim.features.preview.cluster_copy.running import open_copy
 from kube32_sim.features.preview.questions.apply.prediction import predict
-from kube32_sim.features.preview.results import Prediction
+from kube32_sim.features.preview.questions.kestrel.placer import PodPlacer
+from kube32_sim.features.preview.results import CandidatePod, Prediction
+from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kubelet.node_object import build_node_labels, format_amounts
 from kube32_sim.kubelet.node_types import get_builtin_node_types
@@ -84,6 +86,21 @@ async def simulate(
     """Preview manifests by simulation, even if they are standalone pods."""
     async with open_copy(state, profile, PreviewControlPlane, manifests) as simulator:
         return await predict(simulator, manifests, details=details)
+
+
+async def simulate_pods(state: ClusterState, *pods: JsonObject) -> list[tuple[str, str]]:
+    """Return the node and the note of each pod under the kube32 profile."""
+    prediction = await simulate(state, to_manifests(*(with_kind("Pod", pod) for pod in pods)))
+    return [(placement.node, placement.note) for placement in prediction.placements]
+
+
+def create_placer(profile: str, state: ClusterState, pods: Sequence[CandidatePod]) -> Callable[[CandidatePod], str]:
+    """Return a function that places one more pod with the scheduler alone, and returns the node that runs it, or ""."""
+    if profile == "kestrel":
+        placer = PodPlacer(state, pods)
+        return lambda pod: placer.place(pod, details=False).node
+    scheduler = create_dry_run(state, profile, pods)
+    return lambda pod: getattr(scheduler.schedule(pod.obj), "node", "")
 
 
 def to_manifests(*objects: JsonObject) -> list[Manifest]:

@@ -5,9 +5,9 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.results import CandidatePod
 from kube32_sim.features.preview.scheduling.boards import release_pods
-from kube32_sim.features.preview.scheduling.placer import create_placer
+from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
-from tests.integration.features.preview.helpers import board, simulate, to_manifests
+from tests.integration.features.preview.helpers import board, create_placer, simulate, simulate_pods, to_manifests
 from tests.support import objects
 
 
@@ -45,8 +45,8 @@ def test_remaining_pods_are_not_counted_twice_after_release() -> None:
     """The adjusted report includes all running pods, even those written after the real report."""
     remaining, replaced = pod("a", "b0", 9, memory="40Ki"), pod("b", "b0", 8, memory="40Ki")
     state = ClusterState([board("b0", memory="208Ki")], [remaining])
-    placer = create_placer("kube32", release_pods(state, [replaced]))
-    assert placer.place(CandidatePod(new_pod("c", memory="248Ki")), details=False).node == "b0"
+    place = create_placer("kube32", release_pods(state, [replaced]), [])
+    assert place(CandidatePod(new_pod("c", memory="248Ki"))) == "b0"
 
 
 def test_both_profiles_count_existing_pods_once() -> None:
@@ -54,11 +54,8 @@ def test_both_profiles_count_existing_pods_once() -> None:
     assert allocatable(release_pods(state, []))["memory"] == "248Ki"
     assert allocatable(release_pods(state, state.pods))["memory"] == str(288 * 1024)
     candidates = [CandidatePod(pod("new", memory="248Ki")), CandidatePod(pod("more", memory="1"))]
-    for placer in (
-        create_placer("kube32", state),
-        create_placer("kestrel", state, candidates),
-    ):
-        assert [placer.place(candidate, details=False).node for candidate in candidates] == ["b0", ""]
+    for profile in ("kube32", "kestrel"):
+        assert list(map(create_placer(profile, state, candidates), candidates)) == ["b0", ""]
 
 
 def test_release_does_not_change_allocatable_of_ordinary_node() -> None:
@@ -79,40 +76,37 @@ def test_release_does_not_change_allocatable_of_ordinary_node() -> None:
         ({"memory": "1Ki"}, ""),
     ],
 )
-def test_kubelet_rejection_appears_in_note(amounts: dict[str, str], reason: str) -> None:
+async def test_simulation_and_search_report_the_same_kubelet_rejection(amounts: dict[str, str], reason: str) -> None:
     state = ClusterState(
         [board("b0")], [pod("holds", "b0", gpio_5="1"), pod("done", "b0", phase="Succeeded", gpio_6="1")]
     )
-    placement = create_placer("kube32", state).place(CandidatePod(pod("new", **amounts)), details=False)
-    assert placement.node == "b0"
-    assert placement.note == (f"b0 rejects the pod: CapabilityAdmissionFailed ({reason})" if reason else "")
+    note = f"b0 rejects the pod: CapabilityAdmissionFailed ({reason})" if reason else ""
+    assert create_dry_run(state, "kube32", []).find_kubelet_rejection(pod("new", **amounts), "b0") == note
+    ((node, simulated),) = await simulate_pods(state, new_pod("new", **amounts))
+    assert (node, bool(simulated), reason in simulated) == ("b0", bool(reason), True)
 
 
-def test_previewed_pod_reserves_its_pin() -> None:
-    placer = create_placer("kube32", ClusterState([board("b0")], []))
-    notes = [placer.place(CandidatePod(pod(name, gpio_5="1")), details=False).note for name in ("a", "b")]
-    assert notes == [
-        "",
-        "b0 rejects the pod: CapabilityAdmissionFailed (Hardware Collision: GPIO 5 already claimed by default/a)",
-    ]
+def test_pod_of_a_search_holds_its_pin_until_it_is_rolled_back() -> None:
+    scheduler = create_dry_run(ClusterState([board("b0")], []), "kube32", [])
+    with scheduler.cache.transaction():
+        assert scheduler.schedule(pod("a", gpio_5="1")).node == "b0"
+        assert "GPIO 5 already claimed by default/a" in scheduler.schedule(pod("b", gpio_5="1"))
+    assert scheduler.schedule(pod("b", gpio_5="1")).node == "b0"
 
 
-def test_pod_with_node_name_bypasses_scheduler_and_uses_resources() -> None:
-    placer = create_placer("kube32", ClusterState([board("b0", memory="100Ki")], []))
-    bound = pod("a", "b0", memory="80Ki")
-    del bound["status"]
-    assert (
-        placer.place(CandidatePod(bound), details=False).message
-        == "spec.nodeName is set: the pod bypasses the scheduler"
-    )
-    assert placer.place(CandidatePod(pod("b", memory="30Ki")), details=False).node == ""
-    too_much = placer.place(CandidatePod({**pod("c", "b0", memory="1Mi"), "status": {}}), details=False)
-    assert too_much.note == "b0 rejects the pod: OutOfmemory"
+async def test_pod_with_node_name_bypasses_scheduler_and_uses_resources() -> None:
+    state = ClusterState([board("b0", memory="100Ki")], [pod("old", "b0", memory="188Ki")])
+    pods = [new_pod("a", node="b0", memory="80Ki"), new_pod("b", memory="30Ki"), new_pod("c", node="b0", memory="1Mi")]
+    manifests = to_manifests(*(objects.with_kind("Pod", item) for item in pods))
+    bound, pending, too_large = (await simulate(state, manifests)).placements
+    assert (bound.would_run, bound.message) == (True, "spec.nodeName is set: the pod bypasses the scheduler")
+    assert pending.node == ""
+    assert too_large.note.startswith("b0 rejects the pod: OutOfmemory")
 
 
 def test_cluster_without_boards_causes_warning() -> None:
     node = {"metadata": {"name": "vm"}, "status": {"allocatable": {"memory": "100Mi", "cpu": "1"}}}
-    (warning,) = create_placer("kube32", ClusterState([node], [])).warnings
+    (warning,) = create_dry_run(ClusterState([node], []), "kube32", []).warnings
     assert warning.startswith("no boards found")
 
 
@@ -126,8 +120,8 @@ def test_replaced_pod_does_not_raise_capacity_of_ordinary_node() -> None:
             "conditions": [{"type": "Ready", "status": "True"}],
         },
     }
-    placer = create_placer("kube32", release_pods(ClusterState([node], []), [pod("a", "vm", memory="40Mi")]))
-    assert placer.place(CandidatePod(pod("b", memory="120Mi")), details=False).node == ""
+    place = create_placer("kube32", release_pods(ClusterState([node], []), [pod("a", "vm", memory="40Mi")]), [])
+    assert place(CandidatePod(pod("b", memory="120Mi"))) == ""
 
 
 @pytest.mark.parametrize("revisions", [(0, 0), (5, 5)])
@@ -136,16 +130,13 @@ async def test_simulation_agrees_when_pod_and_node_have_equal_revisions(revision
     node_revision, pod_revision = revisions
     nodes = [board("b0", node_revision, memory="100Ki"), board("b1", node_revision, memory="90Ki")]
     state = ClusterState(nodes, [pod("stays", "b0", pod_revision, memory="40Ki")])
-    candidate = CandidatePod(new_pod("new", memory="80Ki"))
-    placement = create_placer("kube32", state).place(candidate, details=False)
-    assert placement.node == "b0"
-    (simulated,) = (
-        await simulate(state, to_manifests({"apiVersion": "v1", "kind": "Pod", **placement.pod.obj}))
-    ).placements
-    assert (simulated.node, simulated.score) == (placement.node, placement.score)
+    new = new_pod("new", memory="80Ki")
+    search = create_dry_run(state, "kube32", [])
+    score, node = search.algorithm.select_node(search.get_spec(new))
+    (simulated,) = (await simulate(state, to_manifests(objects.with_kind("Pod", new)))).placements
+    assert (simulated.node, simulated.score) == (node.name, score)
+    assert node.name == "b0"
 
 
-def test_pod_with_unknown_node_name_is_not_placed() -> None:
-    placer = create_placer("kube32", ClusterState([board("b0")], []))
-    placement = placer.place(CandidatePod(pod("a", "nowhere")), details=False)
-    assert (placement.node, placement.message) == ("", "spec.nodeName refers to unknown node nowhere")
+async def test_pod_with_unknown_node_name_is_rescheduled() -> None:
+    assert await simulate_pods(ClusterState([board("b0")], []), new_pod("a", node="nowhere")) == [("b0", "")]

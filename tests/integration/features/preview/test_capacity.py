@@ -11,8 +11,8 @@ from kube32_sim.features.preview.questions.how_many.capacity import (
     Template,
 )
 from kube32_sim.features.preview.results import CandidatePod
-from kube32_sim.features.preview.scheduling.placer import create_placer
 from kube32_sim.features.preview.source.state import ClusterState
+from tests.integration.features.preview.helpers import create_placer
 from tests.integration.features.preview.random_states import StateGenerator, template
 
 PROFILES = ("kube32", "kestrel")
@@ -29,10 +29,10 @@ def numbered(pod: CandidatePod, number: int) -> CandidatePod:
 
 def place_until_full(state: ClusterState, pods: list[CandidatePod], profile: str, limit: int = 400) -> list[bool]:
     """Place the pods round-robin until one would not run, and return whether each would."""
-    placer, results = create_placer(profile, state, pods), list[bool]()
+    place, results = create_placer(profile, state, pods), list[bool]()
     while (not results or results[-1]) and len(results) < limit:
         pod = numbered(pods[len(results) % len(pods)], len(results))
-        results.append(placer.place(pod, details=False).would_run)
+        results.append(bool(place(pod)))
     return results
 
 
@@ -68,13 +68,10 @@ def test_capacity_of_mixed_workloads_counts_complete_rounds(profile: str) -> Non
         assert estimate.per_round == (2, 1)
         one_round = [mix[0].pod, mix[0].pod, mix[1].pod]
         assert estimate.rounds == place_until_full(state, one_round, profile).count(True) // 3, seed
-        placer = create_placer(profile, state, [workload.pod for workload in mix])
+        place = create_placer(profile, state, [workload.pod for workload in mix])
         for workload, fits in zip(mix, estimate.fits, strict=True):
-            placed = [placer.place(numbered(workload.pod, number), details=False).would_run for number in range(fits)]
+            placed = [place(numbered(workload.pod, number)) for number in range(fits)]
             assert all(placed)
-            if fits < workload.count:
-                # The placer would still count a pod that the kubelet rejects.
-                break
         distinct.add(estimate.fits)
     assert len(distinct) > 3
 

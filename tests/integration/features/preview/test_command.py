@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from kube32_sim.cli import main
-from kube32_sim.features.preview.scheduling import placer
+from kube32_sim.cli.commands import preview_manifests
 from kube32_sim.kestrel.operations import count_steps
 from tests.support.servers import CLONE, command_environment, running_server
 from tests.support.waiting import WAIT_TIMEOUT
@@ -200,7 +200,7 @@ def test_missing_or_invalid_nodes_file_exits_with_1(files: Path, capsys: pytest.
 def test_json_output_rejects_too_many_node_results(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(placer, "MAX_NODE_RESULTS", 2)
+    monkeypatch.setattr(preview_manifests, "MAX_NODE_RESULTS", 2)
     assert preview("-f", "app.yaml", "--nodes", "nodes.yaml", "-o", "json") == 1
     assert "per-node results: 3 pods on 1 nodes would produce 3" in capsys.readouterr().err
     assert preview("-f", "fits.yaml", "--nodes", "nodes.yaml") == 0
@@ -221,7 +221,7 @@ def test_limit_shows_only_best_nodes(
     assert capsys.readouterr().out.count("  and 1 more node\n") == 3
     assert preview(*arguments, "-o", "yaml") == 0
     assert "*id" not in capsys.readouterr().out
-    monkeypatch.setattr(placer, "MAX_NODE_RESULTS", 3)
+    monkeypatch.setattr(preview_manifests, "MAX_NODE_RESULTS", 3)
     assert preview(*arguments, "-o", "wide", "--limit", "1") == 0
     assert preview(*arguments, "-o", "wide") == 1
     assert "use -o table or --limit" in capsys.readouterr().err

@@ -19,12 +19,11 @@ from kube32_sim.features.preview.questions.explain.pod_changes import CHANGE_KIN
 from kube32_sim.features.preview.questions.explain.trials import apply_changes
 from kube32_sim.features.preview.results import CandidatePod, PreviewError
 from kube32_sim.features.preview.scheduling.boards import release_pods
-from kube32_sim.features.preview.scheduling.placer import create_placer
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.scheduler.cache import get_pod_key
+from tests.integration.features.preview.helpers import create_placer
 from tests.integration.features.preview.random_states import StateGenerator
-from tests.support.seeds import choose_size
 
 PROFILES = ("kube32", "kestrel")
 
@@ -51,7 +50,7 @@ def change_state(state: ClusterState, changes: Sequence[ProposedChange]) -> Clus
 
 def can_place(state: ClusterState, candidate: CandidatePod, profile: str) -> bool:
     try:
-        return create_placer(profile, state, [candidate]).place(candidate, details=False).would_run
+        return bool(create_placer(profile, state, [candidate])(candidate))
     except PreviewError:
         return False
 
@@ -66,7 +65,7 @@ def random_case(seed: int, profile: str) -> tuple[ClusterState, CandidatePod]:
 @pytest.mark.parametrize("profile", PROFILES)
 async def test_every_suggested_change_makes_pod_fit(profile: str) -> None:
     kinds: Counter[str] = Counter()
-    for seed in (*range(choose_size(30, long=250)), 142, 169):  # Uncordoning rarely helps under Kestrel.
+    for seed in range(250):
         original, candidate = random_case(seed, profile)
         # The scheduler alone cannot tell what a board reports once its pending pods have started.
         original = replace(original, pods=[{**pod, "status": {"phase": "Running"}} for pod in original.pods])
@@ -114,10 +113,10 @@ def test_suggested_request_reduction_is_minimal(profile: str) -> None:
     assert checked > 25
 
 
-@pytest.mark.sample(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("profile", PROFILES)
 async def test_explanation_sorts_changes_and_does_not_mutate_inputs(profile: str) -> None:
-    for seed in range(6):
+    for seed in range(60):
         state, candidate = random_case(seed, profile)
         before = repr((state, candidate))
         changes = (await explain(state, candidate, profile))[0].changes

@@ -187,3 +187,39 @@ def test_replacement_does_not_start_without_a_secret_that_was_deleted(capsys):
         code = main.run(["preview", "--server", cluster.url, "--drain", "linux-0", "-o", "json"])
     out, err = capsys.readouterr()
     assert (code, len(json.loads(out)["status"]["drain"]["stranded"]), '"password" not found' in err) == (1, 1, True)
+
+
+def test_new_node_runs_the_pod_of_a_custom_daemon_set(preview_files):
+    agent = owned_pod("agent", "a", "DaemonSet", "apps.kruise.io/v1alpha1", containers=requesting("1"))
+    status = preview_files([machine("a"), agent], [web(7, containers=requesting("1"))], "--nodes-needed")[1]
+    assert status["nodesNeeded"]["total"] == 2
+
+
+@pytest.mark.parametrize(("nodes", "is_named"), [("ab", True), ("a", False)])
+def test_operator_with_a_pod_on_every_node_is_named(preview_files, nodes, is_named):
+    pods = [owned_pod(f"manager-{node}", node, "InstanceManager") for node in nodes]
+    err = preview_files([*MACHINES, *pods], [web(3, containers=requesting("3"))], "--nodes-needed")[2]
+    assert ("run no pod of InstanceManager" in err) == is_named
+
+
+def test_operator_of_a_blocking_budget_is_named(preview_files):
+    primary = owned_pod("db-1", "a")
+    blocking = budget(minAvailable=1)
+    blocking["metadata"]["ownerReferences"] = primary["metadata"]["ownerReferences"]
+    (blocked,) = drain(preview_files, primary, blocking)[1]["blocked"]
+    assert "its controller Broker/web is not simulated" in blocked["message"]
+
+
+def test_pod_that_was_never_ready_is_not_stranded_by_an_unready_replacement(preview_files):
+    gated = {"readinessGates": [{"conditionType": "example.com/never"}]}
+    code, status, _ = drain(preview_files, *replicas(gated, "a", conditions=({**READY, "status": "False"},)))
+    assert (code, status["stranded"]) == (0, [])
+
+
+def test_replacement_from_a_newer_template_is_named(preview_files):
+    stateful_set = {**web(1), "kind": "StatefulSet"}
+    stateful_set["spec"]["updateStrategy"] = {"type": "OnDelete"}
+    pod = owned_pod("web-0", "a", "StatefulSet", "apps/v1")
+    assert "newer template" not in drain(preview_files, stateful_set, pod)[2]
+    pod["spec"]["containers"] = [objects.container(image="older")]
+    assert "newer template" in drain(preview_files, stateful_set, pod)[2]

@@ -108,19 +108,21 @@ def populate_for_drain(cluster, rng):
     cluster.advance(SETTLE_SECONDS)
 
 
-def count_ready_pods(cluster):
-    pods = (pod for pod in cluster.list("pods") if is_active(pod) and is_ready(pod))
-    return Counter(pod["metadata"].get("labels", {}).get("app") for pod in pods)
+def count_running_pods(cluster):
+    """Count the pods whose containers are ready, by app. A readiness gate that nobody sets does not hide a pod."""
+    pods = [pod for pod in cluster.list("pods") if is_active(pod) and pod["status"]["phase"] == "Running"]
+    running = (pod for pod in pods if all(item["ready"] for item in pod["status"]["containerStatuses"]))
+    return Counter(pod["metadata"].get("labels", {}).get("app") for pod in running)
 
 
 def drain_with_kubectl(cluster, home):
-    """Return whether the drain finishes, and whether all workloads then have as many ready pods as before."""
-    before = count_ready_pods(cluster)
+    """Return whether the drain finishes, and whether all workloads then have as many running pods as before."""
+    before = count_running_pods(cluster)
     timeout = 15 + 5 * len(cluster.list("pods", fields="spec.nodeName=linux-0"))  # kubectl retries every 5 seconds.
     options = ("--ignore-daemonsets", "--delete-emptydir-data", f"--timeout={timeout}s")
     finishes = Kubectl(cluster.kubeconfig, home).run("drain", "linux-0", *options).returncode == 0
     cluster.advance(SETTLE_SECONDS)
-    return finishes, count_ready_pods(cluster) >= before
+    return finishes, count_running_pods(cluster) >= before
 
 
 @pytest.mark.slow
@@ -140,8 +142,7 @@ def test_drain_agrees_with_kubectl(tmp_path, capsys):
             with ThreadPoolExecutor(BATCH_SIZE) as pool:
                 results = list(pool.map(drain_with_kubectl, clusters, [tmp_path] * BATCH_SIZE))
         for seed, ((code, status, err), (finishes, recovers)) in enumerate(zip(previews, results, strict=True), first):
-            # A pod that was not ready before is reported as stranded, although the drain loses no ready pod.
-            promised = (status["drain"]["completes"], not code or (not status["drain"]["blocked"] and "gates" in err))
+            promised = (status["drain"]["completes"], not code)
             actual = (finishes, finishes and recovers)
             if promised == actual:
                 outcomes["yes" if all(actual) else "no"] += 1
@@ -150,6 +151,42 @@ def test_drain_agrees_with_kubectl(tmp_path, capsys):
                 wrong.append((seed, actual, status, err))
     check_tally(outcomes, wrong)
     assert outcomes["no"]
+
+
+def build_board_workload(rng, name):
+    requests = {"memory": rng.choice(("20Ki", "40Ki", "64Ki", "100Ki"))}
+    requests |= rng.choice(({}, {}, {}, {"esp32.io/gpio": "12"}, {"esp32.io/i2c-bus-0": "1"}, {"esp32.io/uart": "1"}))
+    container = objects.container(image=rng.choice(("i", "wasm://embedded/echo")), resources={"requests": requests})
+    template = objects.pod_template(name, containers=[container])
+    return objects.with_kind("Deployment", objects.deployment(name, rng.randint(1, 4), template=template))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("question", ["--survive", "--drain"])
+def test_boards_lose_as_many_pods_as_predicted(capsys, question):
+    """On kube32, a failed node's pods are rebound, and evicted WebAssembly pods are moved with their memory."""
+    losses = set()
+    for seed in range(choose_size(8, long=100)):
+        rng = random.Random(seed)
+        with Cluster(nodes=rng.choice(("esp32-s3=2", "esp32-s3=1,esp32-c3=2", 3)), clock="virtual") as cluster:
+            for name in ("one", "two")[: rng.randint(1, 2)]:
+                cluster.apply(build_board_workload(rng, name))
+                cluster.advance(15)
+            node = cluster.list("nodes")[0]["metadata"]["name"]
+            before = count_running_pods(cluster)
+            status = run_preview(capsys, cluster, question, node if question == "--drain" else "node")[1]
+            if question == "--drain":
+                stranded = status["drain"]["stranded"]
+                cluster.patch(f"node/{node}", {"spec": {"unschedulable": True}})
+                for pod in cluster.list("pods", fields=f"spec.nodeName={node}"):
+                    cluster.evict(f"pod/{pod['metadata']['name']}")
+            else:
+                stranded = status["survival"]["losses"][0]["stranded"]
+                cluster.fault(node)
+            cluster.advance(400)
+            assert (before - count_running_pods(cluster)).total() == len(stranded), seed
+            losses.add(bool(stranded))
+    assert losses == {True, False}
 
 
 def build_node(name, cpu, zone, has_static_pod):

@@ -5,8 +5,8 @@ from dataclasses import replace
 
 import pytest
 
+from kube32_sim.features.preview.questions.kestrel.placer import PodPlacer
 from kube32_sim.features.preview.results import CandidatePod, NodeResult, PreviewError, Victim
-from kube32_sim.features.preview.scheduling.placer import create_placer
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel import run
 from kube32_sim.kestrel.cluster import Cluster
@@ -221,7 +221,7 @@ def test_preview_from_partially_filled_cluster_matches_kestrel(preset):
             if (existing := cluster.pods.get(name)) is not None and existing.node is not None
         ]
         candidates = submitted_pods(pods[half:])
-        placer = create_placer("kestrel", state_of(nodes, *bound[::-1]), candidates)
+        placer = PodPlacer(state_of(nodes, *bound[::-1]), candidates)
         for (_, name, spec), candidate in zip(pods[half:], candidates, strict=True):
             before = len(cluster.log)
             bound = cluster.submit(name, parse_pod(spec))
@@ -312,7 +312,7 @@ def test_overcommitted_node_reports_negative_free_amount():
 
 def place_pods(state, *pods):
     candidates = [CandidatePod(item) for item in pods]
-    placer = create_placer("kestrel", state, candidates)
+    placer = PodPlacer(state, candidates)
     return placer, [placer.place(item, details=False) for item in candidates]
 
 
@@ -384,7 +384,7 @@ def test_unsupported_anti_affinity_matters_only_for_pods_it_selects():
     state.nodes[1]["spec"]["unschedulable"] = False
     selected = pod_object("p", {**TINY, "labels": {"app": "db"}})
     with pytest.raises(PreviewError, match=r"^pod default/loner on node n2: spec\.affinity\.podAntiAffinity"):
-        create_placer("kestrel", state, [CandidatePod(selected)])
+        PodPlacer(state, [CandidatePod(selected)])
 
 
 def test_pods_with_duplicate_names_are_all_counted():
@@ -398,7 +398,7 @@ def test_pods_with_duplicate_names_are_all_counted():
 
 
 def test_new_placer_has_no_warnings():
-    placer = create_placer("kestrel", ClusterState([], []), [])
+    placer = PodPlacer(ClusterState([], []), [])
     assert not placer.warnings
 
 
@@ -412,7 +412,7 @@ def test_finalize_shows_evicted_pod_as_pending():
     high["spec"]["priority"] = 10
     nodes = [simple_node("n1", 4000)]
     candidates = [CandidatePod(low), CandidatePod(high)]
-    placer = create_placer("kestrel", ClusterState(nodes, []), candidates)
+    placer = PodPlacer(ClusterState(nodes, []), candidates)
     placed = [placer.place(item, details=False) for item in candidates]
     assert [placement.node for placement in placed] == ["n1", "n1"]
     first, second = placer.finalize(placed)
@@ -426,7 +426,7 @@ def test_finalize_shows_evicted_pod_on_its_new_node():
     high["spec"] |= {"priority": 10, "nodeSelector": {"kubernetes.io/hostname": "n1"}}
     nodes = [simple_node("n1", 4000), simple_node("n2", 3000)]
     candidates = [CandidatePod(low), CandidatePod(high)]
-    placer = create_placer("kestrel", ClusterState(nodes, []), candidates)
+    placer = PodPlacer(ClusterState(nodes, []), candidates)
     first, _ = placer.finalize([placer.place(item, details=False) for item in candidates])
     assert (first.node, first.note) == ("n2", "evicted from n1 for default/high")
     assert first.message == "Successfully assigned default/low to n2"
@@ -438,20 +438,18 @@ def test_priority_class_resolves_priority_of_existing_pod():
     candidate = unbound_pod("new", "3")
     candidate["spec"]["priority"] = 5
     state = ClusterState([simple_node("n1", 4000)], [existing])
-    assert "unknown PriorityClass 'low'; the node is excluded" in create_placer("kestrel", state).warnings[-1]
-    placer = create_placer(
-        "kestrel", replace(state, objects={"PriorityClass": [{"metadata": {"name": "low"}, "value": 4}]}), []
-    )
+    assert "unknown PriorityClass 'low'; the node is excluded" in PodPlacer(state).warnings[-1]
+    placer = PodPlacer(replace(state, objects={"PriorityClass": [{"metadata": {"name": "low"}, "value": 4}]}), [])
     assert placer.place(CandidatePod(candidate), details=False).victims == (Victim("default/old", 4),)
 
 
 def test_unready_nodes_warn():
     unready = simple_node("n1", 4000)
     unready["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
-    warnings = create_placer("kestrel", ClusterState([unready], [unbound_pod("w", "1")]), []).warnings
+    warnings = PodPlacer(ClusterState([unready], [unbound_pod("w", "1")]), []).warnings
     assert "node n1 is not Ready: Kestrel checks only taints and may still place pods there" in warnings
     unready["spec"] = {"taints": [{"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}]}
-    assert create_placer("kestrel", ClusterState([unready], []), []).warnings == ()
+    assert PodPlacer(ClusterState([unready], []), []).warnings == ()
 
 
 def unbound_pod(name, cpu):

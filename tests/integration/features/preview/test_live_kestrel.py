@@ -10,8 +10,8 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES, PODS, Resource
+from kube32_sim.features.preview.questions.kestrel.placer import PodPlacer
 from kube32_sim.features.preview.results import CandidatePod, Placement
-from kube32_sim.features.preview.scheduling.placer import create_placer
 from kube32_sim.features.preview.source.state import ClusterState
 from tests.integration.features.preview.translated import node_object, pod_object
 from tests.support.seeds import seeds
@@ -60,7 +60,7 @@ async def preview_pod(cluster: Cluster, pod: JsonObject) -> Placement:
     nodes = (await cluster.client.list(NODES)).items
     pods = (await cluster.client.list(PODS)).items
     candidates = [CandidatePod(pod)]
-    return create_placer("kestrel", ClusterState(nodes, pods), candidates).place(candidates[0], details=False)
+    return PodPlacer(ClusterState(nodes, pods), candidates).place(candidates[0], details=False)
 
 
 async def force_delete(cluster: Cluster, names: set[str]) -> None:

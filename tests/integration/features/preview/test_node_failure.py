@@ -14,21 +14,18 @@ from kube32_sim.features.preview.questions.how_many.failure_search import (
 )
 from kube32_sim.features.preview.questions.survive import find_failure_domains
 from kube32_sim.features.preview.results import CandidatePod, PreviewError
-from kube32_sim.features.preview.scheduling.placer import create_placer
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kestrel.translation.objects import get_binding_sort_key
+from tests.integration.features.preview.helpers import create_placer
 from tests.integration.features.preview.random_states import StateGenerator, template
 
 PROFILES = ("kube32", "kestrel")
 
 
 def find_stranded(state: ClusterState, new: list[JsonObject], lost: tuple[str, ...], profile: str) -> list[str]:
-    """Return the pods that cannot be rescheduled after losing some nodes. `new` holds additional bound pods.
-
-    Each pod gets a fresh placer, because a placer still counts a pod that the node rejects.
-    """
+    """Return the pods that cannot be rescheduled after losing some nodes. `new` holds additional bound pods."""
     pods = [*sorted(state.pods, key=get_binding_sort_key), *new]
     displaced = sorted(
         (pod for pod in pods if pod["spec"]["nodeName"] in lost), key=lambda pod: -pod["spec"]["priority"]
@@ -42,11 +39,11 @@ def find_stranded(state: ClusterState, new: list[JsonObject], lost: tuple[str, .
     for pod in displaced:
         spec = {name: value for name, value in pod["spec"].items() if name != "nodeName"}
         candidate = CandidatePod({**pod, "spec": {**spec, "preemptionPolicy": "Never"}})
-        placement = create_placer(profile, remaining, [candidate]).place(candidate, details=False)
-        if not placement.would_run:
+        node = create_placer(profile, remaining, [candidate])(candidate)
+        if not node:
             result.append(format_namespaced_name(pod))
             continue
-        bound = {**pod, "spec": {**pod["spec"], "nodeName": placement.node}, "status": {"phase": "Pending"}}
+        bound = {**pod, "spec": {**pod["spec"], "nodeName": node}, "status": {"phase": "Pending"}}
         remaining = replace(remaining, pods=[*remaining.pods, bound])
     return result
 
@@ -54,16 +51,16 @@ def find_stranded(state: ClusterState, new: list[JsonObject], lost: tuple[str, .
 def place_until_full(state: ClusterState, pod: CandidatePod, profile: str) -> list[JsonObject]:
     """Place copies of a pod until one would not run, and return the bound copies."""
     result: list[JsonObject] = []
-    placer = create_placer(profile, state, [pod])
+    place = create_placer(profile, state, [pod])
     while True:
         obj = {
             **pod.obj,
             "metadata": {**pod.obj["metadata"], "name": f"new-{len(result)}", "uid": f"new-{len(result)}"},
         }
-        placement = placer.place(CandidatePod(obj), details=False)
-        if not placement.would_run:
+        node = place(CandidatePod(obj))
+        if not node:
             return result
-        result.append({**obj, "spec": {**obj["spec"], "nodeName": placement.node}, "status": {"phase": "Pending"}})
+        result.append({**obj, "spec": {**obj["spec"], "nodeName": node}, "status": {"phase": "Pending"}})
 
 
 def brute_force_survivable_counts(

@@ -257,3 +257,22 @@ def test_drain_waits_for_a_long_grace_period(preview_files):
 
 def test_how_many_exits_with_1_if_no_pod_fits(preview_files):
     assert preview_files(MACHINES, [web(1, containers=requesting("5"))], "--how-many")[0] == 1
+
+
+@pytest.mark.parametrize(
+    ("spec", "code", "warning"),
+    [({"podReplacementPolicy": "Failed"}, 0, ""), ({"backoffLimit": 0}, 1, "would fail with BackoffLimitExceeded")],
+)
+def test_drain_interrupts_a_running_job(preview_files, spec, code, warning):
+    template = objects.pod_template("task", restartPolicy="Never")
+    job = objects.with_kind("Job", {"metadata": {"name": "task"}, "spec": {"template": template, **spec}})
+    actual, _, err = preview_files(MACHINES, [job], "--drain", "a")
+    assert (actual, warning in err) == (code, True)
+
+
+@pytest.mark.parametrize(("cpu", "is_warned"), [("4", True), ("2", False)])
+def test_nodes_needed_warns_if_the_nodes_must_come_after_the_pods(preview_files, cpu, is_warned):
+    manifests = [*(named_pod(f"small-{n}", containers=requesting("1")) for n in range(4))]
+    manifests.append(named_pod("large", containers=requesting(cpu)))
+    _, status, err = preview_files([machine("a")], manifests, "--nodes-needed")
+    assert (status["nodesNeeded"]["total"], "no room for default/large" in err) == (1, is_warned)

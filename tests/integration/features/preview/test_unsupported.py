@@ -2,8 +2,8 @@
 
 import pytest
 
+from kube32_sim.features.preview.questions.kestrel.placer import PodPlacer
 from kube32_sim.features.preview.results import CandidatePod, PreviewError
-from kube32_sim.features.preview.scheduling.placer import create_placer
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.scheduler.kestrel.translation.objects import translate_pod, validate_new_pod
 from tests.integration.features.preview.helpers import simulate
@@ -249,7 +249,7 @@ def test_existing_pods_may_use_unsupported_fields(spec, field, reason):
     elif repelling:
         assert line in preview_errors(state, newcomer)
     else:
-        assert create_placer("kestrel", state, [newcomer]).place(newcomer, details=False).node == "n"
+        assert PodPlacer(state, [newcomer]).place(newcomer, details=False).node == "n"
 
 
 @pytest.mark.parametrize(
@@ -276,12 +276,12 @@ def test_unsupported_existing_term_is_rejected_only_if_it_could_match(extra, cou
             for line in preview_errors(state, newcomer)
         )
     else:
-        assert create_placer("kestrel", state, [newcomer]).place(newcomer, details=False).node == "n"
+        assert PodPlacer(state, [newcomer]).place(newcomer, details=False).node == "n"
 
 
 def exclusion_warning(existing):
     """Check that a pod excludes only its own node, and return the warning."""
-    placer = create_placer("kestrel", ClusterState([node_object(name, NODE_SPEC) for name in "no"], [existing]))
+    placer = PodPlacer(ClusterState([node_object(name, NODE_SPEC) for name in "no"], [existing]))
     placement = placer.place(CandidatePod(pod(namespace="elsewhere")), details=True)
     assert placement.node == "o"
     assert "Kestrel cannot count (default/p: " in placement.node_results[0].reason

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.features.preview.questions.kestrel.placer import PodPlacer
 from kube32_sim.features.preview.results import CandidatePod, Placement, PreviewError
-from kube32_sim.features.preview.scheduling.placer import create_placer
 from kube32_sim.features.preview.source.state import ClusterState
 from tests.support import objects
 
@@ -76,7 +76,7 @@ def submitted_pods(operations: list[Any]) -> list[CandidatePod]:
 
 def placements(state: ClusterState, *pods: JsonObject, details: bool = False) -> list[Placement]:
     candidates = [CandidatePod(pod) for pod in pods]
-    placer = create_placer("kestrel", state, candidates)
+    placer = PodPlacer(state, candidates)
     return [placer.place(pod, details=details) for pod in candidates]
 
 
@@ -110,5 +110,5 @@ def term(match: Any = None, topology: str = "node", **extra: Any) -> JsonObject:
 def preview_errors(state: ClusterState, *pods: CandidatePod) -> list[str]:
     """Return the lines of the PreviewError that the Kestrel profile raises for this input."""
     with pytest.raises(PreviewError) as caught:
-        create_placer("kestrel", state, pods)
+        PodPlacer(state, pods)
     return str(caught.value).splitlines()

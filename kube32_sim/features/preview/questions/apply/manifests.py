@@ -18,11 +18,12 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 from kube32_sim.client import Resource
 from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.preview.cluster_copy.change_log import Workload
 from kube32_sim.features.preview.cluster_copy.loading import assume_ready, without_conversion_webhook
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.decoding import decode_strictly, describe_unknown_kind, strip_server_fields
-from kube32_sim.features.preview.source.kinds import CRD_KIND, WORKLOAD_KINDS, is_custom_group
+from kube32_sim.features.preview.source.kinds import CRD_KIND, WORKLOAD_KINDS, get_kind_key, is_custom_group
 from kube32_sim.storage.objects import StoredObject
 
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
@@ -40,6 +41,14 @@ class Release:
     before: Sequence[Manifest]
     main: Sequence[Manifest]
     after: Sequence[Manifest]
+
+
+def is_workload(manifest: Manifest) -> bool:
+    return get_kind_key(manifest.api_version, manifest.kind) in ("Pod", *WORKLOAD_KINDS)
+
+
+def identify(obj: JsonObject) -> Workload:
+    return obj["metadata"]["namespace"], f"{obj['kind']}/{obj['metadata']['name']}"
 
 
 def _get_annotation(manifest: Manifest, name: str) -> str:

@@ -215,7 +215,7 @@ def explain_missing_pods(cluster: ClusterCopy) -> list[str]:
 
 def list_reasons(placements: Iterable[Placement]) -> list[str]:
     """Return why the pods of each workload would not run, for answers that do not show the placements."""
-    reasons = {item.pod.workload: item.note or item.message for item in placements if not item.node or item.note}
+    reasons = {item.pod.workload: item.note or item.message for item in placements if not item.would_run}
     return [f"a pod of {name} would not run: {reason}" for (_, name), reason in islice(reasons.items(), _MAX_REASONS)]
 
 

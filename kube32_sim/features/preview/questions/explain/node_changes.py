@@ -15,11 +15,12 @@ from kube32_sim.features.preview.cluster_copy.new_nodes import NodeTemplate, lis
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.explain.pod_changes import ProposedChange, propose_pod_changes
-from kube32_sim.features.preview.scheduling.boards import KubeletAdmission
+from kube32_sim.features.preview.scheduling.boards import find_node_type
 from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler
 from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel.filters import evaluate_node, find_static_rejection_reason
+from kube32_sim.kubelet.admission import ResourceGrant, create_ledger
 from kube32_sim.kubelet.node_object import build_node
 from kube32_sim.kubelet.node_types import detect_node_type, load_board_types, load_machine_types
 from kube32_sim.scheduler.cache import ZONE_LABEL
@@ -186,8 +187,9 @@ def propose_node_additions(
 def _has_room(scheduler: DryRunScheduler, pod: JsonObject, node: JsonObject) -> bool:
     """Return whether a pod passes the basic filters and the admission of an empty node, which saves hopeless trials."""
     result = evaluate_node(scheduler.policy, scheduler.get_request(pod), scheduler.cache.model.read_node(node))
-    admission = KubeletAdmission.from_state(ClusterState([node], ()))
-    return not isinstance(result, str) and not admission.find_rejection_reason(pod, node["metadata"]["name"])
+    node_type = find_node_type(node)
+    is_admitted = node_type is None or isinstance(create_ledger(node_type).check(pod, node), ResourceGrant)
+    return is_admitted and not isinstance(result, str)
 
 
 def _generate_unique_name(name: str, taken: Container[str]) -> str:

@@ -15,8 +15,8 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import get_scale_target, list_autoscalers
-from kube32_sim.features.preview.questions.apply.manifests import Applier, list_hook_events
-from kube32_sim.features.preview.questions.apply.prediction import count_requested_pods, is_workload, predict
+from kube32_sim.features.preview.questions.apply.manifests import Applier, is_workload, list_hook_events
+from kube32_sim.features.preview.questions.apply.prediction import count_requested_pods, predict
 from kube32_sim.features.preview.questions.how_many.capacity import (
     MAX_PODS,
     CapacityEstimate,
@@ -233,7 +233,7 @@ def _get_template_name(manifest: Manifest) -> str:
 
 
 def _adds_pod(placement: Placement) -> bool:
-    return bool(placement.node) and not placement.note and not placement.victims
+    return placement.would_run and not placement.victims
 
 
 def _describe_limit(placements: Sequence[Placement], prediction: Prediction) -> str:

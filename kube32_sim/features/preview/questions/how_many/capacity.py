@@ -1,7 +1,7 @@
 """Estimate how many more pods of one template, or of a mix of templates, fit in a cluster.
 
 Pods are placed one at a time until one is unschedulable or is rejected by its kubelet. Preemption is
-disabled, because replacing a pod does not add capacity. `scaling` finds the other limits by simulation.
+disabled, because replacing a pod does not add capacity. `analysis` finds the other limits by simulation.
 """
 
 from __future__ import annotations
@@ -112,7 +112,7 @@ class CapacityEstimate:
 
 
 class CapacityPlanner:
-    """Estimator that measures spare capacity by scheduling pods in a simulation until one does not fit.
+    """Estimator that measures spare capacity by scheduling hypothetical pods until one does not fit.
 
     Pods are placed in rounds. A round is the smallest set of pods that has the templates' requested ratio. After
     `fill`, `rounds` holds the pods of each complete round.
@@ -142,7 +142,7 @@ class CapacityPlanner:
         self._limit = rounds, reason
 
     def estimate(self, *, mix: bool) -> CapacityEstimate:
-        """Compute the capacity estimate, leaving all complete rounds placed in the simulation.
+        """Compute the capacity estimate, leaving all complete rounds placed in the scheduler.
 
         With `mix`, also report how many of each template's requested replicas fit.
         """
@@ -260,9 +260,11 @@ class CapacityPlanner:
         return tuple(ResourceUsage(*row) for row in rows)
 
     def _collect_overhead_warnings(self, bound_pods: Sequence[BoundPod]) -> list[str]:
-        admission = self.scheduler.admission
+        scheduler = self.scheduler
         placed = ((bound_pod.node, bound_pod.obj) for bound_pod in bound_pods)
-        return collect_overhead_warnings(placed, admission.get_node, admission.pods_on)
+        return collect_overhead_warnings(
+            placed, scheduler.kubelet_nodes.get, lambda node: (pod.obj for pod in scheduler.existing_pods.get(node, ()))
+        )
 
     def _collect_pod_limit_warnings(self, nodes: Mapping[str, tuple[int, ...]]) -> list[str]:
         """Return a warning if any node would exceed its pod limit, and an empty list otherwise.

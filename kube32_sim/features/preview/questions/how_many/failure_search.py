@@ -1,6 +1,6 @@
 """Search for the number of new pods with which a cluster still survives the failure of any node or zone.
 
-The search uses only the scheduler: displaced pods are placed by priority, node and age, without preemption. `scaling`
+The search uses only the scheduler: displaced pods are placed by priority, node and age, without preemption. `analysis`
 confirms its result by simulation.
 
 Greedy placement is not monotonic: fewer pods can fail where more succeed. The search therefore counts down from the
@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
 
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
@@ -32,43 +33,27 @@ def estimate_resilient_capacity(
 ) -> FailureAnalysis:
     """Return an analysis of how many new pods the cluster can hold and still survive any single failure.
 
-    `domain_type` selects node or zone failures. Call `planner.fill` first. Rounds of pods are then removed from the
-    planner until the pods of any failed domain can be rescheduled, or no rounds remain.
+    `domain_type` selects node or zone failures. Call `planner.fill` first. Its rounds of pods are then removed
+    until the pods of any failed domain can be rescheduled, so the planner is of no further use.
     """
     domains, warnings = find_failure_domains(planner.state, domain_type)
     analyzer = NodeFailureAnalyzer(
         planner.scheduler, domains, [bound_pod for bound_pods in planner.rounds for bound_pod in bound_pods]
     )
-    max_rounds = len(planner.rounds)
     last_round = None
-    while analyzer.can_failure_strand_pods():
+    while (strands_pods := analyzer.can_failure_strand_pods()) and planner.rounds:
         progress(1)
-        if not planner.rounds:
-            failures = analyzer.simulate_failures()
-            return FailureAnalysis(
-                domain_type,
-                failures,
-                find_worst_failure(failures),
-                warnings=(*warnings, *analyzer.iter_ignored_constraint_warnings()),
-            )
         last_round = planner.rounds.pop()
         analyzer.remove_pods(last_round)
-    rounds = len(planner.rounds)
+    warnings += analyzer.iter_ignored_constraint_warnings()
     failures = analyzer.simulate_failures()
-    worst = find_worst_failure(failures)
-    if last_round is not None:
-        analyzer.restore_pods(last_round)
-        worst = find_worst_failure(analyzer.simulate_failures())
-        analyzer.remove_pods(last_round)
-    unbounded = not planner.bounded and rounds == max_rounds
-    return FailureAnalysis(
-        domain_type,
-        failures,
-        worst,
-        rounds,
-        unbounded,
-        warnings=(*warnings, *analyzer.iter_ignored_constraint_warnings()),
-    )
+    analysis = FailureAnalysis(domain_type, failures, find_worst_failure(failures), warnings=tuple(warnings))
+    if strands_pods:
+        return analysis
+    if last_round is None:
+        return replace(analysis, rounds=len(planner.rounds), unbounded=not planner.bounded)
+    analyzer.restore_pods(last_round)  # The worst case is the one that rules out a further round.
+    return replace(analysis, rounds=len(planner.rounds), worst=find_worst_failure(analyzer.simulate_failures()))
 
 
 class NodeFailureAnalyzer:
@@ -89,7 +74,7 @@ class NodeFailureAnalyzer:
         self._capacity_check = CapacityPrecheck(scheduler, bound_pods)
 
     def remove_pods(self, bound_pods: Sequence[BoundPod]) -> None:
-        """Remove pods from the simulation. They must be the most recently placed of the new pods."""
+        """Remove pods from the scheduler. They must be the most recently placed of the new pods."""
         for bound_pod in reversed(bound_pods):
             self._scheduler.remove(bound_pod)
             self._new_pods[bound_pod.node].pop()

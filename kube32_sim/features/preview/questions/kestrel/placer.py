@@ -2,39 +2,47 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import pluralize
-from kube32_sim.features.preview.results import CandidatePod, Placement, Victim
-from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler
-from kube32_sim.features.preview.scheduling.node_results import NodeEvaluator, get_skip_reason
-from kube32_sim.features.preview.scheduling.profiles import create_dry_run
+from kube32_sim.features.boards.hints import collect_hints
+from kube32_sim.features.preview.results import CandidatePod, Placement, Prediction, Victim, limit_results
+from kube32_sim.features.preview.scheduling.dry_run import BoundPod
+from kube32_sim.features.preview.scheduling.kestrel_input import (
+    PREEMPTION_WARNING,
+    iter_pod_limit_warnings,
+    load_kestrel,
+)
+from kube32_sim.features.preview.scheduling.node_results import NodeEvaluator
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel.bindings import Pod, get_reschedule_sort_key
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kestrel.translation.objects import Translator
 
-MAX_NODE_RESULTS = 250_000  # per response; one result takes a few hundred bytes as JSON and ten times that in memory
-
 
 class PodPlacer:
-    """Scheduler for previewed pods. Each placed pod uses up resources for the later ones."""
+    """Kestrel's scheduler for `candidates`. Each placed pod uses up resources for the later ones.
 
-    def __init__(self, scheduler: DryRunScheduler) -> None:
+    Pass `translator` to reuse translations between similar states. Raises PreviewError like `load_kestrel`.
+    """
+
+    def __init__(
+        self, state: ClusterState, candidates: Sequence[CandidatePod] = (), translator: Translator | None = None
+    ) -> None:
+        scheduler = self.scheduler = load_kestrel(state, candidates, translator or Translator())
         self.warnings = scheduler.warnings
-        self.scheduler = scheduler
+        self._nodes = {get_name(node): node for node in state.nodes}
         self._algorithm = scheduler.algorithm
         self._cache = scheduler.cache
         self._evaluator = NodeEvaluator(self._algorithm)
         self._placed: list[Pod] = []
         self._names: dict[Pod, str] = {}
-        self._objects: dict[Pod, JsonObject] = {}
         self._used_names: set[str] = set()
         self._preemptors: dict[Pod, str] = {}
-        # Existing pods matter only as potential victims.
-        self._existing = {pod.entry: pod for pod in scheduler.list_existing()} if scheduler.policy.preemption else {}
+        self._existing = {pod.entry: pod for pod in scheduler.list_existing()}
         for entry, pod in self._existing.items():
             self._used_names.add(self._register(entry, pod.obj))
 
@@ -44,11 +52,6 @@ class PodPlacer:
         entry = self._cache.new_pod(spec)
         self._placed.append(entry)
         name = self._register(entry, pod.obj)
-        if skipped := get_skip_reason(pod.obj, self._cache.model):
-            node = pod.obj["spec"].get("nodeName", "")
-            if node and node not in self._cache.table.nodes:
-                return Placement(pod, "", None, f"spec.nodeName refers to unknown node {node}")
-            return Placement(pod, node, None, skipped, note=self._bind(pod, entry, node) if node else "")
         results = self._evaluator.evaluate(spec) if details else ()
         decision = self._algorithm.decide(spec)
         node = decision.node or decision.nominated
@@ -63,18 +66,20 @@ class PodPlacer:
         evicted = [self._cache.bindings.get_pods_on_node(node)[key] for key in decision.victims]
         for victim in evicted:
             self._cache.forget(victim)
-            self.scheduler.admission.remove(self._objects[victim], node)
-        note = self._bind(pod, entry, node)
+        self._used_names.add(name)
+        self._cache.assume(entry, node)
         for victim in sorted(evicted, key=get_reschedule_sort_key):
             if selected := self._algorithm.select_node(victim.spec):
                 self._cache.assume(victim, selected[1].name)
         victims = tuple(self._record_victim(victim, name) for victim in evicted)
-        self._warn_about_pod_limits({node, *(victim.node for victim in victims)})
+        filled = sorted({node, *(victim.node for victim in victims if victim.node)})
+        for warning in iter_pod_limit_warnings(map(self._nodes.__getitem__, filled), self._cache):
+            self._warn(warning)
         message = f"Successfully assigned {name} to {node}"
         if victims:
             message += f" after evicting {pluralize(len(victims), 'pod')}"
         score = decision.score
-        return Placement(pod, node, score, message, tuple(tied) if len(tied) > 1 else (), victims, results, note)
+        return Placement(pod, node, score, message, tuple(tied) if len(tied) > 1 else (), victims, results)
 
     def finalize(self, placements: Sequence[Placement]) -> list[Placement]:
         """Return the placements, updated for the pods that a later pod preempted.
@@ -95,17 +100,10 @@ class PodPlacer:
         return replace(placement, node=node, score=None, message=message, tied=(), note=note)
 
     def _register(self, entry: Pod, obj: JsonObject) -> str:
-        self._objects[entry] = obj
         name = self._names[entry] = format_namespaced_name(obj)
-        if name in self._used_names and self.scheduler.policy.preemption:  # Victims are reported by name.
+        if name in self._used_names:  # Victims are reported by name.
             self._warn(f"multiple pods are named {name}; all of them are counted")
         return name
-
-    def _bind(self, pod: CandidatePod, entry: Pod, node: str) -> str:
-        """Bind a pod to a node in the simulation. Return the kubelet's rejection message, or "" if admitted."""
-        self._used_names.add(self._names[entry])
-        self._cache.assume(entry, node)
-        return self.scheduler.admission.admit(pod.obj, node)
 
     def _warn(self, text: str) -> None:
         if text not in self.warnings:
@@ -114,7 +112,7 @@ class PodPlacer:
     def _record_victim(self, pod: Pod, preemptor: str) -> Victim:
         self._preemptors[pod] = preemptor
         if pod in self._existing:
-            self._warn("pods would be preempted, and Kestrel ignores PodDisruptionBudgets")
+            self._warn(PREEMPTION_WARNING)
             for constraint in self._find_ignored_constraints(self._existing[pod]):
                 self._warn(f"pod {self._names[pod]} is evicted, and rescheduling it ignores {constraint}")
         return Victim(self._names[pod], pod.spec.priority, pod.node.name if pod.node is not None else "")
@@ -126,15 +124,28 @@ class PodPlacer:
                 if other is not victim and other.entry.node is not None and term.may_select(victim.obj):
                     yield f"{term.problems[0].field} of pod {format_namespaced_name(other.obj)}"
 
-    def _warn_about_pod_limits(self, nodes: Iterable[str]) -> None:
-        for name in sorted(nodes):
-            limit = self.scheduler.pod_limits.get(name)
-            if limit is not None and len(self._cache.bindings.get_pods_on_node(name)) > limit:
-                self._warn(f"node {name} would exceed its pod limit of {limit}, which Kestrel does not enforce")
 
+def place_pods(
+    pods: Sequence[CandidatePod],
+    state: ClusterState,
+    *,
+    details: bool,
+    limit: int = 0,
+    progress: Callable[[int], object] = int,
+    translator: Translator | None = None,
+) -> Prediction:
+    """Place admitted pods in order, and call `progress` with 1 after each.
 
-def create_placer(
-    profile: str, state: ClusterState, candidates: Sequence[CandidatePod] = (), translator: Translator | None = None
-) -> PodPlacer:
-    """Create a placer. See `create_dry_run` for the arguments and errors."""
-    return PodPlacer(create_dry_run(state, profile, candidates, translator))
+    With `details`, each placement has the results of all nodes, or of the best `limit` nodes if that is not 0.
+    """
+    placer = PodPlacer(state, pods, translator)
+    placements = []
+    for pod in pods:
+        placement = placer.place(pod, details=details)
+        best = limit_results(placement.node_results, placement.node, limit)
+        placements.append(replace(placement, node_results=best, omitted=len(placement.node_results) - len(best)))
+        progress(1)
+    placements = placer.finalize(placements)
+    unplaced = [placement.pod.obj for placement in placements if not placement.would_run]
+    hints = collect_hints(state.nodes, unplaced, state.server_profile)
+    return Prediction(placements, warnings=[*state.warnings, *placer.warnings, *hints])

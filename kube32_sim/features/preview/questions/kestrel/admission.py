@@ -1,12 +1,11 @@
-"""Answer Kestrel's own question: on which nodes would it place this sequence of pods?
+"""Pass the pods of a Kestrel preview through the API server's admission plugins.
 
-The pods pass through the API server's admission plugins, but they are not started. Input that Kestrel does not model,
-and every error, is left to the copy of the cluster.
+Input that Kestrel does not model, and every error, is left to the copy of the cluster.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from itertools import count
 
@@ -19,9 +18,7 @@ from kube32_sim.apimachinery.validation.meta import validate_metadata
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig, build_chain
 from kube32_sim.client.manifests import Manifest
-from kube32_sim.features.boards.hints import collect_hints
-from kube32_sim.features.preview.results import CandidatePod, Prediction, PreviewError, limit_results
-from kube32_sim.features.preview.scheduling.placer import create_placer
+from kube32_sim.features.preview.results import CandidatePod, PreviewError
 from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, select_cluster_profile
 from kube32_sim.features.preview.source.decoding import POD, decode_strictly, select_pod_strategy, strip_server_fields
 from kube32_sim.features.preview.source.kinds import CLUSTER_SCOPED_KINDS, DYNAMIC_ADMISSION_KINDS, SCHEDULING_KINDS
@@ -31,7 +28,6 @@ from kube32_sim.features.preview.source.state import ClusterState, get_object_ke
 from kube32_sim.kubelet.images import check_image_name
 from kube32_sim.scheduler.cache import needs_scheduling
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
-from kube32_sim.scheduler.kestrel.translation.objects import Translator
 
 _KINDS_BY_RESOURCE = {group_resource: kind for kind, group_resource in SCHEDULING_KINDS.items()}
 _SIMULATED_ANNOTATIONS = ("helm.sh/hook", "argocd.argoproj.io/hook", "sim.kube32.io/")
@@ -141,29 +137,3 @@ def _has_references(pod: JsonObject, state: ClusterState, *, lenient: bool) -> b
         if obj is None or not all(key in (obj.get("data") or ()) for key in reference.keys):
             return False
     return True
-
-
-def place_pods(
-    pods: Sequence[CandidatePod],
-    state: ClusterState,
-    *,
-    details: bool,
-    limit: int = 0,
-    progress: Callable[[int], object] = int,
-    translator: Translator | None = None,
-) -> Prediction:
-    """Place admitted pods in order, and call `progress` with 1 after each.
-
-    With `details`, each placement has the results of all nodes, or of the best `limit` nodes if that is not 0.
-    """
-    placer = create_placer(KestrelAlgorithm.name, state, pods, translator)
-    placements = []
-    for pod in pods:
-        placement = placer.place(pod, details=details)
-        best = limit_results(placement.node_results, placement.node, limit)
-        placements.append(replace(placement, node_results=best, omitted=len(placement.node_results) - len(best)))
-        progress(1)
-    placements = placer.finalize(placements)
-    unplaced = [placement.pod.obj for placement in placements if not placement.node or placement.note]
-    hints = collect_hints(state.nodes, unplaced, state.server_profile)
-    return Prediction(placements, warnings=[*state.warnings, *placer.warnings, *hints])

@@ -1,0 +1,166 @@
+"""Find what the user should know about a prediction, although it does not make the answer no."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterable, Iterator, Sequence
+
+from kube32_controllers.common.util.pod_control import get_controller_ref
+
+from kube32_sim.apimachinery.group_resources import NODES, PODS
+from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.offload import offload
+from kube32_sim.apimachinery.util.terminal import format_names
+from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.boards.hints import collect_hints
+from kube32_sim.features.preview.cluster_copy.change_log import Workload
+from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.cluster_copy.stand_ins import list_autoscalers
+from kube32_sim.features.preview.questions.apply.manifests import (
+    identify,
+    is_workload,
+)
+from kube32_sim.features.preview.questions.apply.placements import describe_startup_problem
+from kube32_sim.features.preview.questions.board_overhead import collect_overhead_warnings
+from kube32_sim.features.preview.results import Placement, WorkloadOutcome
+from kube32_sim.features.preview.scheduling.kestrel_input import PREEMPTION_WARNING, iter_pod_limit_warnings
+from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, collect_kube32_warnings, create_dry_run
+from kube32_sim.scheduler.cache import get_pod_key
+from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
+
+UPSTREAM_ONLY_KINDS = ("StatefulSet", "ReplicaSet", "ReplicationController", "HorizontalPodAutoscaler")
+_CRON_JOB_WARNING = "CronJobs are skipped; to preview one, create a Job manifest from its spec.jobTemplate"
+
+
+async def collect_scheduler_warnings(cluster: ClusterCopy, placements: Sequence[Placement]) -> Sequence[str]:
+    """Return warnings about what the scheduler ignores. Raise PreviewError for what Kestrel does not support."""
+    state = cluster.state
+    if cluster.profile == DEFAULT_PROFILE:
+        return list(collect_kube32_warnings(state.nodes))
+    if cluster.profile != KestrelAlgorithm.name:
+        return ()
+    # The DaemonSet controller may bind its pods itself.
+    pods = [
+        item.pod
+        for item in placements
+        if "DaemonSet/" not in item.pod.owner or not item.pod.obj["spec"].get("nodeName")
+    ]
+    scheduler = await offload(create_dry_run, state, cluster.profile, pods)
+    warnings = list(scheduler.warnings)
+    if any(placement.victims for placement in placements):
+        warnings.append(PREEMPTION_WARNING)
+    used = {placement.node for placement in placements}
+    nodes = (node for node in state.nodes if node["metadata"]["name"] in used)
+    warnings += iter_pod_limit_warnings(nodes, cluster.scheduler.cache)
+    return warnings
+
+
+def iter_initial_warnings(cluster: ClusterCopy) -> Iterator[str]:
+    """Yield the warnings about the cluster as it was read. Call this before starting another experiment."""
+    yield from cluster.state.warnings
+    yield from cluster.loaded.warnings
+    first = [key for key in cluster.loaded.active[PODS] if _was_scheduled(cluster, key)]
+    first += [record.latest.key for record in cluster.experiment.log.created.values() if not record.is_deleted]
+    if first:
+        yield f"pending or missing pods of existing workloads are scheduled first: {format_names(first)}"
+
+
+def _was_scheduled(cluster: ClusterCopy, key: str) -> bool:
+    stored = cluster.store.get(PODS, key)
+    return stored is not None and stored.uid in cluster.experiment.log.decisions
+
+
+def iter_manifest_warnings(
+    cluster: ClusterCopy,
+    applied: Sequence[tuple[Manifest, JsonObject]],
+    placements: Sequence[Placement],
+    updated: Collection[Manifest],
+) -> Iterator[str]:
+    """Yield warnings about manifests that do less than expected. `updated` are those of existing workloads."""
+    pod_counts = Counter(placement.pod.source for placement in placements)
+    for manifest, obj in applied:
+        if manifest.kind == "CronJob":
+            yield f"{manifest.display_name}: {_CRON_JOB_WARNING}"
+        elif manifest.kind in UPSTREAM_ONLY_KINDS and not cluster.is_upstream:
+            yield f"{manifest.display_name}: kube32 has no controller for this kind; use --profile kubernetes"
+        elif is_workload(manifest) and not pod_counts[manifest.display_name] and manifest not in updated:
+            yield f"{manifest.display_name}: creates no pods{_explain_no_pods(obj)}"
+        elif manifest in updated and cluster.is_upstream and (reason := find_rollout_hold(obj["spec"])):
+            yield f"{manifest.display_name}: existing pods keep their template and a new one is not tried: {reason}"
+    workloads = {identify(obj) for manifest, obj in applied if is_workload(manifest)}
+    workloads |= {placement.pod.workload for placement in placements}
+    for workload in sorted(workloads):
+        yield from _iter_autoscaler_warnings(cluster, workload)
+
+
+def iter_placement_warnings(cluster: ClusterCopy, placements: Sequence[Placement]) -> Iterator[str]:
+    yield from _iter_lost_pod_warnings(cluster)
+    for record in cluster.experiment.log.created.values():
+        if record.is_outdated:
+            yield f"{record.workload[1]} scales up with its old template before the rollout starts"
+    owners = (item.pod.owner for item in placements if item.pod.workload not in cluster.scope.hooks)
+    kinds = list(dict.fromkeys(owner.partition("/")[0] for owner in owners if owner))
+    if len(kinds) > 1:
+        yield f"controllers may create pods in any order; this preview assumes the order {', '.join(kinds)}"
+    yield from _collect_board_warnings(cluster, placements)
+
+
+def find_rollout_hold(spec: JsonObject) -> str:
+    """Return the setting that keeps a workload from replacing its pods, or ""."""
+    if spec.get("paused"):
+        return "spec.paused is true"
+    return "the update strategy is OnDelete" if get_nested(spec, "updateStrategy.type") == "OnDelete" else ""
+
+
+def _explain_no_pods(workload: JsonObject) -> str:
+    if workload["kind"] == "Pod":
+        return ": a controller deletes it, because it is one replica too many or its owner does not exist"
+    spec = workload["spec"]
+    for field, value in (("replicas", 0), ("parallelism", 0), ("completions", 0), ("paused", True), ("suspend", True)):
+        if spec.get(field) == value:
+            return f": spec.{field} is {str(value).lower()}"
+    return ": no node matches its nodeSelector and tolerations" if workload["kind"] == "DaemonSet" else ""
+
+
+def _iter_autoscaler_warnings(cluster: ClusterCopy, workload: Workload) -> Iterator[str]:
+    for stored in list_autoscalers(cluster.store, workload):
+        autoscaler = stored.get_object()
+        spec = autoscaler["spec"]
+        replicas = get_nested(autoscaler, "status.desiredReplicas") or 0
+        maximum = spec["maxReplicas"]
+        if maximum > max(replicas, spec.get("minReplicas", 1)):
+            yield f"HorizontalPodAutoscaler {stored.key} may scale {workload[1]} up to {maximum} pods under load"
+
+
+def iter_unready_warnings(outcomes: Iterable[WorkloadOutcome]) -> Iterator[str]:
+    for outcome in outcomes:
+        if unready := [pod["metadata"]["name"] for pod in outcome.kept if describe_startup_problem(pod)]:
+            yield f"{outcome.name} keeps pods that are not ready: {format_names(unready)}"
+
+
+def _iter_lost_pod_warnings(cluster: ClusterCopy) -> Iterator[str]:
+    """Yield a warning about standalone pods that the change evicts, for example with a taint."""
+    log = cluster.experiment.log
+    lost = [
+        get_pod_key(pod)
+        for uid, pod in log.deleted.items()
+        if uid not in log.created and uid not in log.preemptors and not get_controller_ref(pod)
+    ]
+    if lost := [key for key in lost if cluster.store.get(PODS, key) is None]:
+        yield f"pods without a controller would be deleted for good: {format_names(lost)}"
+
+
+def _collect_board_warnings(cluster: ClusterCopy, placements: Sequence[Placement]) -> list[str]:
+    store = cluster.store
+
+    def pods_on(node: str) -> Iterator[JsonObject]:
+        return (stored.get_object() for stored in store.list_by_field(PODS, "spec.nodeName", node))
+
+    def get_node(name: str) -> JsonObject | None:
+        return cluster.registry.lookup.get(NODES, "", name)
+
+    stuck = [item.pod.obj for item in placements if not item.would_run]
+    started = [(item.node, item.pod.obj) for item in placements if item.would_run]
+    hints = collect_hints(cluster.state.nodes, stuck, cluster.state.server_profile)
+    return [*hints, *collect_overhead_warnings(started, get_node, pods_on)]

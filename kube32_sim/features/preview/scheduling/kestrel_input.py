@@ -1,0 +1,264 @@
+"""Translate a cluster for Kestrel, and reject or warn about everything that Kestrel does not model."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from kube32_sim.apimachinery.leniency import UNKNOWN_SUFFIX_MSG
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.terminal import format_names, format_noun_and_names
+from kube32_sim.apis.core.pod.state import is_finished
+from kube32_sim.features.preview.results import CandidatePod, PreviewError
+from kube32_sim.features.preview.scheduling.boards import release_pods
+from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler
+from kube32_sim.features.preview.source.state import ClusterState
+from kube32_sim.kestrel.models import NODE, ZONE, Node
+from kube32_sim.scheduler.cache import (
+    HOSTNAME_LABEL,
+    UNCOUNTABLE_REASON,
+    ZONE_LABEL,
+    NodeInfo,
+    SchedulerCache,
+    get_effective_spec,
+)
+from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
+from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
+from kube32_sim.scheduler.kestrel.translation.objects import (
+    PodTranslation,
+    Translator,
+    get_binding_sort_key,
+    list_soft_taints,
+    validate_new_pod,
+)
+from kube32_sim.scheduler.kestrel.translation.resources import RESOURCES, get_pod_limit
+from kube32_sim.scheduler.kestrel.translation.unsupported import FieldProblem
+
+PREEMPTION_WARNING = "pods would be preempted, and Kestrel ignores PodDisruptionBudgets"
+_VOLUME_PATTERN = re.compile(r"spec\.volumes\[(\d+)\]")
+
+
+@dataclass(frozen=True, slots=True)
+class TranslatedPod:
+    """A pod and its Kestrel translation. The other fields locate the pod in its manifest for messages."""
+
+    source: str
+    obj: JsonObject
+    translation: PodTranslation
+    template_path: str = ""
+    volume_paths: Sequence[str] = ()
+
+
+def load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod], translator: Translator) -> DryRunScheduler:
+    """Load a state into Kestrel for placing the `candidates`.
+
+    Raises:
+        PreviewError: Kestrel does not support a node or pod. The message has one line per problem.
+    """
+    # Such an amount was decoded as 0, and Kestrel must not count what it cannot read.
+    if unreadable := [text for text in state.warnings if text.endswith(UNKNOWN_SUFFIX_MSG) and " (Node " in text]:
+        raise PreviewError("\n".join(unreadable))
+    if not translator.releases_pods:
+        state = release_pods(state, state.pods)
+    translated_nodes = [translator.translate_node(node) for node in state.nodes]
+    new = [_translate_candidate(pod, translator) for pod in candidates]
+    bound_objects = (
+        _with_priority(pod, state) for pod in sorted(filter(_is_bound, state.pods), key=get_binding_sort_key)
+    )
+    bound = [TranslatedPod(_describe_bound_pod(pod), pod, translator.translate_pod(pod)) for pod in bound_objects]
+    users = _find_pod_per_topology(new, bound)
+    lines = [f"node {node.name}: {problem}" for node, problems in translated_nodes for problem in problems]
+    lines += [
+        _format_problem(pod, problem, "; remove it")
+        for pod in new
+        for problem in validate_new_pod(pod.obj, pod.translation)
+    ]
+    distinct_pods = {pod.translation.spec.labels: pod.obj for pod in new}.values()
+    lines += [_format_problem(pod, problem) for pod in bound for problem in _validate_bound_pod(pod, distinct_pods)]
+    lines += _validate_topology(state.nodes, users)
+    if lines:
+        raise PreviewError("\n".join(dict.fromkeys(lines)))
+    nodes = {node.name: node for node, _ in translated_nodes}
+    warnings = [
+        *_collect_node_warnings(state.nodes, nodes.values(), NODE in users),
+        *_collect_pod_warnings(new, bound, nodes),
+    ]
+    for pod in bound:
+        for problem in pod.translation.accounting_problems:
+            if host := nodes.get(pod.obj["spec"]["nodeName"]):
+                warnings.append(f"{_format_problem(pod, problem)}; the node is excluded")
+                reason = UNCOUNTABLE_REASON.format(f"{format_namespaced_name(pod.obj)}: {problem.field}")
+                nodes[host.name] = replace(host, unschedulable_reason=host.unschedulable_reason or reason)
+    algorithm = KestrelAlgorithm()
+    for node in nodes.values():
+        algorithm.cache.set_node(NodeInfo(node))
+    existing = list(_assume_bound_pods(algorithm.cache, bound, state.nodes))
+    return DryRunScheduler(algorithm, dict.fromkeys(warnings), lambda: existing, kubelet_nodes={})
+
+
+def iter_pod_limit_warnings(nodes: Iterable[JsonObject], cache: SchedulerCache) -> Iterator[str]:
+    """Yield a warning for each of the nodes that has more pods in the cache than its kubelet would run."""
+    for node in nodes:
+        name = node["metadata"]["name"]
+        limit = get_pod_limit(node)
+        if limit is not None and len(cache.bindings.get_pods_on_node(name)) > limit:
+            yield f"node {name} would exceed its pod limit of {limit}, which Kestrel does not enforce"
+
+
+def _translate_candidate(pod: CandidatePod, translator: Translator) -> TranslatedPod:
+    template = "spec.template" if pod.owner else ""
+    return TranslatedPod(
+        pod.source or f"pod {format_namespaced_name(pod.obj)}",
+        pod.obj,
+        translator.translate_pod(pod.obj),
+        template,
+        pod.volume_paths,
+    )
+
+
+def _with_priority(pod: JsonObject, state: ClusterState) -> JsonObject:
+    """Resolve `priorityClassName` for a pod without `spec.priority`, as may occur in a file."""
+    spec = pod["spec"]
+    if spec.get("priority") is not None or not spec.get("priorityClassName"):
+        return pod
+    values = {obj["metadata"]["name"]: obj.get("value", 0) for obj in state.objects.get("PriorityClass", ())}
+    value = values.get(spec["priorityClassName"])
+    return pod if value is None else {**pod, "spec": {**spec, "priority": value}}
+
+
+def _is_bound(pod: JsonObject) -> bool:
+    return bool(pod["spec"].get("nodeName")) and not is_finished(pod)
+
+
+def _describe_bound_pod(pod: JsonObject) -> str:
+    return f"pod {format_namespaced_name(pod)} on node {pod['spec']['nodeName']}"
+
+
+def _format_problem(pod: TranslatedPod, problem: FieldProblem, advice: str = "") -> str:
+    field = _map_to_manifest_path(pod, problem.field)
+    return f"{pod.source}: {field}: {problem.reason}{advice if problem.unsupported else ''}"
+
+
+def _map_to_manifest_path(pod: TranslatedPod, field: str) -> str:
+    """Map a field path in a pod to the path in the manifest that produced the pod."""
+    volume = _VOLUME_PATTERN.match(field)
+    if volume and int(volume[1]) < len(pod.volume_paths):
+        origin = pod.volume_paths[int(volume[1])]
+        return origin if "volumeClaimTemplates" in origin else origin + field[volume.end() :]
+    return f"{pod.template_path}.{field}" if pod.template_path else field
+
+
+def _find_nodes_without_label(nodes: Iterable[JsonObject], label: str) -> list[str]:
+    return [node["metadata"]["name"] for node in nodes if label not in (node["metadata"].get("labels") or {})]
+
+
+def _validate_bound_pod(pod: TranslatedPod, new: Collection[JsonObject]) -> Iterator[FieldProblem]:
+    """Yield the problems in a bound pod's unsupported anti-affinity terms that may match a new pod."""
+    for term in pod.translation.unsupported_terms:
+        if any(term.may_select(obj) for obj in new):
+            yield from term.problems
+
+
+def _find_pod_per_topology(new: Iterable[TranslatedPod], bound: Iterable[TranslatedPod]) -> dict[str, str]:
+    """Map each topology that affects placement to the description of one pod whose affinity terms use it."""
+    users: dict[str, str] = {}
+    for pod in new:
+        for term in pod.translation.terms:
+            users.setdefault(term.topology, pod.source)
+    for pod in bound:
+        if any(term.topology == NODE for term in pod.translation.spec.anti_terms):
+            users.setdefault(NODE, pod.source)
+    return users
+
+
+def _validate_topology(nodes: Sequence[JsonObject], users: Mapping[str, str]) -> Iterator[str]:
+    """Yield an error if affinity terms rely on zone labels that are missing or hostnames that are duplicated."""
+    zoneless = _find_nodes_without_label(nodes, ZONE_LABEL)
+    if ZONE in users and zoneless:
+        location = format_noun_and_names("node", zoneless)
+        yield f"no label {ZONE_LABEL} on {location}, but {users[ZONE]} has zone affinity terms"
+    if NODE in users:
+        for label, names in _group_by_hostname(nodes).items():
+            if len(names) > 1:
+                location = f"on nodes {format_names(names)}"
+                yield f"duplicate label {HOSTNAME_LABEL}={label} {location}: {users[NODE]} has hostname affinity terms"
+
+
+def _group_by_hostname(nodes: Iterable[JsonObject]) -> dict[str, list[str]]:
+    groups: dict[str, list[str]] = {}
+    for node in nodes:
+        name = node["metadata"]["name"]
+        groups.setdefault((node["metadata"].get("labels") or {}).get(HOSTNAME_LABEL, name), []).append(name)
+    return groups
+
+
+def _assume_bound_pods(
+    cache: SchedulerCache, bound: Iterable[TranslatedPod], objects: Sequence[JsonObject]
+) -> Iterator[BoundPod]:
+    zoneless = dict.fromkeys(_find_nodes_without_label(objects, ZONE_LABEL))
+    for pod in bound:
+        node = cache.table.nodes.get(pod.obj["spec"]["nodeName"])
+        if node is None:
+            continue
+        ignored_constraints = [*pod.translation.placement_problems, *pod.translation.notes]
+        if zoneless and any(term.topology == ZONE for term in pod.translation.terms):
+            ignored_constraints.append(
+                FieldProblem(
+                    "spec.affinity", f"has zone terms, but no zone is set on {format_noun_and_names('node', zoneless)}"
+                )
+            )
+        entry = cache.new_pod(get_effective_spec(pod.translation.spec, node))
+        cache.assume(entry, node.name)
+        yield BoundPod(pod.obj, node.name, entry, tuple(ignored_constraints), pod.translation.unsupported_terms)
+
+
+def _collect_node_warnings(
+    objects: Sequence[JsonObject], nodes: Collection[Node], uses_hostnames: bool
+) -> Iterator[str]:
+    for taint, names in _group_by_soft_taint(objects).items():
+        location = format_noun_and_names("node", names)
+        yield f"taint {taint} of {location} is ignored: Kestrel does not support soft taints"
+    for index, resource in enumerate(RESOURCES):
+        empty = [node.name for node in nodes if node.free[index] <= 0]
+        if empty:
+            yield (
+                f"no allocatable {resource} on {format_noun_and_names('node', empty)}: "
+                f"only pods that do not request it can be placed there"
+            )
+    not_ready = [node["metadata"]["name"] for node in objects if not _is_ready_or_tainted(node)]
+    if not_ready:
+        subject = f"{format_noun_and_names('node', not_ready)} {'is' if len(not_ready) == 1 else 'are'}"
+        yield f"{subject} not Ready: Kestrel checks only taints and may still place pods there"
+    unlabeled = _find_nodes_without_label(objects, HOSTNAME_LABEL)
+    if uses_hostnames and unlabeled:
+        location = format_noun_and_names("node", unlabeled)
+        yield f"no label {HOSTNAME_LABEL} on {location}: affinity terms use the node name instead"
+
+
+def _is_ready_or_tainted(node: JsonObject) -> bool:
+    """Return whether a node is Ready, has no Ready condition, or has a `node.kubernetes.io/` taint."""
+    conditions = (node.get("status") or {}).get("conditions") or ()
+    ready = [condition.get("status") for condition in conditions if condition.get("type") == "Ready"]
+    taints = (node.get("spec") or {}).get("taints") or ()
+    return ready in ([], ["True"]) or any(taint.get("key", "").startswith("node.kubernetes.io/") for taint in taints)
+
+
+def _group_by_soft_taint(nodes: Iterable[JsonObject]) -> dict[str, list[str]]:
+    groups: dict[str, list[str]] = {}
+    for node in nodes:
+        for key, value, effect in list_soft_taints(node):
+            text = f"{key}={value}:{effect}" if value else f"{key}:{effect}"
+            groups.setdefault(text, []).append(node["metadata"]["name"])
+    return groups
+
+
+def _collect_pod_warnings(
+    new: Iterable[TranslatedPod], bound: Iterable[TranslatedPod], nodes: Collection[str]
+) -> Iterator[str]:
+    for pod in new:
+        for note in pod.translation.notes:
+            yield f"{pod.source}: {note}"
+    for pod in bound:
+        if pod.obj["spec"]["nodeName"] not in nodes:
+            yield f"{pod.source}: the pod is ignored because its node does not exist"
