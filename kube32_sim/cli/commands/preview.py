@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import argparse
+import atexit
+import gc
 import json
 import sys
-from contextlib import closing
+from contextlib import closing, nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +16,7 @@ from kube32_sim.cli.commands.output import write_stdout
 from kube32_sim.cli.progress import show_progress_bar
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.options import OptionError
+from kube32_sim.storage.gc_pause import pause_gc
 
 MAX_INT_DIGITS = 100_000  # in an operations file; parsing an integer takes quadratic time
 
@@ -26,7 +29,12 @@ def run(parsed: argparse.Namespace) -> int:
     check_options(parsed)
     if parsed.verify:
         print_stderr("Warning: --verify has been removed and is ignored: every preview now runs the simulator itself")
-    return run_operations(parsed) if parsed.operations else run_preview(parsed)
+    if parsed.operations:
+        return run_operations(parsed)
+    # Only the trials of a question leave much garbage. Otherwise, collections would merely scan the cluster.
+    atexit.register(gc.freeze)  # The interpreter runs one more when it exits.
+    with nullcontext() if list_questions(parsed) else pause_gc():
+        return run_preview(parsed)
 
 
 def list_questions(parsed: argparse.Namespace) -> list[str]:

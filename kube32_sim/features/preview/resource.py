@@ -121,10 +121,14 @@ class PreviewResource:
             is_kestrel = is_kestrel_preview(request.manifests, request.profile)
             if is_kestrel and (prediction := await self._place_offloaded(request, captured)):
                 return prediction
-            state = self._add_settings(await offload(captured.decode), request)
-            factory = self._control_plane_factory
-            async with open_copy(state, request.profile, factory, request.manifests, max_pods) as cluster:
-                return await predict(cluster, request.manifests, details=True, limit=request.limit)
+            return await self._simulate(request, captured, max_pods)
+
+    async def _simulate(self, request: _PreviewRequest, captured: CapturedState, max_pods: int) -> Prediction:
+        """Predict with a copy of the cluster, which is garbage on return and so never reaches an older generation."""
+        state = self._add_settings(await offload(captured.decode), request)
+        factory = self._control_plane_factory
+        async with open_copy(state, request.profile, factory, request.manifests, max_pods) as cluster:
+            return await predict(cluster, request.manifests, details=True, limit=request.limit)
 
     async def _place_offloaded(self, request: _PreviewRequest, captured: CapturedState) -> Prediction | None:
         """Run Kestrel's preview in a worker thread, or return None if the pods need the copy of the cluster.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import replace
+from functools import cached_property
 from itertools import compress
 
 import numpy as np
@@ -17,9 +18,21 @@ from kube32_sim.scheduler.kubernetes.pipeline import Diagnosis, run_filters, run
 from kube32_sim.scheduler.kubernetes.plugins.volumes import select_volumes
 from kube32_sim.scheduler.kubernetes.preemption import preempt
 from kube32_sim.scheduler.kubernetes.profiles import SchedulerConfig
-from kube32_sim.scheduler.kubernetes.snapshot import Mask, SchedulingCycle, Snapshot
+from kube32_sim.scheduler.kubernetes.snapshot import Numbers, SchedulingCycle, Snapshot
 
 ScoredNode = tuple[int, str]
+
+
+class _Evaluation:
+    """The filter results of one pod, and its weighted scores by plugin, which are computed on first use."""
+
+    def __init__(self, cycle: SchedulingCycle) -> None:
+        self.cycle = cycle
+        self.diagnosis = run_filters(cycle)
+
+    @cached_property
+    def scores(self) -> dict[str, Numbers]:
+        return run_scores(self.cycle, self.diagnosis.feasible) if self.diagnosis.feasible.any() else {}
 
 
 class CycleEvaluator:
@@ -34,6 +47,7 @@ class CycleEvaluator:
         self._snapshot = Snapshot(cache, config)
         self._decisions: dict[PodSpec, tuple[Decision, ScoredNode | None]] = {}
         self._position = -1
+        self._latest: tuple[int, _Evaluation] | None = None  # with the cache's position
 
     def decide(self, spec: PodSpec, nominated: str) -> Decision:
         """Return the scheduling decision for a pod. `nominated` is the name of its nominated node, or "".
@@ -56,7 +70,8 @@ class CycleEvaluator:
         rows = self._snapshot.rows
         if cycle.pod.blocked_reason or not rows:
             return Decision(None, cycle.pod.blocked_reason or "no nodes available to schedule pods")
-        diagnosis = run_filters(cycle)
+        evaluation = _Evaluation(cycle)
+        diagnosis = evaluation.diagnosis
         devices = diagnosis.devices
         if devices is not None and devices.waiting_reason:
             return Decision(None, devices.waiting_reason, reason=None)
@@ -68,22 +83,23 @@ class CycleEvaluator:
             score = None
             node = nominated
         else:
-            score, node = self._select_best_node(cycle, diagnosis.feasible)
+            score, node = self._select_best_node(evaluation)
+            if not self._cache.in_transaction:
+                self._latest = self._cache.position, evaluation
         volumes = select_volumes(cycle, rows[node]) if "VolumeBinding" in cycle.profile.filters else ()
         claims = () if devices is None else devices.reserve(rows[node])
         return Decision(node, score=score, volumes=volumes, resource_claims=claims)
 
     def select_node(self, spec: PodSpec) -> ScoredNode | None:
-        cycle = self._start_cycle(spec)
-        feasible = run_filters(cycle).feasible
-        return self._select_best_node(cycle, feasible) if feasible.any() else None
+        evaluation = self._evaluate(spec)
+        return self._select_best_node(evaluation) if evaluation.diagnosis.feasible.any() else None
 
-    def _select_best_node(self, cycle: SchedulingCycle, feasible: Mask) -> ScoredNode:
+    def _select_best_node(self, evaluation: _Evaluation) -> ScoredNode:
         """Return the total score and name of the highest-scoring feasible node, and update `runner_up`.
 
         Ties go to the node whose name sorts first, whereas kube-scheduler breaks them at random.
         """
-        totals = np.where(feasible, sum(run_scores(cycle, feasible).values()), -1)
+        totals = np.where(evaluation.diagnosis.feasible, sum(evaluation.scores.values()), -1)
         names = self._snapshot.names
         best = int(totals.argmax())
         score = int(totals[best])
@@ -94,7 +110,7 @@ class CycleEvaluator:
 
     def explain_rejections(self, spec: PodSpec, names: Iterable[str]) -> dict[str, str]:
         """Map each node in `names` that rejects the pod to its comma-separated rejection reasons."""
-        diagnosis = run_filters(self._start_cycle(spec))
+        diagnosis = self._evaluate(spec).diagnosis
         rows = self._snapshot.rows
         return {
             name: ", ".join(reason for nodes, reason, _ in diagnosis.rejections if nodes[rows[name]])
@@ -103,21 +119,28 @@ class CycleEvaluator:
         }
 
     def list_nodes_with_score(self, spec: PodSpec, score: int) -> list[str]:
-        cycle = self._start_cycle(spec)
-        nodes = run_filters(cycle).feasible
-        if nodes.any():
-            nodes = nodes & (sum(run_scores(cycle, nodes).values()) == score)
+        evaluation = self._evaluate(spec)
+        nodes = evaluation.diagnosis.feasible & (sum(evaluation.scores.values()) == score)
         return list(compress(self._snapshot.names, nodes.tolist()))
 
     def compute_plugin_scores(self, spec: PodSpec) -> dict[str, dict[str, int]]:
-        cycle = self._start_cycle(spec)
-        feasible = run_filters(cycle).feasible
-        names = list(compress(self._snapshot.names, feasible))
-        plugins = run_scores(cycle, feasible) if names else {}
-        return {plugin: dict(zip(names, scores[feasible].tolist(), strict=True)) for plugin, scores in plugins.items()}
+        evaluation = self._evaluate(spec)
+        feasible = evaluation.diagnosis.feasible
+        names = list(compress(self._snapshot.names, feasible.tolist()))
+        plugins = evaluation.scores.items()
+        return {plugin: dict(zip(names, scores[feasible].tolist(), strict=True)) for plugin, scores in plugins}
+
+    def _evaluate(self, spec: PodSpec) -> _Evaluation:
+        """Evaluate a pod. A preview asks for the details of every decision, so those of the latest one are reused."""
+        if self._latest is not None and not self._cache.in_transaction:
+            position, evaluation = self._latest
+            if position == self._cache.position and evaluation.cycle.pod == spec:
+                return evaluation
+        return _Evaluation(self._start_cycle(spec))
 
     def _start_cycle(self, spec: PodSpec) -> SchedulingCycle:
         assert isinstance(spec, KubernetesPod)
+        self._latest = None  # The plugins reuse their arrays.
         self._snapshot.update()
         return SchedulingCycle(self._snapshot, spec)
 

@@ -38,8 +38,7 @@ from kube32_sim.features.preview.source.references import Reference, find_pod_sp
 from kube32_sim.features.preview.source.state import ClusterState, get_object_key
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.kestrel.translation.objects import get_binding_sort_key
-from kube32_sim.storage.memory import MemoryStore
-from kube32_sim.storage.objects import StoredObject, encode_object
+from kube32_sim.storage.objects import StoredObject
 
 YIELD_EVERY = 256  # objects loaded between yields to the event loop, which may belong to a server
 # A manifest can fix a missing ConfigMap. No other reason for waiting is simulated.
@@ -346,16 +345,10 @@ class StateLoader:
                 await yield_to_loop()
 
     async def _store(self, resource_type: ResourceType, obj: JsonObject) -> StoredObject:
-        """Store an object in encoded form, which avoids compressing and caching thousands that are never read."""
-        store = self._registry.store
-        assert isinstance(store, MemoryStore)
         content = {name: value for name, value in obj.items() if name not in ("apiVersion", "kind", "isAssumed")}
         metadata = content["metadata"]
-        metadata.pop("resourceVersion", None)
-        values = store.get_bucket(resource_type.group_resource).read_field_values(content)
-        encoded = encode_object(content, metadata.get("labels") or {}, values, orjson.dumps)
         key = get_store_key(resource_type, metadata.get("namespace", ""), metadata["name"])
-        return (await store.create_encoded(resource_type.group_resource, key, encoded)).stored
+        return (await self._registry.store.create(resource_type.group_resource, key, content)).stored
 
 
 def _is_claim(manifest: Manifest) -> bool:

@@ -16,12 +16,13 @@ from kube32_controllers.common.util.pod_control import get_controller_ref
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.group_resources import EVENTS, LEASES, NODES, PODS
+from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.node_state import reports_free_resources
-from kube32_sim.apis.core.pod.state import is_finished, is_ready
+from kube32_sim.apis.core.pod.state import is_finished, is_ready, list_container_statuses
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.client.runtime.controller import Emit
@@ -38,6 +39,7 @@ from kube32_sim.features.preview.cluster_copy.stand_ins import MAX_FAILED_PODS, 
 from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, select_cluster_profile
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
 from kube32_sim.features.preview.source.state import ClusterState
+from kube32_sim.kubelet.admission import CONFIG_ERROR, INSUFFICIENT_MEMORY
 from kube32_sim.scheduler.algorithms import create_algorithm
 from kube32_sim.scheduler.cache import PodInfo, get_pod_key
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
@@ -188,6 +190,8 @@ class ClusterCopy:
     async def close(self) -> None:
         await self._stop()
         await self._control_plane.close()
+        # The copy is full of reference cycles. Spare the collector its largest part.
+        self.state = ClusterState((), ())
 
     def start_experiment(self, *, details: bool = False, limit: int = 0) -> Experiment:
         """Start new bookkeeping for the changes that follow. Unlike those of a trial, they are not undone."""
@@ -414,10 +418,16 @@ class ClusterCopy:
         self.defer("kubelet", node, partial(self._start_kubelet, node))
         if is_gone or self.store.get(NODES, node) is None:
             return
-        is_steady = is_finished(pod) or self.scope.is_frozen(pod)
+        is_steady = is_finished(pod) or self.scope.is_frozen(pod) or _waits_for_a_change(pod)
         if stored.deleting or not (is_steady or (is_ready(pod) and pod["spec"].get("restartPolicy") == "Always")):
             grace_period = pod["metadata"].get("deletionGracePeriodSeconds", 0)
             self._changing_pods[stored.key] = node, max(STARTUP_PERIOD, grace_period + QUIET_PERIOD)
+
+
+def _waits_for_a_change(pod: JsonObject) -> bool:
+    """Return whether time alone cannot start a pod. Its kubelet retries within `QUIET_PERIOD` of a change."""
+    reasons = {get_nested(item, "state.waiting.reason") for item in list_container_statuses(pod["status"])}
+    return INSUFFICIENT_MEMORY in reasons or reasons == {CONFIG_ERROR}
 
 
 @asynccontextmanager

@@ -67,12 +67,12 @@ class CapturedState:
         builder = StateBuilder()
         builder.listed.add(("Pod", ""))
         for request, items in self._lists.items():
-            builder.add_list(request, (stored.copy() for stored in items))
+            builder.add_list(request, map(_decode, items))
         for plural in self._denied:
             builder.add_failure(plural, "you may not list them")
         if translations is not None:
             return builder.build(translations.nodes, translations.pods)
-        return builder.build([stored.copy() for stored in self.nodes], [stored.copy() for stored in self.pods])
+        return builder.build(list(map(_decode, self.nodes)), list(map(_decode, self.pods)))
 
 
 class TranslationCache(Translator):
@@ -136,6 +136,10 @@ class TranslationCache(Translator):
         return translation
 
 
+def _decode(stored: StoredObject) -> JsonObject:
+    return stored.copy_without_managed_fields()
+
+
 def _decode_changed(
     stored: Iterable[StoredObject], previous: dict[str, tuple[int, JsonObject]]
 ) -> dict[str, tuple[int, JsonObject]]:
@@ -144,6 +148,6 @@ def _decode_changed(
     for entry in stored:
         cached = previous.get(entry.key)
         decoded[entry.key] = (
-            cached if cached is not None and cached[0] == entry.revision else (entry.revision, entry.copy())
+            cached if cached is not None and cached[0] == entry.revision else (entry.revision, _decode(entry))
         )
     return decoded

@@ -9,6 +9,7 @@ import random
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, asynccontextmanager
+from urllib.request import Request, urlopen
 
 import pytest
 
@@ -161,6 +162,12 @@ def build_board_workload(rng, name):
     return objects.with_kind("Deployment", objects.deployment(name, rng.randint(1, 4), template=template))
 
 
+def evict(cluster, name):
+    body = json.dumps({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}).encode()
+    url = f"{cluster.url}/api/v1/namespaces/default/pods/{name}/eviction"
+    urlopen(Request(url, body, {"Content-Type": "application/json"})).close()
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("question", ["--survive", "--drain"])
 def test_boards_lose_as_many_pods_as_predicted(capsys, question):
@@ -179,7 +186,7 @@ def test_boards_lose_as_many_pods_as_predicted(capsys, question):
                 stranded = status["drain"]["stranded"]
                 cluster.patch(f"node/{node}", {"spec": {"unschedulable": True}})
                 for pod in cluster.list("pods", fields=f"spec.nodeName={node}"):
-                    cluster.evict(f"pod/{pod['metadata']['name']}")
+                    evict(cluster, pod["metadata"]["name"])
             else:
                 stranded = status["survival"]["losses"][0]["stranded"]
                 cluster.fault(node)
