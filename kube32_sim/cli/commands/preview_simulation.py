@@ -16,7 +16,8 @@ from kube32_sim.cli.commands.preview_manifests import check_output_size, print_p
 from kube32_sim.cli.progress import show_progress_bar
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.cluster.preview import PreviewControlPlane
-from kube32_sim.features.preview.cluster_copy.running import MAX_PODS, ClusterCopy, open_copy
+from kube32_sim.features.preview.cluster_copy.opening import open_copy
+from kube32_sim.features.preview.cluster_copy.running import MAX_PODS, ClusterCopy
 from kube32_sim.features.preview.output import capacity
 from kube32_sim.features.preview.output.explanation import render as render_explanation
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter

@@ -1,5 +1,6 @@
 """Predict what applying manifests, or losing nodes, would do to a cluster, without changing it.
 
 `source` reads the cluster, `cluster_copy` runs a temporary copy of it, `questions` change that copy and observe it,
-and `output` formats their answers. `resource` serves SchedulingPreview.
+and `output` formats their answers. `scheduling` runs the scheduler alone, for Kestrel and for the searches whose
+results the copy confirms. `resource` serves SchedulingPreview.
 """

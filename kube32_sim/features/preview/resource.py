@@ -25,7 +25,7 @@ from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.virtual_resources import authorize_read
 from kube32_sim.client.manifests import Manifest, ManifestError, parse_manifests
 from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneFactory
-from kube32_sim.features.preview.cluster_copy.running import open_copy
+from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.output.placements import build_document
 from kube32_sim.features.preview.questions.apply.prediction import check_manifests, predict
 from kube32_sim.features.preview.questions.kestrel.admission import admit_pods, is_kestrel_preview

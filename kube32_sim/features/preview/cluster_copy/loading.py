@@ -33,7 +33,7 @@ from kube32_sim.features.preview.cluster_copy.owners import Objects, WorkloadKey
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.scheduling.boards import get_revision
 from kube32_sim.features.preview.source.decoding import NODE, POD, RESOURCE_TYPES, decode_existing
-from kube32_sim.features.preview.source.kinds import CRD_KIND, WORKLOAD_KINDS, get_kind_key
+from kube32_sim.features.preview.source.kinds import CLUSTER_SCOPED_KINDS, CRD_KIND, WORKLOAD_KINDS, get_kind_key
 from kube32_sim.features.preview.source.references import Reference, find_pod_spec, iter_references
 from kube32_sim.features.preview.source.state import ClusterState, get_object_key
 from kube32_sim.scheduler.cache import SchedulerCache
@@ -242,7 +242,7 @@ class StateLoader:
 
     def _assume_references(self, manifests: Sequence[Manifest]) -> None:
         """Add empty objects for what workloads need, if the state cannot tell whether it exists."""
-        declared = {(item.kind, *self._get_key(item.namespace, Reference(item.kind, item.name))) for item in manifests}
+        declared = {(item.kind, *_get_key(item.namespace, Reference(item.kind, item.name))) for item in manifests}
         for namespace in dict.fromkeys(key[0] for objects in self._objects.values() for key in objects if key[0]):
             if ("", namespace) not in self._objects["Namespace"]:
                 self._assume("", Reference("Namespace", namespace))
@@ -255,7 +255,7 @@ class StateLoader:
             if spec.get("volumes") or get_nested(manifest.obj, "spec.volumeClaimTemplates") or _is_claim(manifest):
                 self._warn_about_storage_classes(manifest, manifests)
             for reference in references:
-                is_declared = (reference.kind, *self._get_key(manifest.namespace, reference)) in declared
+                is_declared = (reference.kind, *_get_key(manifest.namespace, reference)) in declared
                 if not is_declared and self._is_unknown(manifest.namespace, reference):
                     self._result.warnings.append(_describe_assumption(manifest, reference))
                     self._assume(manifest.namespace, reference)
@@ -278,20 +278,16 @@ class StateLoader:
                 "add StorageClasses to the --nodes file"
             )
 
-    def _get_key(self, namespace: str, reference: Reference) -> tuple[str, str]:
-        is_cluster_scoped = reference.kind in ("Namespace", "PriorityClass", "RuntimeClass")
-        return "" if is_cluster_scoped else namespace, reference.name
-
     def _is_unknown(self, namespace: str, reference: Reference) -> bool:
         if self._state.has_listed(reference.kind, namespace) or reference.name.startswith("system-"):
             return False
-        existing = self._objects[reference.kind].get(self._get_key(namespace, reference))
+        existing = self._objects[reference.kind].get(_get_key(namespace, reference))
         return existing is None or bool(reference.keys and existing.get("isAssumed"))
 
     def _assume(self, namespace: str, reference: Reference) -> None:
         if reference.kind not in _ASSUMED_KINDS:
             return
-        key = self._get_key(namespace, reference)
+        key = _get_key(namespace, reference)
         if key not in self._objects[reference.kind]:
             metadata = {"name": reference.name, "namespace": key[0]} if key[0] else {"name": reference.name}
             obj = {"apiVersion": reference.api_version, "kind": reference.kind, "metadata": metadata, "isAssumed": True}
@@ -349,6 +345,10 @@ class StateLoader:
         metadata = content["metadata"]
         key = get_store_key(resource_type, metadata.get("namespace", ""), metadata["name"])
         return (await self._registry.store.create(resource_type.group_resource, key, content)).stored
+
+
+def _get_key(namespace: str, reference: Reference) -> tuple[str, str]:
+    return "" if reference.kind in CLUSTER_SCOPED_KINDS else namespace, reference.name
 
 
 def _is_claim(manifest: Manifest) -> bool:

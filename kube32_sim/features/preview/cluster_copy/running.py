@@ -23,6 +23,7 @@ from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, list_container_statuses
+from kube32_sim.apiserver.admission.request import AdmissionRequest, WebhookStandIn
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.client.runtime.controller import Emit
@@ -35,7 +36,6 @@ from kube32_sim.features.preview.cluster_copy.change_log import (
 from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneFactory, ControlPlaneSpec
 from kube32_sim.features.preview.cluster_copy.loading import StateLoader, find_start_time, is_indexed_pod
 from kube32_sim.features.preview.cluster_copy.scope import RunScope
-from kube32_sim.features.preview.cluster_copy.stand_ins import MAX_FAILED_PODS, StandIns
 from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, select_cluster_profile
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
 from kube32_sim.features.preview.source.state import ClusterState
@@ -47,6 +47,7 @@ from kube32_sim.storage.gc_pause import pause_gc
 from kube32_sim.storage.objects import Event, StoredObject
 
 MAX_PODS = 50_000  # new pods per preview; makes a huge replica count fail instead of hang
+MAX_FAILED_PODS = 5  # per controller, which would otherwise replace pods that a kubelet rejects forever
 # All durations are in simulated seconds.
 SETTLE_LIMIT = 7200.0
 STEP = 5.0
@@ -113,6 +114,7 @@ class ClusterCopy:
     Attributes:
         scope: The part that runs. It is available after `load`.
         reserved_names: The (namespace, name) pairs that generated pod names must avoid.
+        on_webhook: Answers in place of each matching admission webhook.
         on_pod_created: Called with 1 for each new pod.
     """
 
@@ -125,9 +127,9 @@ class ClusterCopy:
         self.cluster_profile = select_cluster_profile(state, profile)
         self.factory = factory
         self.reserved_names: set[tuple[str, str]] = set()
+        self.on_webhook: WebhookStandIn = lambda name, request, is_mutating: None
         self.on_pod_created: Callable[[int], object] = int
         self.scheduler = ObservedScheduler(create_algorithm(profile, state.scheduler_config), self._observe_attempt)
-        self._stand_ins = StandIns(self)
         spec = ControlPlaneSpec(
             profile=self.cluster_profile,
             scheduler=self.scheduler,
@@ -135,7 +137,7 @@ class ClusterCopy:
             is_simulator=bool(state.server_profile),
             start_time=find_start_time(state),
             pod_hook=_PodHook(self),
-            on_webhook=self._stand_ins.answer_webhook,
+            on_webhook=self._answer_webhook,
             events=self,
         )
         self._control_plane = factory(spec)
@@ -168,7 +170,7 @@ class ClusterCopy:
         return self.profile == KestrelAlgorithm.name
 
     async def load(self, manifests: Sequence[Manifest]) -> None:
-        """Load the state, and let the cluster finish what it was doing. `manifests` are not applied."""
+        """Load the state, and whatever `manifests` need that could not be read. Nothing runs yet."""
         cache = self.scheduler.cache
         related = cache.model.related_kinds
         self.store.subscribe(cache.observe, related)
@@ -183,9 +185,6 @@ class ClusterCopy:
         for stored in self.scope.list_active(PODS):
             if stored.owners or stored.deleting:  # Nothing waits for another pod to start.
                 self._track_pod(stored, is_gone=False)
-            if stored.deleting:
-                self._stand_ins.observe_terminating_pod(stored)
-        await self.settle()
 
     async def close(self) -> None:
         await self._stop()
@@ -338,6 +337,9 @@ class ClusterCopy:
 
     # What the control plane asks and reports
 
+    def _answer_webhook(self, name: str, request: AdmissionRequest, is_mutating: bool) -> list[JsonObject] | None:
+        return self.on_webhook(name, request, is_mutating)
+
     def _generate_name(self, group_resource: GroupResource, obj: JsonObject) -> str:
         """Name a pod after its workload and a sequence number, so that the names are reproducible."""
         if group_resource != PODS:
@@ -383,7 +385,6 @@ class ClusterCopy:
         elif group_resource[0] == "apps":
             spec = stored.get_object().get("spec") or {}
             self._min_ready_seconds = max(self._min_ready_seconds, spec.get("minReadySeconds", 0))
-            self._stand_ins.observe_workload(stored)
         self._changed_at = self.clock.now()
         if group_resource != PODS:
             self.loaded.active[group_resource][stored.key] = None
@@ -406,7 +407,6 @@ class ClusterCopy:
             if has_failed and owner is not None and not stored.deleting:
                 experiment.failed_pods[owner["uid"]] += 1
                 experiment.log.note_failure(pod)
-        self._stand_ins.observe_pod(event)
 
     def _track_pod(self, stored: StoredObject, *, is_gone: bool) -> None:
         """Start the kubelet of a pod that has changed, and note whether the pod is still starting or stopping."""
@@ -428,20 +428,3 @@ def _waits_for_a_change(pod: JsonObject) -> bool:
     """Return whether time alone cannot start a pod. Its kubelet retries within `QUIET_PERIOD` of a change."""
     reasons = {get_nested(item, "state.waiting.reason") for item in list_container_statuses(pod["status"])}
     return INSUFFICIENT_MEMORY in reasons or reasons == {CONFIG_ERROR}
-
-
-@asynccontextmanager
-async def open_copy(
-    state: ClusterState,
-    profile: str,
-    factory: ControlPlaneFactory,
-    manifests: Sequence[Manifest] = (),
-    max_pods: int = MAX_PODS,
-) -> AsyncIterator[ClusterCopy]:
-    """Yield a settled copy of a cluster that is ready for applying `manifests`."""
-    cluster = ClusterCopy(state, profile, factory, max_pods)
-    try:
-        await cluster.load(manifests)
-        yield cluster
-    finally:
-        await cluster.close()

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING
 
 from kube32_controllers.common.util.pod_control import get_controller_ref
 
@@ -15,14 +14,10 @@ from kube32_sim.apiserver.admission.request import AdmissionRequest
 from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload, without_node
 from kube32_sim.features.preview.cluster_copy.injection import UNKNOWN_WEBHOOK, repeat_injection
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
+from kube32_sim.features.preview.cluster_copy.running import MAX_FAILED_PODS, ClusterCopy
 from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
-
-if TYPE_CHECKING:
-    from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
-
-MAX_FAILED_PODS = 5  # per controller, which would otherwise replace pods that a kubelet rejects forever
 
 
 class StandIns:
@@ -31,7 +26,14 @@ class StandIns:
     def __init__(self, cluster: ClusterCopy) -> None:
         self._cluster = cluster
 
-    def answer_webhook(self, name: str, request: AdmissionRequest, is_mutating: bool) -> list[JsonObject] | None:
+    def start(self) -> None:
+        cluster = self._cluster
+        cluster.on_webhook = self._answer_webhook
+        cluster.store.subscribe(self._observe)
+        for stored in cluster.scope.list_active(PODS):
+            self._prolong_if_interrupted(stored)
+
+    def _answer_webhook(self, name: str, request: AdmissionRequest, is_mutating: bool) -> list[JsonObject] | None:
         """Note that a webhook was not called, and return the JSON Patch that it presumably would have."""
         cluster = self._cluster
         group_resource = request.resource_type.group_resource
@@ -54,28 +56,32 @@ class StandIns:
         cluster.experiment.note("assuming that admission adds the same as to the running pods to", subject)
         return [{"op": "replace", "path": "/spec", "value": spec}]
 
-    def observe_pod(self, event: Event) -> None:
+    def _observe(self, event: Event) -> None:
         stored = event.stored
+        if stored.group_resource[0] == "apps":
+            self._wake_autoscalers(stored)
+        if stored.group_resource != PODS:
+            return
         pod = stored.get_object()
         is_started = pod["status"].get("phase") == "Running" and stored.uid not in self._cluster.loaded.frozen_pods
         if event.type == "DELETED":
             self._replace_if_managed(pod)
         elif stored.deleting:
-            self.observe_terminating_pod(stored)
+            self._prolong_if_interrupted(stored)
         elif is_started and pod["spec"].get("readinessGates"):
             self._cluster.defer("gates", stored.key, partial(self._set_readiness_gates, stored.key))
 
-    def observe_terminating_pod(self, stored: StoredObject) -> None:
-        if self._cluster.scope.is_overdue_task(stored.get_object()):
+    def _prolong_if_interrupted(self, stored: StoredObject) -> None:
+        if stored.deleting and self._cluster.scope.is_overdue_task(stored.get_object()):
             self._cluster.defer("task", stored.key, partial(self._prolong_task, stored.key))
 
-    def observe_workload(self, stored: StoredObject) -> None:
+    def _wake_autoscalers(self, stored: StoredObject) -> None:
         """Have the idle autoscalers of a changed workload look at it. Real ones poll, but those at rest here do not."""
         cluster = self._cluster
         kind = cluster.registry.table.get_by_group_resource(stored.group_resource).kind
         for autoscaler in list_autoscalers(cluster.store, (stored.namespace, f"{kind}/{stored.name}")):
             if autoscaler.key not in cluster.loaded.active[AUTOSCALERS]:
-                cluster.defer("autoscaler", autoscaler.key, partial(self._wake_autoscaler, autoscaler.key))
+                cluster.defer("autoscaler", autoscaler.key, partial(self._touch_autoscaler, autoscaler.key))
 
     def _replace_if_managed(self, pod: JsonObject) -> None:
         """Recreate a deleted pod if an absent controller would, or if Kestrel would look for a new node for it."""
@@ -119,7 +125,7 @@ class StandIns:
             pod["metadata"]["annotations"] = {**get_annotations(pod), RUN_SECONDS: FOREVER}
             await self._cluster.put(PODS, key, pod)
 
-    async def _wake_autoscaler(self, key: str) -> None:
+    async def _touch_autoscaler(self, key: str) -> None:
         if (stored := self._cluster.store.get(AUTOSCALERS, key)) is not None:
             await self._cluster.put(AUTOSCALERS, key, stored.copy())
 

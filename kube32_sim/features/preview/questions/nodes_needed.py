@@ -15,8 +15,9 @@ from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.new_nodes import NodeTemplate, add_nodes, list_node_templates
+from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
-from kube32_sim.features.preview.cluster_copy.running import UNSETTLED_MESSAGE, ClusterCopy, open_copy
+from kube32_sim.features.preview.cluster_copy.running import UNSETTLED_MESSAGE, ClusterCopy
 from kube32_sim.features.preview.questions.apply.containers import find_container_problems
 from kube32_sim.features.preview.questions.apply.placements import (
     PlacementReporter,

@@ -6,8 +6,8 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from kube32_sim.apimachinery.meta import parse_revision
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.integers import parse_clamped
 from kube32_sim.apis.core.node_state import get_node_type_name, get_simulated_node_type, reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished, is_pending_or_waiting
 from kube32_sim.features.preview.source.state import ClusterState
@@ -19,13 +19,13 @@ if TYPE_CHECKING:
 
 
 def is_running(pod: JsonObject) -> bool:
+    """Return whether a pod holds resources on its node: it has started, and is neither waiting nor finished."""
     return not is_finished(pod) and not is_pending_or_waiting(pod.get("status") or {})
 
 
 def get_revision(obj: JsonObject) -> int:
     """Return an object's resourceVersion as an integer, or 0 if it is missing or not numeric."""
-    version = str(obj["metadata"].get("resourceVersion") or "")
-    return parse_clamped(version) if version.isascii() and version.isdigit() else 0
+    return parse_revision(str(obj["metadata"].get("resourceVersion") or "")) or 0
 
 
 def release_pods(state: ClusterState, pods: Iterable[JsonObject]) -> ClusterState:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple
@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.scheduling.boards import find_node_type, get_revision, is_running
 from kube32_sim.kestrel.bindings import Pod
 from kube32_sim.kestrel.filters import find_static_rejection_reason
-from kube32_sim.kestrel.models import Amounts, PodSpec, Request
+from kube32_sim.kestrel.models import PodSpec, Request
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.scheduler.kestrel.translation.affinity import ParsedTerm
 from kube32_sim.scheduler.kestrel.translation.unsupported import FieldProblem
@@ -188,21 +188,3 @@ def count_shortages(scheduler: DryRunScheduler, obj: JsonObject) -> dict[str, in
             insufficient = {index for index, minimum, _ in request.checks if minimum > node.free[index]}
             shortages.update(scheduler.resources[index] for index in insufficient)
     return dict(shortages.most_common())
-
-
-def compute_resource_totals(
-    scheduler: DryRunScheduler, names: Collection[str] | None = None
-) -> tuple[Amounts, Amounts]:
-    """Return the total capacity and the total free amount of each resource on schedulable nodes.
-
-    If `names` is given, count only the schedulable nodes with those names.
-    """
-    nodes = [
-        node
-        for node in scheduler.table.nodes.values()
-        if not node.unschedulable_reason and (names is None or node.name in names)
-    ]
-    indexes = range(len(scheduler.resources))
-    capacity = tuple(sum(node.capacity[index] for node in nodes) for index in indexes)
-    free = tuple(sum(max(0, node.free[index]) for node in nodes) for index in indexes)
-    return capacity, free

@@ -8,7 +8,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Resource
 from kube32_sim.client.manifests import Manifest, parse_manifests
 from kube32_sim.cluster.preview import PreviewControlPlane
-from kube32_sim.features.preview.cluster_copy.running import open_copy
+from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.questions.apply.prediction import predict
 from kube32_sim.features.preview.questions.kestrel.placer import PodPlacer
 from kube32_sim.features.preview.results import CandidatePod, Prediction

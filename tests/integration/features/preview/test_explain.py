@@ -12,7 +12,7 @@ from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.cluster.preview import PreviewControlPlane
-from kube32_sim.features.preview.cluster_copy.running import open_copy
+from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter
 from kube32_sim.features.preview.questions.explain.explanation import Explanation, explain_placement, iter_headroom
 from kube32_sim.features.preview.questions.explain.pod_changes import CHANGE_KINDS, ProposedChange, propose_reductions

@@ -10,6 +10,7 @@ from kube32_sim.cli import main
 from kube32_sim.client import DEPLOYMENTS, JOBS, Resource
 from kube32_sim.cluster.preview import PreviewControlPlane
 from kube32_sim.features.preview.cluster_copy import running as simulator
+from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.questions.apply.manifests import LAST_APPLIED
 from kube32_sim.features.preview.questions.apply.prediction import predict
 from kube32_sim.features.preview.source.state import ClusterState
@@ -208,7 +209,7 @@ def test_rollout_whose_old_pods_compete_for_the_quota_fails(preview_files):
 
 async def predict_last(*changes):
     """Apply changes in turn to two machines with four CPUs each, and return the problems of the last."""
-    async with simulator.open_copy(ClusterState(MACHINES, []), "kubernetes", PreviewControlPlane) as running:
+    async with open_copy(ClusterState(MACHINES, []), "kubernetes", PreviewControlPlane) as running:
         for change in changes:
             prediction = await predict(running, to_manifests(change))
     return "; ".join(prediction.list_problems())

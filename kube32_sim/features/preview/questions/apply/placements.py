@@ -20,8 +20,7 @@ from kube32_sim.features.preview.cluster_copy.change_log import (
     list_workload_pods,
     without_node,
 )
-from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
-from kube32_sim.features.preview.cluster_copy.stand_ins import MAX_FAILED_PODS
+from kube32_sim.features.preview.cluster_copy.running import MAX_FAILED_PODS, ClusterCopy
 from kube32_sim.features.preview.results import CandidatePod, Placement, Victim
 from kube32_sim.features.preview.scheduling.node_results import get_skip_reason
 from kube32_sim.features.preview.source.decoding import RESOURCE_TYPES

@@ -17,14 +17,10 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names
 from kube32_sim.features.preview.questions.board_overhead import collect_overhead_warnings
 from kube32_sim.features.preview.results import CandidatePod
-from kube32_sim.features.preview.scheduling.dry_run import (
-    BoundPod,
-    DryRunScheduler,
-    compute_resource_totals,
-    count_shortages,
-)
+from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler, count_shortages
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
+from kube32_sim.kestrel.models import Amounts
 from kube32_sim.scheduler.kestrel.translation.resources import get_pod_limit
 
 MAX_PODS = 50_000  # if this many pods fit, no limit is reported
@@ -129,7 +125,7 @@ class CapacityPlanner:
         self.templates = tuple(templates)
         self.scheduler: DryRunScheduler = create_dry_run(state, profile, [template.pod for template in templates])
         self._progress = progress
-        self.free_before = _compute_free_by_node(self.scheduler)
+        self._free_before = _compute_free_by_node(self.scheduler)
         divisor = gcd(*(template.count for template in templates)) or 1
         self.per_round = tuple(template.count // divisor for template in templates)
         self.rounds: list[list[BoundPod]] = []
@@ -249,15 +245,23 @@ class CapacityPlanner:
         counts = Counter((bound_pod.node, indexes[id(bound_pod.obj)]) for bound_pod in bound_pods)
         names = sorted({bound_pod.node for bound_pod in bound_pods})
         nodes = {name: tuple(counts[name, index] for index in range(len(self.templates))) for name in names}
-        by_node = {name: self._compute_usage([name]) for name in sorted(self.scheduler.table.nodes)}
-        return nodes, self._compute_usage(None), by_node
+        free_after = _compute_free_by_node(self.scheduler)
+        by_node = {name: self._compute_usage([name], free_after) for name in sorted(self.scheduler.table.nodes)}
+        return nodes, self._compute_usage(list(by_node), free_after), by_node
 
-    def _compute_usage(self, names: Sequence[str] | None) -> tuple[ResourceUsage, ...]:
-        capacity, after = compute_resource_totals(self.scheduler, names)
-        chosen = self.free_before if names is None else {name: self.free_before[name] for name in names}
-        before = [sum(column) for column in zip(*chosen.values(), strict=True)] or [0] * len(capacity)
-        rows = zip(self.scheduler.resources, capacity, before, after, strict=True)
-        return tuple(ResourceUsage(*row) for row in rows)
+    def _compute_usage(self, names: Sequence[str], free_after: Mapping[str, Amounts]) -> tuple[ResourceUsage, ...]:
+        """Return the total usage of those of the nodes that are schedulable."""
+        nodes = self.scheduler.table.nodes
+        names = [name for name in names if not nodes[name].unschedulable_reason]
+        return tuple(
+            ResourceUsage(
+                resource,
+                capacity=sum(nodes[name].capacity[index] for name in names),
+                free_before=sum(self._free_before[name][index] for name in names),
+                free_after=sum(free_after[name][index] for name in names),
+            )
+            for index, resource in enumerate(self.scheduler.resources)
+        )
 
     def _collect_overhead_warnings(self, bound_pods: Sequence[BoundPod]) -> list[str]:
         scheduler = self.scheduler
@@ -285,12 +289,8 @@ class CapacityPlanner:
         return [f"{subject} pod limit, which the {profile} profile does not enforce"]
 
 
-def _compute_free_by_node(scheduler: DryRunScheduler) -> dict[str, tuple[int, ...]]:
-    zeros = (0,) * len(scheduler.resources)
-    return {
-        name: zeros if node.unschedulable_reason else tuple(max(0, amount) for amount in node.free)
-        for name, node in scheduler.table.nodes.items()
-    }
+def _compute_free_by_node(scheduler: DryRunScheduler) -> dict[str, Amounts]:
+    return {name: tuple(max(0, amount) for amount in node.free) for name, node in scheduler.table.nodes.items()}
 
 
 def _get_pod_limit(node: JsonObject) -> int | None:
