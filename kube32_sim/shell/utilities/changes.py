@@ -132,10 +132,13 @@ async def touch(process: Process, arguments: list[str]) -> int:
 
 async def mktemp(process: Process, arguments: list[str]) -> int:
     options, operands = parse_options(process, arguments, "dtp:", gnu_names={"directory": "d"})
-    template = operands[0] if operands else "tmp.XXXXXX" if process.toolset == "busybox" else "tmp.XXXXXXXXXX"
-    if len(operands) > 1 or not template.endswith("XXXXXX"):
+    is_busybox = process.toolset == "busybox"
+    default_length = 6 if is_busybox else 10
+    template = operands[0] if operands else "tmp." + "X" * default_length
+    placeholders = len(template) - len(template.rstrip("X"))
+    if len(operands) > 1 or placeholders < 6:
         raise reject(process, arguments)
-    length = 6 if process.toolset == "busybox" else len(template) - len(template.rstrip("X"))
+    length = 6 if is_busybox else placeholders
     has_directory = options.has_any("tp") or not operands
     if has_directory and "/" in template:
         raise reject(process, arguments)
