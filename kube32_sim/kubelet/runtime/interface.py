@@ -57,6 +57,18 @@ class ProbeRequest(NamedTuple):
     due: float
 
 
+class Environment(NamedTuple):
+    """The variables that a container's manifest gives it.
+
+    Attributes:
+        variables: None is a value that is unknown, such as one in a Secret that is only assumed to exist.
+        is_complete: The manifest sets no other variables. It may if `envFrom` names such a Secret.
+    """
+
+    variables: dict[str, str | None]
+    is_complete: bool
+
+
 class ProbeResult(NamedTuple):
     """The answer to a probe.
 

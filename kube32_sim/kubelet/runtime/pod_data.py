@@ -7,7 +7,7 @@ import json
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
-from typing import Literal, NamedTuple
+from typing import Literal
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.errors import ApiError
@@ -16,6 +16,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.client import NODES, SERVICE_ACCOUNTS, SERVICES, Resource
 from kube32_sim.kubelet.resize import build_allocated_pod, is_resize_pending
+from kube32_sim.kubelet.runtime.interface import Environment
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
 from kube32_sim.kubelet.runtime.records import AttemptRecord
 
@@ -24,18 +25,6 @@ _SUBSCRIPT = re.compile(r"metadata\.(labels|annotations)\['(.*)'\]")
 _TOKEN_RENEWAL_FRACTION = 0.8  # of a token's lifetime, as in the upstream kubelet
 
 DataResource = Literal["configmaps", "secrets"]
-
-
-class Environment(NamedTuple):
-    """The variables that a container's manifest gives it.
-
-    Attributes:
-        variables: None is a value that is unknown, such as one in a Secret that is only assumed to exist.
-        is_complete: The manifest sets no other variables. It may if `envFrom` names such a Secret.
-    """
-
-    variables: dict[str, str | None]
-    is_complete: bool
 
 
 def expand_references(text: str, variables: Mapping[str, str | None]) -> str:

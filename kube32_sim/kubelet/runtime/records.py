@@ -15,7 +15,8 @@ from kube32_sim.kubelet.runtime.volumes import WritableVolume
 if TYPE_CHECKING:
     from kube32_sim.kubelet.pod_state import PodState
     from kube32_sim.kubelet.runtime.local.rules import LocalRule
-    from kube32_sim.kubelet.runtime.scripts.state import ShellInputs, ShellState
+    from kube32_sim.kubelet.runtime.scripts.inputs import ShellInputs
+    from kube32_sim.kubelet.runtime.scripts.state import ShellState
     from kube32_sim.shell import Fork
 
 EnvironmentSources = Mapping[tuple[str, str], JsonObject]  # the `data` of ConfigMaps and Secrets, by resource and name

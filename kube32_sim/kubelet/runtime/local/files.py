@@ -10,7 +10,7 @@ from pathlib import Path, PurePosixPath
 
 from kube32_sim.kubelet.runtime.local.process import LaunchError
 from kube32_sim.kubelet.runtime.local.supervisor import remove_tree
-from kube32_sim.kubelet.runtime.scripts.projections import ProjectedFile
+from kube32_sim.kubelet.runtime.scripts.inputs import ProjectedFile
 from kube32_sim.kubelet.runtime.volumes import WritableVolume
 from kube32_sim.shell.system.volumes import Node
 

@@ -14,9 +14,10 @@ from kube32_sim.kubelet.runtime.pod_handle import PodHandle
 from kube32_sim.kubelet.runtime.program import ProgramListener
 from kube32_sim.kubelet.runtime.records import AttemptRecord
 from kube32_sim.kubelet.runtime.scripts.files import create_shell_state
+from kube32_sim.kubelet.runtime.scripts.inputs import ShellInputs
 from kube32_sim.kubelet.runtime.scripts.projections import read_projection
 from kube32_sim.kubelet.runtime.scripts.runner import ScheduledSession, ScriptRunner
-from kube32_sim.kubelet.runtime.scripts.state import ShellInputs, ShellState
+from kube32_sim.kubelet.runtime.scripts.state import ShellState
 from kube32_sim.shell import NotSimulated, Output, Session, StartError, Volume
 
 MAX_PROBE_OUTPUT_BYTES = 10 << 10  # as upstream

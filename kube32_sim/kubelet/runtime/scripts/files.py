@@ -15,8 +15,8 @@ from kube32_sim.kubelet.runtime.interface import find_volume, get_security_setti
 from kube32_sim.kubelet.runtime.pod_data import expand_references
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
 from kube32_sim.kubelet.runtime.records import AttemptRecord
-from kube32_sim.kubelet.runtime.scripts.projections import Projection
-from kube32_sim.kubelet.runtime.scripts.state import TERMINATION_LOG, LazyVolume, ShellInputs, ShellState
+from kube32_sim.kubelet.runtime.scripts.inputs import Projection, ShellInputs
+from kube32_sim.kubelet.runtime.scripts.state import TERMINATION_LOG, LazyVolume, ShellState
 from kube32_sim.kubelet.runtime.stock_images import (
     DEFAULT_PATH,
     SHELL_NAMES,

@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from kube32_sim.kubelet.runtime.interface import HookKind
-from kube32_sim.kubelet.runtime.pod_data import Environment
-from kube32_sim.kubelet.runtime.scripts.projections import Projection
 from kube32_sim.shell import Container, Fork, Session, Volume
 
 TERMINATION_LOG = "termination-log"
@@ -19,13 +16,6 @@ class LazyVolume(NamedTuple):
 
     name: str
     digest: int | None = None
-
-
-class ShellInputs(NamedTuple):
-    """What a container reads from the API once. `projections` has the projected volumes that have a `subPath`."""
-
-    environment: Environment
-    projections: Mapping[str, Projection]
 
 
 @dataclass(slots=True)
