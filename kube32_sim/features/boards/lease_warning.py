@@ -37,8 +37,8 @@ class LeaseWarningHook(KindHook):
         if (ready.get("status"), ready.get("reason")) != ("Unknown", _REASON) or has_simulated_kubelet(node):
             return
         warning = (
-            f"node {name} stays NotReady: its Lease had expired, and renewing it does not restore the Ready condition; "
-            f"the kubelet must also report Ready=True to /api/v1/nodes/{name}/status"
+            f"node {name} stays NotReady until its kubelet reports Ready=True to /api/v1/nodes/{name}/status: "
+            "its Lease had expired, and renewing it does not restore the Ready condition"
         )
         if warning not in write.warnings:  # A commit is repeated after a conflict with another replica.
             write.warnings.append(warning)
