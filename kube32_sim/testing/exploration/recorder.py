@@ -14,10 +14,10 @@ from kube32_sim.apimachinery.errors import qualify_resource
 from kube32_sim.apimachinery.meta import get_conditions, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import sim
+from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync import ClientRequest
 from kube32_sim.features.faults.scenario import WRITE_VERBS
-from kube32_sim.options import LINUX
 from kube32_sim.storage.objects import Event, StoredObject
 from kube32_sim.testing.exploration.faults import CHATTER, RequestNamer, identify_poll
 from kube32_sim.testing.exploration.observer import TestObserver
@@ -207,7 +207,8 @@ class Recorder:
                 record.target = f"pod-{self._targets_by_owner.total()}"
             if self.cluster.clock.mode == "Real" or _survives_node(stored.get_object()):
                 record.inapplicable.add("node-lost")
-            if all(kind != LINUX for _, kind in self.cluster.options.boards):  # A board never evicts pods.
+            nodes = self.cluster.store.list(group_resources.NODES)  # A test may have added its own.
+            if all(node.summarize(reports_free_resources) for node in nodes):  # A board never evicts pods.
                 record.inapplicable.add("evicted")
         self.records[stored.uid] = record
         self.outcome.objects.append(record)
