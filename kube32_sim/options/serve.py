@@ -130,7 +130,10 @@ class ServeOptions(OptionSet):
         inherited=False,
     ).field()
     nodes: int | str = Option(
-        IntegerOrText(),
+        IntegerOrText(
+            'such as 3 or "linux=2,esp32-s3=1"; define other sizes in a board_file, and label a node with '
+            'kube32.patch("node/linux-0", {"metadata": {"labels": {"gpu": "yes"}}})'
+        ),
         help="Number of nodes, or counts by type such as esp32-s3=20,esp32-c3=5.",
         default=2,
         section=Section.NODES,

@@ -194,15 +194,18 @@ class Integer(ValueType):
 
 
 class IntegerOrText(ValueType):
-    """An integer, or a string that the option's user parses."""
+    """An integer, or a string that the option's user parses. `usage` completes the error for any other value."""
 
     metavar = "N"
+
+    def __init__(self, usage: str) -> None:
+        self._usage = usage
 
     def convert(self, value: object) -> int | str:
         if isinstance(value, str):
             return value
         if not isinstance(value, Integral) or isinstance(value, bool):
-            raise ValueError("must be an integer or a string")
+            raise ValueError(f"must be an integer or a string, {self._usage}")
         return int(value)
 
 

@@ -38,7 +38,9 @@ def _reword_remedy(fixture: str, match: re.Match[str]) -> str:
     value = match["value"]
     if fixture == f"{FIXTURE}_session":
         return f"use the pytest setting {FIXTURE}_{name} = {value}"
-    literal = f'["{value}"]' if isinstance(option.type, TextList) else f'"{value}"'
+    literal = value if value.isdecimal() else f'"{value}"'
+    if isinstance(option.type, TextList):
+        literal = f'["{value}"]'
     return f"use @pytest.mark.{FIXTURE}({name}={literal})"
 
 

@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import fields
+from fnmatch import fnmatchcase
+from math import ceil, inf
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.client import EVENTS, PODS
 from kube32_sim.cluster.sync.wait import (
@@ -22,6 +27,7 @@ from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.request_log import ClientRequest
 from kube32_sim.kubelet.runtime import unsimulated
 from kube32_sim.kubelet.runtime.explain import list_skipped_commands, list_unused_rules
+from kube32_sim.kubelet.runtime.interface import iter_containers
 
 MIN_POLLS = 3  # identical reads that show that a client is waiting for a change
 DUE_HORIZON = 1800.0  # seconds; later timers, such as the expiry of Events, are not what a client waits for
@@ -29,6 +35,30 @@ FROZEN_CLOCK_HINT = (
     "the virtual clock stood still with work due, while a client {activity}. "
     'Call advance() or wait_for(), or use clock="ticking" to let time pass by itself.'
 )
+MIN_WAIT = 3.0  # real seconds after which a client that keeps reading is taken to wait for a container to finish
+SLOW_CLOCK_HINT = (
+    "a container runs for {duration}, but only {waited} passed, because the clock does not skip ahead while your own "
+    "code polls or watches. To speed it up, use --clock-speed {speed}"
+)
+RUNS_HINT = (
+    "each of {count} pods used only runs[0] of {behavior}, because runs counts the restarts of one pod, or the pods of "
+    "one Job. To treat separate pods differently, select each with labels= or command=, or call set_behavior again "
+    "once the first has started. If one blocking call creates them all, do that in a thread, after "
+    'kube32.wait_for("pods", "condition=Ready", timeout="5s")'
+)
+_REQUEST_FIELDS = ", ".join(field.name for field in fields(ClientRequest))
+# Python raises these errors in the test's own code, so the fixture cannot word them.
+PYTHON_ERROR_HINTS = {
+    r"(?s)\.requests\b(?!\().*'method' object|'ClientRequest' object has no attribute": (
+        'requests is a method, as in [r.name for r in kube32.requests() if r.verb == "delete"]; '
+        f"a request has {_REQUEST_FIELDS}"
+    ),
+    r"'dict' object has no attribute '(metadata|spec|status)'": (
+        'the fixture returns dicts, as in kube32.get("job/etl")["status"]["conditions"][0]["reason"]'
+    ),
+}
+
+Container = tuple[JsonObject, JsonObject]  # a pod, and the spec of one of its containers
 
 
 async def describe_cluster(cluster: RunningCluster, first_request: int, failure: str = "") -> list[str]:
@@ -48,7 +78,13 @@ async def describe_cluster(cluster: RunningCluster, first_request: int, failure:
         f"{request}: {request.code} {request.message}" for request in requests if (request.code or 0) >= 400
     )
 
-    lines = []
+    launched = _list_containers(_list_created_pods(requests))  # A launcher has usually deleted its pods by now.
+    containers = [*_list_containers(pods), *launched]
+
+    lines = [f"  hint: {hint}" for pattern, hint in PYTHON_ERROR_HINTS.items() if re.search(pattern, failure)]
+    lines += [f"  hint: {hint}" for hint in _describe_unused_runs(cluster, launched)]
+    if "was not met within" not in failure and (hint := _describe_slow_clock(cluster, requests, containers)):
+        lines.append(f"  hint: {hint}")
     if activity := _find_wait_on_frozen_clock(cluster, requests):
         lines.append(f"  hint: {FROZEN_CLOCK_HINT.format(activity=activity)}")
     lines += [f"  hint: {text}" for text in cluster.faults.describe_unused_rules()]
@@ -67,7 +103,8 @@ async def describe_cluster(cluster: RunningCluster, first_request: int, failure:
     if "log of the local program" not in failure:
         lines += format_local_output(cluster.runtime)
     lines += describe_skipped_commands(pods, cluster.runtime, "\n".join([failure, *lines]))
-    lines += format_section("ContainerBehaviors that match no existing container", _list_unmatched(cluster, pods))
+    unmatched = _list_unmatched(cluster, containers)
+    lines += format_section("ContainerBehaviors that match no existing container", unmatched)
     return lines
 
 
@@ -77,18 +114,76 @@ def _shorten(line: str, mentioned: Iterable[str]) -> str:
     return line
 
 
-def _list_unmatched(cluster: RunningCluster, pods: Sequence[JsonObject]) -> list[str]:
+def _list_created_pods(requests: Iterable[ClientRequest]) -> Iterator[JsonObject]:
+    """Yield the pods that clients have created, as they sent them."""
+    for request in requests:
+        is_created = (request.verb, request.resource, request.subresource, request.code) == ("create", "pods", "", 201)
+        if is_created and request.body:
+            metadata = {**request.body.get("metadata", {}), "namespace": request.namespace}
+            yield {**request.body, "metadata": metadata}
+
+
+def _list_containers(pods: Iterable[JsonObject]) -> list[Container]:
+    return [(pod, spec) for pod in pods for spec, _ in iter_containers(pod)]
+
+
+def _list_unmatched(cluster: RunningCluster, containers: Sequence[Container]) -> list[str]:
     """Describe the behaviors whose patterns may be mistaken, such as `etl` for the image `etl:1`."""
-    sections = ("initContainers", "containers", "ephemeralContainers")
-    containers = [(pod, spec) for pod in pods for section in sections for spec in pod["spec"].get(section) or ()]
-    if not containers:
-        return []
+    images = [spec.get("image", "") for _, spec in containers]
     lines = []
-    for behavior in cluster.runtime.behaviors:
-        if not any(behavior.matches(pod, spec) for pod, spec in containers):
-            patterns = ", ".join(f"{field}={pattern!r}" for field, pattern in behavior.match.items())
-            lines.append(f"{behavior.name}: {patterns}")
+    for behavior in cluster.runtime.behaviors if containers else ():
+        if any(behavior.matches(pod, spec) for pod, spec in containers):
+            continue
+        line = behavior.display_name
+        pattern = behavior.match.get("image") or "*"
+        name = _strip_tag(pattern).rpartition("/")[2]
+        similar = [image for image in images if _strip_tag(image).rpartition("/")[2] == name]
+        if similar and not any(fnmatchcase(image, pattern) for image in images):
+            image = similar[0]
+            remedy = image if image == _strip_tag(image) else f"{_strip_tag(image)}:*"
+            line += f': a pattern must match the whole image, so for {image} use image="{remedy}"'
+        lines.append(line)
     return lines
+
+
+def _strip_tag(image: str) -> str:
+    return re.sub(r":[^/]*$", "", image)
+
+
+def _describe_unused_runs(cluster: RunningCluster, launched: Iterable[Container]) -> Iterator[str]:
+    """Yield a hint for each behavior whose later `runs` seem to be meant for a launcher's next pod."""
+    counts: Counter[tuple[str, str]] = Counter()
+    for pod, spec in launched:
+        behavior = cluster.runtime.behaviors.find(pod, spec)
+        if behavior is not None and len(behavior.runs) > 1 and pod["spec"].get("restartPolicy") == "Never":
+            counts[behavior.display_name, spec["name"]] += 1
+    return (RUNS_HINT.format(count=count, behavior=name) for (name, _), count in counts.items() if count > 1)
+
+
+def _describe_slow_clock(
+    cluster: RunningCluster, requests: Sequence[ClientRequest], containers: Iterable[Container]
+) -> str:
+    """Return a hint if a client gave up on a container that needed more time on the ticking clock, or else ""."""
+    clock = cluster.clock
+    reads = [request for request in requests if request.verb in ("get", "list", "watch")]
+    is_waiting = len(reads) >= MIN_POLLS or any(request.verb == "watch" for request in reads)
+    if not isinstance(clock, VirtualClock) or not clock.speed or not is_waiting:
+        return ""
+    waited = clock.now() - reads[0].time
+    durations = [seconds for container in containers for seconds in _list_durations(cluster, *container)]
+    longest = max((seconds for seconds in durations if seconds < inf), default=0.0)
+    if not MIN_WAIT * clock.speed <= waited < longest:
+        return ""
+    speed = ceil(longest / MIN_WAIT)
+    return SLOW_CLOCK_HINT.format(duration=format_duration(longest), waited=format_duration(round(waited)), speed=speed)
+
+
+def _list_durations(cluster: RunningCluster, pod: JsonObject, spec: JsonObject) -> list[float]:
+    """Return the seconds that a container's behavior gives to its runs, or else those that its command sleeps."""
+    behavior = cluster.runtime.behaviors.find(pod, spec)
+    described = [run.duration for run in behavior.runs if run.duration is not None] if behavior else []
+    command = " ".join((*(spec.get("command") or ()), *(spec.get("args") or ())))
+    return described or [float(seconds) for seconds in re.findall(r"\bsleep (\d+)\b", command)]
 
 
 def _find_wait_on_frozen_clock(cluster: RunningCluster, requests: Sequence[ClientRequest]) -> str:

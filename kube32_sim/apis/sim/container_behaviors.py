@@ -43,6 +43,15 @@ from kube32_sim.apis.sim.schema_helpers import (
 KIND = "ContainerBehavior"
 PLURAL = "containerbehaviors"
 OOM_KILLED = "OOMKilled"
+GENERATED_NAME = re.compile(r"behavior-(\d{6})")  # as `set_behavior` chooses it
+MATCH_ARGUMENTS = {
+    "image": "image",
+    "command": "command",
+    "container": "container",
+    "namespace": "namespace",
+    "labels": "labelSelector",
+}
+"""The field of `spec.match` for each argument of `set_behavior`."""
 
 _IMPLIED_EXIT_CODES = {OOM_KILLED: 137, "Error": 1}
 # Reasons that belong to a waiting container, a pod or a Job, and how to bring each about.
@@ -107,6 +116,14 @@ class ContainerBehavior(NamedTuple):
     probes: Mapping[str, bool]
     exec: tuple[ExecAnswer, ...]
     user: int | str | None
+
+    @property
+    def display_name(self) -> str:
+        """The behavior as its author knows it: by its name or, if that was generated, by the call that created it."""
+        if not GENERATED_NAME.fullmatch(self.name):
+            return f"ContainerBehavior {self.name}"
+        selectors = [f'{key}="{self.match[field]}", ' for key, field in MATCH_ARGUMENTS.items() if field in self.match]
+        return f"set_behavior({''.join(selectors)}...)"
 
     def matches(self, pod: JsonObject, container: JsonObject) -> bool:
         """Return whether the behavior selects a container of a pod."""

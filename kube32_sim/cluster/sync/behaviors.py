@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import timedelta
 from typing import Any, TypedDict, get_args, get_origin, get_type_hints, is_typeddict
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import suggest
 from kube32_sim.apis.sim import API_VERSION
+from kube32_sim.apis.sim.container_behaviors import GENERATED_NAME, MATCH_ARGUMENTS
 
 Duration = str | float | timedelta  # "30s", "forever", or a number of seconds
 
@@ -60,24 +61,9 @@ class BehaviorFields(Run, total=False):
     exec: Sequence[ExecRule]
 
 
-_MATCH_FIELDS = {
-    "image": "image",
-    "command": "command",
-    "container": "container",
-    "namespace": "namespace",
-    "labels": "labelSelector",
-}
 _PULL_FIELDS = {"pull_duration": "duration", "pull_error": "error"}
 # Examples for the arguments that are easily mistaken for a list or a dict.
-_EXAMPLES = {
-    "image": "etl:*",
-    "command": "python app.py*",
-    "labels": "app=etl",
-    "script": "sleep 5; exit 1",
-    "log": "first\nsecond\n",
-    "pull_error": "manifest unknown",
-    "runs": [{"exit_code": 1}, {"exit_code": 0}],
-}
+_EXAMPLES = {"command": "python app.py*", "labels": "app=etl"}
 _TYPE_NAMES = {
     str: "a string",
     int: "an integer",
@@ -86,21 +72,24 @@ _TYPE_NAMES = {
     Duration: 'a duration such as "30s" or a number of seconds',
 }
 _DURATION_FIELDS = ("duration", "readyAfter", "stopAfter")
-_GENERATED_NAME = re.compile(r"behavior-(\d{6})")
 
 
 def build_behavior(name: str, fields: BehaviorFields) -> JsonObject:
     """Return the ContainerBehavior for keyword arguments. The API server validates their values.
 
     Raises:
-        TypeError: An argument or one of its keys is unknown, or a value has the wrong type.
+        TypeError: An argument or one of its keys is unknown, or a value has the wrong type. All such problems
+            are reported together.
         ValueError: `runs` is combined with the fields of a single run.
     """
+    if problems := list(_check_keys(fields, BehaviorFields, "")):
+        raise TypeError("\n".join(problems))
     spec: JsonObject = {}
     run: JsonObject = {}
-    for key, value in _check_keys(fields, BehaviorFields, "").items():
-        if key in _MATCH_FIELDS:
-            spec.setdefault("match", {})[_MATCH_FIELDS[key]] = value
+    for spelling, value in fields.items():
+        key = _find_key(spelling, BehaviorFields)
+        if key in MATCH_ARGUMENTS:
+            spec.setdefault("match", {})[MATCH_ARGUMENTS[key]] = value
         elif key in _PULL_FIELDS:
             spec.setdefault("imagePull", {})[_PULL_FIELDS[key]] = value
         elif key in Run.__annotations__:
@@ -114,45 +103,47 @@ def build_behavior(name: str, fields: BehaviorFields) -> JsonObject:
     return {"apiVersion": API_VERSION, "kind": "ContainerBehavior", "metadata": {"name": name}, "spec": _to_json(spec)}
 
 
-def _check_keys(fields: Mapping[str, Any], declared: type, path: str) -> JsonObject:
-    """Check a dict against a TypedDict, and return it with Python's spelling of its keys, such as `exit_code`."""
+def _find_key(spelling: object, declared: type) -> str:
+    """Return the key of a TypedDict, such as `exit_code` for `exitCode`, or "" if it has no such key."""
+    return next((key for key in declared.__annotations__ if _to_camel_case(key) == _to_camel_case(str(spelling))), "")
+
+
+def _check_keys(fields: Mapping[str, Any], declared: type, path: str) -> Iterator[str]:
+    """Yield the ways in which a dict does not fit a TypedDict."""
     types = get_type_hints(declared)
-    names = {_to_camel_case(name): name for name in types}
-    checked = {}
     for key, value in fields.items():
-        name = names.get(_to_camel_case(str(key)))
-        if name is None:
+        name = _find_key(key, declared)
+        if not name:
             subject, noun = (f"key {key!r} in {path}", "keys") if path else (f"argument {key!r}", "arguments")
-            raise TypeError(f"unknown {subject}; valid {noun}: {', '.join(types)}{suggest(str(key), types)}")
-        if value is not None:
-            _check_value(value, types[name], f"{path}[{key!r}]" if path else key, _EXAMPLES.get(name))
-        checked[name] = value
-    return checked
+            yield f"unknown {subject}; valid {noun}: {', '.join(types)}{suggest(str(key), types)}"
+        elif value is not None:
+            yield from _check_value(value, types[name], f"{path}[{key!r}]" if path else key, _EXAMPLES.get(name))
 
 
-def _check_value(value: Any, declared: Any, path: str, example: object = None) -> None:
+def _check_value(value: Any, declared: Any, path: str, example: object = None) -> Iterator[str]:
     if is_typeddict(declared):
         if isinstance(value, Mapping):
-            _check_keys(value, declared, path)
+            yield from _check_keys(value, declared, path)
             return
         expected = f"a dict with some of the keys {', '.join(declared.__annotations__)}"
     elif get_origin(declared) is Sequence:
+        (item_type,) = get_args(declared)
         if isinstance(value, list | tuple):
             for index, item in enumerate(value):
-                _check_value(item, get_args(declared)[0], f"{path}[{index}]")
+                yield from _check_value(item, item_type, f"{path}[{index}]")
             return
-        expected = "a list of dicts"
+        expected = f"a list of dicts with some of the keys {', '.join(item_type.__annotations__)}"
     elif isinstance(value, declared) or (declared == Duration and isinstance(value, int)):
         return
     else:
         expected = _TYPE_NAMES[declared]
     such_as = f", such as {example!r}" if example else ""
-    raise TypeError(f"{path} must be {expected}{such_as}, not {type(value).__name__}")
+    yield f"{path} must be {expected}{such_as}, not {type(value).__name__}"
 
 
 def choose_name(existing: Iterable[str]) -> str:
     """Return a name that sorts before the names generated earlier, so that the newest behavior takes precedence."""
-    numbers = [int(match[1]) for name in existing if (match := _GENERATED_NAME.fullmatch(name))]
+    numbers = [int(match[1]) for name in existing if (match := GENERATED_NAME.fullmatch(name))]
     return f"behavior-{min(numbers, default=1_000_000) - 1:06}"
 
 

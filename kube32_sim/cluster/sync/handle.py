@@ -20,6 +20,7 @@ from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.client.kubeconfig import to_absolute_path, write_kubeconfig
 from kube32_sim.client.models import convert_models
 from kube32_sim.cluster.sync.event_loop import BackgroundLoop, acquire_loop, release_loop
+from kube32_sim.cluster.sync.examples import EXAMPLES, OVERVIEW, format_examples
 from kube32_sim.cluster.sync.operations import ClusterOperations
 from kube32_sim.cluster.sync.outcomes import CALLER_HAS_TASKS
 from kube32_sim.cluster.sync.wait import RunningCluster
@@ -41,11 +42,15 @@ def _call_operation(
     except TypeError as error:
         _, *valid = inspect.signature(getattr(ClusterOperations, name)).parameters
         problem = str(error).removeprefix(f"{ClusterOperations.__name__}.")
+        if len(unknown := [key for key in kwargs if key not in valid]) > 1 and "unexpected keyword" in problem:
+            problem = f"{name}() got unexpected keyword arguments {', '.join(map(repr, unknown))}"
         raise TypeError(f"{problem}; valid arguments: {', '.join(valid) or 'none'}") from None
     return coroutine
 
 
-def _prepare_error(error: Exception, operations: ClusterOperations, hint: str = "") -> Exception:
+def _prepare_error(error: Exception, operations: ClusterOperations, method: str = "", hint: str = "") -> Exception:
+    if isinstance(error, TypeError | ValueError):
+        hint += format_examples(EXAMPLES.get(method, ()))
     if len(error.args) == 1 and isinstance(error.args[0], str):
         error.args = (operations.reword_hints(error.args[0]) + hint,)
     return error.with_traceback(None)
@@ -75,7 +80,8 @@ def _build_blocking_method(
             result: T = self.run(_call_operation(self.operations, name, args, kwargs))
         except EXPECTED_ERRORS as error:
             has_blocked_tasks = isinstance(error, TimeoutError) and _has_other_tasks()
-            raise _prepare_error(error, self.operations, blocked_tasks_hint if has_blocked_tasks else "") from None
+            hint = blocked_tasks_hint if has_blocked_tasks else ""
+            raise _prepare_error(error, self.operations, name, hint) from None
         return result
 
     return method  # type: ignore[return-value]  # mypy treats a named `self` as a different signature
@@ -90,7 +96,7 @@ def _build_async_method(
         try:
             result: T = await self.run(_call_operation(self.operations, operation.__name__, args, kwargs))
         except EXPECTED_ERRORS as error:
-            raise _prepare_error(error, self.operations) from None
+            raise _prepare_error(error, self.operations, operation.__name__) from None
         return result
 
     return method  # type: ignore[return-value]  # mypy treats a named `self` as a different signature
@@ -206,8 +212,10 @@ class BlockingCluster:
         def __getattr__(self, name: str) -> NoReturn:
             __tracebackhide__ = True
             public = [known for known in dir(self) if not known.startswith("_")]
-            hint = suggest(name, public) or f"; it has {', '.join(public)}"
-            raise AttributeError(f"the cluster has no attribute {name!r}{hint}")
+            # A name that only ends like a method, such as `fail_requests`, means something else.
+            hint = suggest(name, [known for known in public if known[0] == name[:1]])
+            hint = hint or f"; it has {', '.join(public)}"
+            raise AttributeError(f"the cluster has no attribute {name!r}{hint}{format_examples(OVERVIEW)}")
 
     async def _start(self) -> None:
         await self.cluster.start()

@@ -31,7 +31,7 @@ from kube32_sim.apiserver.registry import logs
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import CONTAINER_BEHAVIORS, EVENTS
 from kube32_sim.client.manifests import Manifests, load_objects
-from kube32_sim.client.models import Model, convert_models
+from kube32_sim.client.models import Model, convert_models, is_model
 from kube32_sim.client.references import (
     DEFAULT_NAMESPACE,
     Reference,
@@ -60,6 +60,7 @@ from kube32_sim.options.serve import PathLike
 
 Objects = list[JsonObject]
 ClientRequests = list[ClientRequest]
+WaitTarget = str | Mapping[str, Any] | Model | Objects
 VERBS = ("get", "list", "watch", "create", "update", "patch", "delete", "deletecollection")
 FIELD_MANAGER = "kube32-test"
 
@@ -351,6 +352,8 @@ class ClusterOperations:
         """
         if not isinstance(fault, str):
             raise ValueError(f"invalid fault {fault!r}: must be one of the fault names, such as 'stopped' or 'oom'")
+        if "/" in fault:
+            raise ValueError(f"invalid fault {fault!r}: the target comes first, and the fault second")
         await self._set_fault(target, fault, container, namespace)
 
     async def heal(self, node: str) -> None:
@@ -502,7 +505,13 @@ class ClusterOperations:
         options = LogOptions(container or get_default_container(pod), previous)
         registry = self.cluster.registry
         request = WriteRequest(find_type(registry.table, "pods"), namespace, pod["metadata"]["name"])
-        contents = logs.read(registry, request, options)
+        try:
+            contents = logs.read(registry, request, options)
+        except ApiError as error:
+            if "is waiting to start" in error.message:
+                wait = f'kube32.wait_for("pod/{request.name}", "jsonpath={{.status.phase}}=Succeeded")'
+                error.add_note(f"  hint: logs() does not wait; first call {wait}, or wait for Running")
+            raise
         return b"".join(chunk.text for chunk in contents.chunks).decode(errors="replace") if contents else ""
 
     async def _find_pod(self, reference: str, namespace: str) -> JsonObject:
@@ -520,7 +529,7 @@ class ClusterOperations:
 
     async def wait_for(
         self,
-        reference: str,
+        reference: WaitTarget,
         condition: str | Callable[[JsonObject], object],
         namespace: str = DEFAULT_NAMESPACE,
         *,
@@ -536,7 +545,8 @@ class ClusterOperations:
 
         Args:
             reference: An object such as `deployment/web`, or a type. For a type, all selected objects must meet the
-                condition, and at least one must exist unless the condition is `delete`.
+                condition, and at least one must exist unless the condition is `delete`. An object can also be given
+                as a dict, a model, or the result of `apply`.
             condition: `condition=Available`, `condition=Ready=False`, `jsonpath={.status.phase}=Running`, `delete`,
                 `create`, or a predicate that takes the object.
             timeout: Duration on the cluster's clock. Defaults to 10m, or to 30s on the real clock. The default also
@@ -549,10 +559,22 @@ class ClusterOperations:
         """
         await self._wait_until_idle()
         _check_selectors(labels=labels)
-        target = parse_reference(self.cluster.registry.table, reference, namespace)
+        target = self._resolve_wait_target(reference, namespace)
         objects = await ConditionWaiter(self.cluster, target, condition, labels).wait(timeout, self._may_others_act)
         await self.cluster.registry.store.persist_time(self.cluster.clock.now())
         return objects
+
+    def _resolve_wait_target(self, reference: Any, namespace: str) -> Reference:
+        table = self.cluster.registry.table
+        if not isinstance(reference, Mapping | list) and not is_model(reference):
+            return parse_reference(table, reference, namespace)
+        objects = tuple(load_objects(reference, table))
+        name = (objects[0].get("metadata") or {}).get("name") if len(objects) == 1 else None
+        if not name:
+            raise ValueError("wait_for() takes one object that has a name, or a type and labels to wait for several")
+        resource_type = self._resolve_resource_type(objects[0])
+        target_namespace = self._resolve_namespace(objects[0], namespace) if resource_type.namespaced else ""
+        return Reference(resource_type, target_namespace, name)
 
     def _may_others_act(self) -> bool:
         """Return whether other code may use the API during a wait, for example to recreate a failed Job."""

@@ -43,6 +43,7 @@ if TYPE_CHECKING:
 
 
 _PHASES = ("Pending", "Running", "Succeeded", "Failed", "Bound")
+_WAITING_REASONS = ("CrashLoopBackOff", "ErrImagePull", "ImagePullBackOff", "CreateContainerConfigError")
 
 
 class WaitCondition(Protocol):
@@ -197,7 +198,21 @@ def parse_condition(condition: str | Callable[[JsonObject], object]) -> WaitCond
             return _JsonPathCondition(condition, match[1], None if match[2] is None else _unquote(match[2]))
         except JSONPathError as error:
             raise ValueError(f"{condition!r}: {error}") from None
-    raise ValueError(f"invalid wait condition {condition!r}: must be {SYNTAX_HINT}")
+    replacement = _find_replacement(condition)
+    advice = f'; use "{replacement}"' if replacement else ""
+    raise ValueError(f"invalid wait condition {condition!r}: must be {SYNTAX_HINT}{advice}")
+
+
+def _find_replacement(condition: str) -> str:
+    """Return the valid form of a condition such as `phase=Succeeded` or `Ready`, or "" if its meaning is unclear."""
+    field, _, value = condition.rpartition("=")
+    if value.capitalize() in _PHASES and condition.capitalize() != "Failed":  # Failed is also a condition of Jobs.
+        return f"jsonpath={{.status.phase}}={value.capitalize()}"
+    if value in _WAITING_REASONS:
+        return f"jsonpath={{.status.containerStatuses[0].state.waiting.reason}}={value}"
+    if not field and value.capitalize() in ("Ready", "Available", "Complete", "Established"):
+        return f"condition={value.capitalize()}"
+    return ""
 
 
 def _unquote(text: str) -> str:
@@ -427,7 +442,9 @@ class ConditionWaiter:
                 objects = await self._fetch()
                 if self._is_met(objects):
                     return objects
-                raise TimeoutError(await self._format_timeout_message(objects, seconds))
+                message = await self._format_timeout_message(objects, seconds)
+                hint = '\n  hint: that is the default timeout; to wait longer, pass one such as timeout="2h"'
+                raise TimeoutError(message + hint if timeout is None else message)
 
     async def _fetch(self) -> list[JsonObject]:
         target = self._target

@@ -131,7 +131,7 @@ def _explain(pod: JsonObject, status: JsonObject, runtime: ContainerRuntime) -> 
     if is_local:
         clauses.append(("LocalProgram", "runs as a local program on the host"))
     if behavior is not None:
-        clauses.append(("ContainerBehavior", f"follows ContainerBehavior {behavior.name}"))
+        clauses.append(("ContainerBehavior", f"follows {behavior.display_name}"))
     notices = {subject: notice for (container, subject), notice in known.notices.items() if container == name}
     command_notice = notices.pop(unsimulated.COMMAND, "")
     if obstacle and not is_local:

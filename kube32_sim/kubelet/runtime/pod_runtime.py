@@ -191,7 +191,7 @@ class PodRuntime:
         spec = self.get_container_spec(name)
         behavior = self._find_behavior(name)
         if behavior is not None and kind in behavior.probes:
-            return ProbeResult(behavior.probes[kind], f"ContainerBehavior {behavior.name} sets probes.{kind} to false")
+            return ProbeResult(behavior.probes[kind], f"{behavior.display_name} sets probes.{kind} to false")
         command = (spec[f"{kind}Probe"].get("exec") or {}).get("command")
         if not command:
             return _check_probe_port(spec, spec[f"{kind}Probe"])

@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.sim.annotations import is_job_or_hook_pod
-from kube32_sim.apis.sim.container_behaviors import ContainerBehavior
+from kube32_sim.apis.sim.container_behaviors import GENERATED_NAME, ContainerBehavior
 from kube32_sim.kubelet.runtime.interface import ContainerKind
 from kube32_sim.kubelet.runtime.records import AttemptRecord
 
@@ -24,6 +24,7 @@ STDIN_ONCE_SECONDS = 2.0  # assumed lifetime of a stdinOnce container; long enou
 FAILURE = "so the container fails"
 
 _MAX_COMMAND_LENGTH = 80
+_SERVER_ALTERNATIVE = 'duration="forever" to keep it running'
 
 
 def get_assumed_duration(pod: JsonObject, spec: JsonObject, kind: ContainerKind) -> float:
@@ -60,20 +61,26 @@ def describe_assumed_duration(seconds: float) -> str:
 
 def describe_skipped_command(behavior: ContainerBehavior | None, obstacle: str) -> str:
     if behavior is not None and behavior.script is not None:
-        return f"its script from ContainerBehavior {behavior.name} is not run: {obstacle}"
+        return f"its script from {behavior.display_name} is not run: {obstacle}"
     return f"its command is not run: {obstacle}"
 
 
 def format_command_notice(spec: JsonObject, record: AttemptRecord, outcome: str) -> str:
     """Say why a container's own command is not run, what happens instead, and how to change that."""
     command = [*(spec.get("command") or ()), *(spec.get("args") or ())]
+    image = spec.get("image", "")
     # Equal warnings are shown once, so the text must tell commands apart.
-    selector = f'image "{spec.get("image", "")}"' + (f" or the command {_quote(command)}" if command else "")
+    selector = f'image "{image}"' + (f" or the command {_quote(command)}" if command else "")
     skipped = describe_skipped_command(record.behavior, record.obstacle)
     if record.behavior is None:
-        remedy = f"use a ContainerBehavior (set_behavior in a test) that matches the {selector}"
+        remedy = (
+            f"use a ContainerBehavior that matches the {selector}; in a test, first call "
+            f'kube32.set_behavior(image="{image}", exit_code=0, log="..."), or pass {_SERVER_ALTERNATIVE}'
+        )
+    elif record.behavior.script is None and GENERATED_NAME.fullmatch(record.behavior.name):
+        remedy = f"add exit_code=0 to {record.behavior.display_name}, or {_SERVER_ALTERNATIVE}"
     elif record.behavior.script is None:
-        remedy = f"give ContainerBehavior {record.behavior.name} an exit code, a duration or a script"
+        remedy = f"give {record.behavior.display_name} an exit code, a duration or a script"
     else:
         remedy = "change that script, or give the behavior an exit code or a duration instead"
     return f"{skipped}; {outcome}; to describe it, {remedy}"

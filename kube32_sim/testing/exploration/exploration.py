@@ -107,15 +107,6 @@ class Exploration:
             self._pool.submit(self._plan._replace(fault=fault), self.limit, on_result)
         self._pool.drain(on_poll)
 
-    def estimate_time_for_hangs(self) -> float:
-        """Return the seconds that the runs which seem to hang will take, including their confirmation."""
-        remaining = [0.0]
-        for plan, elapsed in self._pool.list_running():
-            if plan.fault is not None and elapsed > self.limit / 3:
-                runs = 1 if plan.fault.id in self.suspected else 2
-                remaining.append(runs * self.limit - elapsed)
-        return max(remaining)
-
     def _on_first_result(self, fault: Fault, needs_confirmation: bool, result: RunResult) -> None:
         judgment = judge(fault, self.shown.outcome, result.outcome)
         if not judgment.verdict.is_finding or not needs_confirmation:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import warnings
 from collections.abc import Generator, Sequence
 from dataclasses import dataclass, field
@@ -190,6 +191,8 @@ class Explorer:
             terminalreporter.line(f"{test}: {first}")
             for line in rest:
                 terminalreporter.line(f"  {line}")
+        if any(re.search(r"\d survived", first) for first, *_ in self._summaries.values()):
+            terminalreporter.line(report.SURVIVED_CAVEAT)
         if not self._summaries:
             terminalreporter.line(f"no test was explored; only tests that use the {FIXTURE} fixture are")
 
@@ -212,7 +215,7 @@ class _Progress:
         self._exploration = exploration
         self._total = len(faults)
         self._clock = RealClock()
-        self._started_at = self._shown_at = self._clock.monotonic()
+        self._shown_at = self._clock.monotonic()
 
     def show(self) -> None:
         now = self._clock.monotonic()
@@ -221,8 +224,4 @@ class _Progress:
         self._shown_at = now
         exploration = self._exploration
         done = len(exploration.judgments) + len(exploration.unconfirmed)
-        line = f"  exploring: {done} of {self._total} faults done"
-        if done:
-            estimate = (now - self._started_at) * (self._total - done) / done
-            line += f", about {max(estimate, exploration.estimate_time_for_hangs()):.0f}s left"
-        self._terminal.write_line(line)
+        self._terminal.write_line(f"  exploring: {done} of {self._total} faults done")

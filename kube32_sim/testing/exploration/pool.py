@@ -102,10 +102,6 @@ class RunPool:
     def cancel_queued(self) -> None:
         self._queue.clear()
 
-    def list_running(self) -> list[tuple[RunPlan, float]]:
-        """Return the plan and the elapsed seconds of each run in progress."""
-        return [(run.job.plan, run.stopwatch.elapsed) for run in self._runs]
-
     def run_one(self, plan: RunPlan, limit: float) -> RunResult:
         results: list[RunResult] = []
         self.submit(plan, limit, results.append)

@@ -16,6 +16,9 @@ from kube32_sim.testing.exploration.verdicts import Judgment, Verdict
 LINES_BEFORE_FAULT = 4
 LINES_AFTER_FAULT = 10
 WIDTH = 116
+SURVIVED_CAVEAT = (
+    '"survived" does not prove that the code noticed the fault: only the test\'s assertions check its result'
+)
 
 
 def format_heading(finding: Judgment) -> str:

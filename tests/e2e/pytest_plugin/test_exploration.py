@@ -281,7 +281,7 @@ def test_test_that_relies_on_real_time_is_still_explored(suite: Suite) -> None:
     )
     result = suite.run(*FIRST_FAULT)
     result.assert_outcomes(passed=1)
-    result.stdout.fnmatch_lines(["*: 1 fault: 1 survived"])
+    result.stdout.fnmatch_lines(["*: 1 fault: 1 survived", '"survived" does not prove *'])
 
 
 @pytest.mark.slow

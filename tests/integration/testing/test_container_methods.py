@@ -60,10 +60,11 @@ def test_keyword_arguments_become_a_container_behavior(cluster: Kube32) -> None:
         ({"runs": [{}, {"exit": 1}]}, TypeError, r"unknown key 'exit' in runs\[1\].*valid keys: duration, exit_code"),
         ({"probes": {"ready": False}}, TypeError, "unknown key 'ready' in probes; valid keys: startup, readiness"),
         ({"exec": [{"cmd": "ls"}]}, TypeError, r"unknown key 'cmd' in exec\[0\];.* did you mean .command"),
-        ({"runs": {"exit_code": 1}}, TypeError, "runs must be a list of dicts, such as"),
+        ({"runs": {"exit_code": 1}}, TypeError, "runs must be a list of dicts with some of the keys duration"),
         ({"runs": [1, 0]}, TypeError, r"runs\[0\] must be a dict with some of the keys duration"),
         ({"runs": [{"exitCode": "1"}]}, TypeError, r"runs\[0\]\['exitCode'\] must be an integer, not str"),
-        ({"pull_error": True}, TypeError, "pull_error must be a string, such as"),
+        ({"pull_error": True}, TypeError, "(?s)pull_error must be a string.*pull_error=.not found"),
+        ({"logs": [], "exec": {}}, TypeError, "(?s)unknown argument 'logs'.*exec must be a list"),
         ({"runs": [{"reason": "ErrImagePull"}]}, ApiError, r"runs\[0\].reason.*spec.imagePull.error .pull_error"),
         ({"reason": "Evicted", "exit_code": 137}, ApiError, "cannot exit with this reason; inject the pod fault"),
         ({"reason": "OomKilled"}, ApiError, "needs an exit code.*did you mean .OOMKilled"),
@@ -114,7 +115,10 @@ def test_report_names_a_behavior_that_matches_no_container(cluster: Kube32) -> N
     cluster.apply(JOB)
     cluster.wait_for("job/etl", "condition=Complete")
     report = cluster.run(describe_cluster(cluster.cluster, 0))
-    assert report[-2:] == ["  ContainerBehaviors that match no existing container:", "    behavior-999999: image='etl'"]
+    assert report[-2:] == [
+        "  ContainerBehaviors that match no existing container:",
+        '    set_behavior(image="etl", ...): a pattern must match the whole image, so for etl:1 use image="etl:*"',
+    ]
 
 
 def test_report_omits_a_behavior_that_matches(cluster: Kube32) -> None:
@@ -148,7 +152,17 @@ def test_unknown_argument_of_a_method_lists_the_valid_ones(cluster: Kube32) -> N
 @pytest.mark.parametrize(
     ("guess", "remedy"),
     [
-        (lambda cluster: cluster.wait_for("pod/task", "phase=Running"), "jsonpath={.status.phase}=Succeeded"),
+        (lambda cluster: cluster.wait_for("pod/task", "phase=Running"), 'use "jsonpath={.status.phase}=Running"'),
+        (lambda cluster: cluster.wait_for("pod/task", "CrashLoopBackOff"), "waiting.reason}=CrashLoopBackOff"),
+        (lambda cluster: cluster.wait_for("pod/task", "ready"), 'use "condition=Ready"'),
+        (lambda cluster: cluster.wait_for("pod/task", "delete"), 'timeout="2h"'),
+        (lambda cluster: cluster.wait_for([], "delete"), "takes one object"),
+        (lambda cluster: cluster.logs("task"), 'first call kube32.wait_for("pod/task"'),
+        (lambda cluster: cluster.fail_requests, "'fail_requests'; it has"),
+        (lambda cluster: cluster.evict, 'kube32.fault("pod/web", "evict")'),
+        (lambda cluster: cluster.fault("evict", "pod/task"), "the target comes first"),
+        (lambda cluster: cluster.api_fault("create", "pods", status=503), "fault=503"),
+        (lambda cluster: cluster.list("pods", selector="", ns=""), "arguments 'selector', 'ns'"),
         (lambda cluster: cluster.wait_for("pod/task", "condition=Running"), "use jsonpath={.status.phase}=Running"),
         (lambda cluster: cluster.wait_for("pod/task", lambda pod: pod.status.phase), "the function gets a dict"),
         (lambda cluster: cluster.wait_for("task", "condition=Ready"), "use TYPE/NAME"),

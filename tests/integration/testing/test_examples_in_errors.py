@@ -1,0 +1,111 @@
+"""Test the example calls that errors show, and the hints for a failed test of a pod launcher."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+from kubernetes import client, config
+
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.sync.examples import EXAMPLES
+from kube32_sim.cluster.sync.operations import ClusterOperations
+from kube32_sim.options import OptionError
+from kube32_sim.testing import Kube32
+from kube32_sim.testing.hints import reword_hints
+from kube32_sim.testing.report import describe_cluster
+
+
+def build_pod(name: str, **container: Any) -> dict[str, Any]:
+    spec = {"restartPolicy": "Never", "containers": [{"name": "main", "image": "app:1", **container}]}
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": {"app": "web"}}, "spec": spec}
+
+
+@pytest.fixture
+def cluster() -> Iterator[Kube32]:
+    with Cluster(profile="kubernetes", clock="ticking", nodes=1, on_unsimulated="fail") as started:
+        yield started
+
+
+@pytest.fixture
+def api(cluster: Kube32) -> Iterator[client.CoreV1Api]:
+    with config.new_client_from_config(str(cluster.kubeconfig)) as api_client:
+        yield client.CoreV1Api(api_client)
+
+
+def get_report(cluster: Kube32, failure: str = "") -> str:
+    return reword_hints("\n".join(cluster.run(describe_cluster(cluster.cluster, 0, failure))))
+
+
+def test_every_method_with_arguments_has_an_example() -> None:
+    methods = inspect.getmembers(ClusterOperations, inspect.iscoroutinefunction)
+    expected = {name for name, method in methods if name[0] != "_" and len(inspect.signature(method).parameters) > 1}
+    assert set(EXAMPLES) == expected
+
+
+@pytest.mark.parametrize("example", [example for examples in EXAMPLES.values() for example in examples])
+def test_example_runs(example: str) -> None:
+    needs_authentication = example.startswith("run_locally")
+    with Cluster(profile="kubernetes", clock="virtual", nodes=1, tls_self_signed=needs_authentication) as cluster:
+        cluster.wait_for(cluster.apply(build_pod("web")), "condition=Ready")
+        if example.startswith("wait_for_watch"):
+            cluster.cluster.watchers = lambda group_resource=None: 1  # type: ignore[method-assign]
+        exec(f"kube32.{example}", {"kube32": cluster})
+
+
+def test_wait_for_takes_a_model_in_its_own_namespace(cluster: Kube32) -> None:
+    model = client.V1ConfigMap(metadata=client.V1ObjectMeta(name="settings", namespace="kube-system"))
+    assert cluster.wait_for(model, "delete") == []
+    created = cluster.create(model)
+    assert cluster.wait_for(model, "create") == [created]
+
+
+def test_invalid_nodes_option_shows_a_form_that_works() -> None:
+    options: dict[str, Any] = {"nodes": [{"name": "gpu"}]}
+    with pytest.raises(OptionError, match=r'"linux=2,esp32-s3=1".*label a node'):
+        Cluster(**options)
+    with Cluster(profile="kubernetes", clock="virtual", nodes="linux=2,esp32-s3=1") as cluster:
+        assert cluster.get("node/linux-0")
+
+
+def test_remedy_for_a_command_that_is_not_run_is_a_complete_call(cluster: Kube32) -> None:
+    cluster.wait_for(cluster.create(build_pod("a")), "jsonpath={.status.phase}=Failed")
+    assert 'kube32.set_behavior(image="app:1", exit_code=0' in cluster.logs("a")
+    cluster.set_behavior(image="app:*", log="started\n")
+    cluster.wait_for(cluster.create(build_pod("b")), "jsonpath={.status.phase}=Failed")
+    assert 'add exit_code=0 to set_behavior(image="app:*", ...)' in cluster.logs("b")
+
+
+def test_report_explains_runs_once_a_second_pod_has_used_the_first(cluster: Kube32, api: client.CoreV1Api) -> None:
+    cluster.set_behavior(image="app:*", runs=[{"exit_code": 1}, {"exit_code": 0}])
+    api.create_namespaced_pod("default", build_pod("a"))
+    cluster.delete("pod/a", grace_period=0)
+    assert "runs[0]" not in get_report(cluster)
+    api.create_namespaced_pod("default", build_pod("b"))
+    assert 'each of 2 pods used only runs[0] of set_behavior(image="app:*", ...)' in get_report(cluster)
+
+
+@pytest.mark.parametrize("container", [{}, {"image": "busybox", "command": ["sleep", "7200"]}])
+def test_report_names_the_clock_speed_that_a_poll_needs(cluster: Kube32, api: client.CoreV1Api, container) -> None:
+    cluster.set_behavior(image="app:*", duration="2h")
+    api.create_namespaced_pod("default", build_pod("a", **container))
+    for _ in range(3):
+        api.read_namespaced_pod("a", "default")
+        cluster.advance("2s")
+    assert "use @pytest.mark.kube32(clock_speed=2400)" in get_report(cluster)
+    cluster.advance("2h")
+    assert "clock_speed" not in get_report(cluster)
+
+
+@pytest.mark.parametrize(
+    ("failure", "hint"),
+    [
+        ("list(kube32.requests)\nTypeError: 'method' object is not iterable", "kube32.requests()"),
+        ("AttributeError: 'ClientRequest' object has no attribute 'method'", "a request has verb, group"),
+        ("AttributeError: 'dict' object has no attribute 'status'", "the fixture returns dicts"),
+    ],
+)
+def test_report_answers_an_error_that_python_raises(cluster: Kube32, failure: str, hint: str) -> None:
+    assert hint in get_report(cluster, failure)
