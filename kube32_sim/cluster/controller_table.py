@@ -10,6 +10,7 @@ from kube32_controllers.common.event_ttl import EventTTLController
 from kube32_controllers.common.garbage_collector import GarbageCollector
 from kube32_controllers.common.namespace import UPSTREAM_DELAY, NamespaceController
 from kube32_controllers.common.pod_garbage_collector import CHECK_PERIOD, PodGarbageCollector
+from kube32_controllers.common.resource_quota import ResourceQuotaController
 from kube32_controllers.common.serviceaccount import ServiceAccountController, ServiceAccountTokenController
 from kube32_controllers.common.volume_protection import (
     AttributesClassProtectionController,
@@ -28,7 +29,6 @@ from kube32_sim.apimachinery.group_resources import (
     JOBS,
     NODES,
     PODS,
-    QUOTAS,
     REPLICATION_CONTROLLERS,
     RESOURCE_CLAIMS,
     ROLES,
@@ -197,12 +197,6 @@ def _create_kube32_disruption(context: ControllerContext) -> Controller:
     from kube32_controllers.common.disruption import DisruptionController
 
     return DisruptionController(context.table)
-
-
-def _create_resource_quota(context: ControllerContext) -> Controller:
-    from kube32_controllers.common.resource_quota import ResourceQuotaController
-
-    return ResourceQuotaController(context.store, context.table)
 
 
 def _create_node_taint(context: ControllerContext) -> Controller:
@@ -376,10 +370,9 @@ CONTROLLERS = (
     ),
     ControllerDescriptor(
         name="resourcequota",
-        create=_create_resource_quota,
+        create=lambda context: ResourceQuotaController(context.store, context.table),
         aliases=("resourcequota-controller",),
         service_account="resourcequota-controller",
-        triggers={QUOTAS: ()},
         enabled=Enabled.WITH_ANY_OTHER,
     ),
     ControllerDescriptor(

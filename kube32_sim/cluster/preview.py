@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from kube32_sim.apimachinery.group_resources import CRDS, LEASES, QUOTAS
+from kube32_sim.apimachinery.group_resources import CRDS, LEASES
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import build_node_user
@@ -207,9 +207,6 @@ class _ScopedControllerManager(ControllerManager):
                 yield replace(row, create=_create_autoscaler)
             elif row.name == "daemonset" and profile.replica_sets and not self._binds_daemon_pods:
                 yield replace(row, create=_create_daemon_set_controller)
-            elif row.name == "resourcequota" and self._scope.store.count(QUOTAS):
-                # A handwritten quota has no status, and does not apply to pods that are created before it gets one.
-                yield replace(row, triggers={})
             else:
                 yield row
 
