@@ -49,11 +49,23 @@ async def exec_after_changes(pods: PodCluster) -> object:
     await pods.client.patch(PODS, "default", "p", {"metadata": {"labels": {"mode": "new"}}})
     await pods.advance(5)
     async with pods.cluster.fork() as fork:
-        text = "echo $LABEL $mode $(cat /mode); kill -0 1 && echo 1; echo $RANDOM"
+        text = "echo $LABEL $mode $(cat /mode); kill -0 1 && echo 1; echo $RANDOM; stat -c %Y /mode"
         results = [await execute(side, text) for side in (PodCluster(fork), pods)]
     assert results[0] == results[1]
     assert results[0].output.startswith("old old old\n1\n")
     return results
+
+
+async def share_a_volume(pods: PodCluster) -> object:
+    mount = {"name": "data", "mountPath": "/data"}
+    script = "sleep 5; ls /data; sleep infinity"
+    await pods.create(
+        container(image="busybox:1.36", command=["sh", "-c", script], volumeMounts=[mount]),
+        sleeper(name="sleeper", volumeMounts=[mount | {"subPath": "inner", "readOnly": True}]),
+        volumes=[{"name": "data", "emptyDir": {}}],
+    )
+    await pods.advance(10)
+    return await pods.read_log()
 
 
 async def fail_a_probe(pods: PodCluster) -> None:
@@ -69,7 +81,7 @@ async def record(scenario: Scenario) -> tuple[object, list[JsonObject]]:
         return result, [pod["status"] for pod in statuses]
 
 
-@pytest.mark.parametrize("scenario", [end_in_every_image, delete, exec_after_changes, fail_a_probe])
+@pytest.mark.parametrize("scenario", [end_in_every_image, delete, exec_after_changes, share_a_volume, fail_a_probe])
 async def test_deferred_sleep_behaves_like_one_that_starts_at_once(
     scenario: Scenario, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -56,7 +56,7 @@ def create_shell_state(owner: PodHandle, record: AttemptRecord, budget: Budget, 
     lazy_volumes: dict[Volume, LazyVolume] = {}
     for entry in spec.get("volumeMounts") or ():
         sub_path = entry.get("subPath") or expand_references(entry.get("subPathExpr") or "", environment.variables)
-        mount = _create_mount(owner, budget, entry, sub_path, projections)
+        mount = _create_mount(owner, budget, entry, sub_path, projections, record.attempt.started_at)
         if mount.volume.is_stale:
             lazy_volumes[mount.volume] = LazyVolume(entry["name"])
         mounts.append(mount)
@@ -128,12 +128,17 @@ def _add_network_files(root: Volume, pod: JsonObject, pod_ip: str) -> None:
 
 
 def _create_mount(
-    owner: PodHandle, budget: Budget, entry: JsonObject, sub_path: str, projections: Mapping[str, Projection]
+    owner: PodHandle,
+    budget: Budget,
+    entry: JsonObject,
+    sub_path: str,
+    projections: Mapping[str, Projection],
+    started_at: float,
 ) -> Mount:
     name = entry["name"]
     location = owner.find_writable_volume(name)
     if location is None:
-        volume = Volume(budget, created=owner.clock.now())
+        volume = Volume(budget, created=started_at)
         if sub_path:  # Such a mount does not follow updates.
             projections[name].write_to(volume, with_links=False)
         volume.is_stale = not sub_path

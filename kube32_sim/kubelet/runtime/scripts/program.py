@@ -91,10 +91,15 @@ class ShellProgram:
         command = [expand_references(word, variables) for word in words]
         is_new = record.shell is None and not record.lacks_history and not self._early_signals
         seconds = None if self._stand_in is not None or "PATH" in variables else commands.find_sleep_time(command)
-        if is_new and seconds is not None:
+        if is_new and seconds is not None and not self._mounts_writable_volume():
             self._defer(command, record.attempt.started_at + seconds)
         else:
             self._run(command, self._shell.open(inputs))
+
+    def _mounts_writable_volume(self) -> bool:
+        """Return whether others could see the start: mounting creates a `subPath` directory and applies `fsGroup`."""
+        mounts = self._owner.get_container_spec(self._record.attempt.name).get("volumeMounts") or ()
+        return any(self._owner.find_writable_volume(mount["name"]) for mount in mounts)
 
     def _defer(self, command: Sequence[str], until: float) -> None:
         """Start a `sleep` in retrospect, when it ends or something could observe it.
