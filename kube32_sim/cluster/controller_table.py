@@ -356,7 +356,7 @@ CONTROLLERS = (
         profiles=UPSTREAM,
         aliases=("disruption-controller",),
         service_account="disruption-controller",
-        triggers={BUDGETS: ()},
+        triggers={BUDGETS: (), PODS: (b'"DisruptionTarget"',)},
         enabled=Enabled.WITH_ANY_OTHER,
     ),
     ControllerDescriptor(

@@ -320,3 +320,15 @@ async def test_fork_completes_a_stop_that_is_in_progress(pods: PodCluster, cause
         await pods.advance(60)
         assert await pods.get_state() == "Error:137"
         assert await PodCluster(cluster).get_status() == await pods.get_status()
+
+
+async def test_stale_disruption_target_is_reset_in_a_cluster_without_budgets() -> None:
+    async with running_pod_cluster(start_time="2026-01-01T00:00:00Z") as pods:
+        await pods.create()
+        target = {"type": "DisruptionTarget", "status": "True", "lastTransitionTime": "2026-01-01T00:00:00Z"}
+        patch = {"status": {"conditions": [target]}}
+        await pods.client.patch(PODS, "default", "p", patch, kind="strategic", subresource="status")
+        await pods.advance(119)
+        assert (await pods.get_condition("DisruptionTarget"))["status"] == "True"
+        await pods.advance(2)
+        assert (await pods.get_condition("DisruptionTarget"))["status"] == "False"
