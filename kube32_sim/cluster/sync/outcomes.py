@@ -10,7 +10,7 @@ from contextvars import ContextVar
 from kube32_sim.apimachinery.group_resources import CHECKPOINTS, NODES
 from kube32_sim.apimachinery.meta import get_conditions
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.state import is_finished
+from kube32_sim.apis.core.pod.state import is_finished, list_running_containers
 from kube32_sim.client import JOBS, PODS
 from kube32_sim.client.references import Reference
 from kube32_sim.cluster.sync.event_loop import THREAD_NAME
@@ -50,8 +50,7 @@ def find_final_outcome(store: Store, profile: str | None, target: Reference, obj
 
 
 def _has_stopped(pod: JsonObject) -> bool:
-    statuses = pod.get("status", {}).get("containerStatuses") or ()
-    return is_finished(pod) and not any("running" in status.get("state", {}) for status in statuses)
+    return is_finished(pod) and not list_running_containers(pod)
 
 
 def _may_be_rescheduled(store: Store, pod: JsonObject) -> bool:

@@ -46,6 +46,15 @@ def test_wait_ends_when_a_job_or_pod_finishes_otherwise(cluster: Kube32) -> None
     assert (cluster.now - start).total_seconds() < 10
 
 
+def test_wait_continues_while_an_init_container_of_a_finished_pod_stops(cluster: Kube32) -> None:
+    cluster.set_behavior(container="setup", duration="forever", stop_after=5)
+    cluster.apply(POD | {"spec": SPEC | {"initContainers": [{"name": "setup", "image": "etl:1"}]}})
+    state = "jsonpath={.status.initContainerStatuses[0].state"
+    cluster.wait_for("pod/task", f"{state}.running}}")
+    cluster.patch("pod/task", {"status": {"phase": "Failed"}}, subresource="status")
+    cluster.wait_for("pod/task", f"{state}.terminated}}")
+
+
 def test_finished_job_can_still_be_deleted_or_satisfy_a_function(cluster: Kube32) -> None:
     cluster.apply(JOB | {"spec": {"template": {"spec": SPEC}, "ttlSecondsAfterFinished": 60}})
     cluster.wait_for("job/etl", "condition=Complete")
