@@ -284,7 +284,7 @@ def _is_inline(source: str | Path) -> bool:
 
 
 def _flatten(obj: JsonObject) -> Iterator[JsonObject]:
-    if "api_version" in obj:
+    if "api_version" in obj and "apiVersion" not in obj:
         raise ValueError(
             "the manifest has Python's field names, such as api_version; pass the model, not its to_dict()"
         )

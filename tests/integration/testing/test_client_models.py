@@ -11,6 +11,7 @@ from kubernetes import client as official
 from kubernetes_asyncio import client as asynchronous
 
 from kube32_sim.client import CONFIG_MAPS
+from kube32_sim.client.manifests import load_objects
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.testing import Kube32, matching
 
@@ -61,6 +62,11 @@ async def test_every_method_that_takes_an_object_accepts_models(cluster: Kube32,
         cluster.assert_object("pod/b", labeled)
     created = cluster.client.create(CONFIG_MAPS, "default", models.V1ConfigMap(metadata=models.V1ObjectMeta(name="c")))
     assert created["metadata"]["name"] == "c"
+
+
+def test_custom_resource_may_have_a_field_with_a_python_name() -> None:
+    gateway = {"apiVersion": "example.com/v1", "kind": "Gateway", "metadata": {"name": "a"}, "api_version": "2"}
+    assert list(load_objects(gateway, ())) == [gateway]
 
 
 def test_model_that_is_not_a_manifest_is_explained(cluster: Kube32) -> None:
