@@ -53,8 +53,12 @@ PYTHON_ERROR_HINTS = {
         'requests is a method, as in [r.name for r in kube32.requests() if r.verb == "delete"]; '
         f"a request has {_REQUEST_FIELDS}"
     ),
-    r"'dict' object has no attribute '(metadata|spec|status)'": (
-        'the fixture returns dicts, as in kube32.get("job/etl")["status"]["conditions"][0]["reason"]'
+    r"'(dict|list)' object has no attribute '(metadata|spec|status)'|list indices must be integers": (
+        'the fixture returns dicts, as in kube32.get("job/etl")["status"], and wait_for and apply return a list of '
+        'them, as in kube32.wait_for("job/etl", "condition=Failed")[0]["status"]'
+    ),
+    r"(?s)await kube32\.(?!aio).*(can't be used in 'await' expression|can't be awaited)": (
+        "the fixture's methods block; their awaitable versions are on aio, as in await kube32.aio.wait_for(...)"
     ),
 }
 
@@ -174,7 +178,7 @@ def _describe_slow_clock(
     longest = max((seconds for seconds in durations if seconds < inf), default=0.0)
     if not MIN_WAIT * clock.speed <= waited < longest:
         return ""
-    speed = ceil(longest / MIN_WAIT)
+    speed = ceil(longest)  # The container then ends within a second, well before the client gives up.
     return SLOW_CLOCK_HINT.format(duration=format_duration(longest), waited=format_duration(round(waited)), speed=speed)
 
 

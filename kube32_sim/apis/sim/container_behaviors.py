@@ -64,7 +64,10 @@ _OTHER_REASONS = {
     ("CreateContainerError", "RunContainerError"): "use the reason StartError with the exit code 128",
     ("CrashLoopBackOff", "BackoffLimitExceeded"): "it follows from repeated failures, so set a non-zero exit code",
     ("DeadlineExceeded",): "set a duration that exceeds the activeDeadlineSeconds of the pod or Job",
-    ("Evicted",): 'inject the pod fault evict, as in fault("pod/NAME", "evict")',
+    ("Evicted",): (
+        'inject the pod fault evict while it runs, as in fault("pod/NAME", "evict"); if your code blocks until the pod '
+        'ends, first start a thread that calls wait_for("pod/NAME", "condition=Ready", timeout="5s") and then fault'
+    ),
     ("NodeLost", "NodeShutdown"): "inject the node fault stopped or shutdown",
     ("Unschedulable", "FailedScheduling"): "it follows from a request or nodeSelector that no node satisfies",
     ("Unhealthy",): "to fail a probe, set spec.probes",

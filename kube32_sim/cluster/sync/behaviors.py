@@ -115,7 +115,8 @@ def _check_keys(fields: Mapping[str, Any], declared: type, path: str) -> Iterato
         name = _find_key(key, declared)
         if not name:
             subject, noun = (f"key {key!r} in {path}", "keys") if path else (f"argument {key!r}", "arguments")
-            yield f"unknown {subject}; valid {noun}: {', '.join(types)}{suggest(str(key), types)}"
+            intended = "log" if key in ("stdout", "stderr", "output") else str(key)
+            yield f"unknown {subject}; valid {noun}: {', '.join(types)}{suggest(intended, types)}"
         elif value is not None:
             yield from _check_value(value, types[name], f"{path}[{key!r}]" if path else key, _EXAMPLES.get(name))
 

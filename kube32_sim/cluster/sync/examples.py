@@ -14,7 +14,7 @@ EXAMPLES = {
         'set_behavior(image="etl:*", pull_error="not found")',
         r'set_behavior(image="etl:*", runs=[{"exit_code": 1}, {"exit_code": 0, "log": "ok\n"}])'
         "  # for restarts, or a Job's pods",
-        """set_behavior(image="etl:*", script='echo "$MY_VAR $1"')  # computes a result; functions are not accepted""",
+        """set_behavior(image="etl:*", script='echo "$MY_VAR"; sleep 5; echo "$1"')  # instead of a function""",
         r'set_behavior(image="db:*", duration="forever", exec=[{"command": "pg_isready*", "stdout": "ok\n"}])',
     ),
     "fault": (

@@ -244,6 +244,8 @@ class BlockingCluster:
     def run(self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Run a coroutine in the cluster's event loop, as in `kube32.run(kube32.cluster.settle())`."""
         __tracebackhide__ = True
+        if not asyncio.iscoroutine(coroutine):
+            raise TypeError("run() takes a coroutine that uses kube32.cluster; call your own code directly")
         if self._closed:
             coroutine.close()
             raise RuntimeError("this cluster is closed")

@@ -62,6 +62,18 @@ def test_wait_for_takes_a_model_in_its_own_namespace(cluster: Kube32) -> None:
     assert cluster.wait_for(model, "create") == [created]
 
 
+def test_stream_name_suggests_the_log_argument(cluster: Kube32) -> None:
+    arguments: dict[str, Any] = {"stderr": "boom"}
+    with pytest.raises(TypeError, match='did you mean "log"'):
+        cluster.set_behavior(**arguments)
+
+
+def test_run_rejects_a_function(cluster: Kube32) -> None:
+    function: Any = print
+    with pytest.raises(TypeError, match="call your own code directly"):
+        cluster.run(function)
+
+
 def test_invalid_nodes_option_shows_a_form_that_works() -> None:
     options: dict[str, Any] = {"nodes": [{"name": "gpu"}]}
     with pytest.raises(OptionError, match=r'"linux=2,esp32-s3=1".*label a node'):
@@ -94,7 +106,7 @@ def test_report_names_the_clock_speed_that_a_poll_needs(cluster: Kube32, api: cl
     for _ in range(3):
         api.read_namespaced_pod("a", "default")
         cluster.advance("2s")
-    assert "use @pytest.mark.kube32(clock_speed=2400)" in get_report(cluster)
+    assert "use @pytest.mark.kube32(clock_speed=7200)" in get_report(cluster)
     cluster.advance("2h")
     assert "clock_speed" not in get_report(cluster)
 
@@ -104,6 +116,8 @@ def test_report_names_the_clock_speed_that_a_poll_needs(cluster: Kube32, api: cl
     [
         ("list(kube32.requests)\nTypeError: 'method' object is not iterable", "kube32.requests()"),
         ("AttributeError: 'ClientRequest' object has no attribute 'method'", "a request has verb, group"),
+        ("AttributeError: 'list' object has no attribute 'status'", '"condition=Failed")[0]["status"]'),
+        ("await kube32.get('pod/p')\nTypeError: object dict can't be used in 'await' expression", "kube32.aio"),
         ("AttributeError: 'dict' object has no attribute 'status'", "the fixture returns dicts"),
     ],
 )
