@@ -13,6 +13,7 @@ from pathlib import Path
 from textwrap import dedent
 from typing import Any, BinaryIO
 
+from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.documents import parse_documents
@@ -291,7 +292,8 @@ def _flatten(obj: JsonObject) -> Iterator[JsonObject]:
     for name in ("kind",) if obj.get("kind") == "List" else ("apiVersion", "kind"):
         if not isinstance(obj.get(name), str):
             raise ValueError(f"the manifest has no {name}: {obj!r:.200}")
-    if _is_list(obj):
+    # A custom resource such as an AllowList may have `items` too, but a typed list has no name.
+    if obj["kind"] == "List" or (_is_list(obj) and not get_nested(obj, "metadata.name")):
         for item in obj.get("items") or ():
             yield from _flatten(_inherit_type_meta(dict(item), obj))
     else:

@@ -74,3 +74,9 @@ def test_model_that_is_not_a_manifest_is_explained(cluster: Kube32) -> None:
         cluster.apply(official.V1Pod(api_version="v1", kind="Pod").to_dict())
     with pytest.raises(ValueError, match="has no apiVersion"):
         cluster.apply(build_pod_spec(official))
+
+
+@pytest.mark.parametrize("items", [[], ["10.0.0.1"]])
+def test_named_object_with_items_is_not_taken_for_a_list(items: list[str]) -> None:
+    obj = {"apiVersion": "example.com/v1", "kind": "AllowList", "metadata": {"name": "a"}, "items": items}
+    assert list(load_objects(obj, ())) == [obj]
