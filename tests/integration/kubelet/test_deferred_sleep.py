@@ -14,7 +14,7 @@ from kube32_sim.kubelet.runtime import commands
 from kube32_sim.kubelet.runtime.scripts import container_shell, files
 from kube32_sim.kubelet.runtime.stock_images import STOCK_IMAGES
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
-from tests.support.scripts import KEEP, execute
+from tests.support.scripts import KEEP, execute, list_notices
 
 Scenario = Callable[[PodCluster], Awaitable[object]]
 
@@ -73,6 +73,12 @@ async def fail_a_probe(pods: PodCluster) -> None:
     await pods.create(sleeper(livenessProbe=probe, readinessProbe={"tcpSocket": {"port": 80}}))
 
 
+async def change_the_path(pods: PodCluster) -> None:
+    await pods.create(sleeper(env=[{"name": "PATH", "value": "/missing"}]))
+    (notice,) = await list_notices(pods)
+    assert 'the program "sleep" is not simulated' in notice
+
+
 async def record(scenario: Scenario) -> tuple[object, list[JsonObject]]:
     async with running_pod_cluster(seed=1, start_time="2026-01-01T00:00:00Z") as pods:
         result = await scenario(pods)
@@ -81,7 +87,9 @@ async def record(scenario: Scenario) -> tuple[object, list[JsonObject]]:
         return result, [pod["status"] for pod in statuses]
 
 
-@pytest.mark.parametrize("scenario", [end_in_every_image, delete, exec_after_changes, share_a_volume, fail_a_probe])
+@pytest.mark.parametrize(
+    "scenario", [end_in_every_image, delete, exec_after_changes, share_a_volume, fail_a_probe, change_the_path]
+)
 async def test_deferred_sleep_behaves_like_one_that_starts_at_once(
     scenario: Scenario, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from functools import partial
 from math import inf
 
@@ -89,17 +89,24 @@ class ShellProgram:
             self._listener.give_up(obstacle)
             return
         command = [expand_references(word, variables) for word in words]
-        is_new = record.shell is None and not record.lacks_history and not self._early_signals
-        seconds = None if self._stand_in is not None or "PATH" in variables else commands.find_sleep_time(command)
-        if is_new and seconds is not None and not self._mounts_writable_volume():
+        seconds = commands.find_sleep_time(command)
+        if seconds is not None and self._can_defer(variables):
             self._defer(command, record.attempt.started_at + seconds)
         else:
             self._run(command, self._shell.open(inputs))
 
-    def _mounts_writable_volume(self) -> bool:
-        """Return whether others could see the start: mounting creates a `subPath` directory and applies `fsGroup`."""
-        mounts = self._owner.get_container_spec(self._record.attempt.name).get("volumeMounts") or ()
-        return any(self._owner.find_writable_volume(mount["name"]) for mount in mounts)
+    def _can_defer(self, variables: Container[str]) -> bool:
+        """Return whether a `sleep` is certain to start, and nothing could tell that it has not."""
+        record = self._record
+        if self._stand_in is not None or "PATH" in variables:  # The word `sleep` may then mean something else.
+            return False
+        if record.shell is not None or self._early_signals:  # It is being observed already.
+            return False
+        if record.lacks_history:  # `_catch_up` must decide now whether it can continue.
+            return False
+        # Mounting a writable volume creates its `subPath` directory and applies `fsGroup`, which other containers see.
+        mounts = self._owner.get_container_spec(record.attempt.name).get("volumeMounts") or ()
+        return not any(self._owner.find_writable_volume(mount["name"]) for mount in mounts)
 
     def _defer(self, command: Sequence[str], until: float) -> None:
         """Start a `sleep` in retrospect, when it ends or something could observe it.
