@@ -27,10 +27,10 @@ from kube32_sim.client.runtime.leader_election import BORROWER_SUFFIX, LeaderEle
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.cluster.controller_manager import ControllerManager, create_recorder
 from kube32_sim.cluster.profile import Profile
-from kube32_sim.kubelet.heartbeats import LeaseRenewer
+from kube32_sim.kubelet.node.heartbeats import LeaseRenewer
 from kube32_sim.kubelet.process import PROGRAM as KUBELET
 from kube32_sim.kubelet.process import KubeletGroup
-from kube32_sim.kubelet.resume import iter_running_nodes, list_local_nodes
+from kube32_sim.kubelet.restore.nodes import iter_running_nodes, list_local_nodes
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.options import LeaderElectionOptions, ServeOptions
 from kube32_sim.storage.interface import Store

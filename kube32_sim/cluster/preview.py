@@ -31,11 +31,11 @@ from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneS
 from kube32_sim.features.preview.cluster_copy.scope import RunScope
 from kube32_sim.features.preview.source.server_options import INHERITED_OPTIONS
 from kube32_sim.features.why.journal import Journal
-from kube32_sim.kubelet.node_object import LEASE_NAMESPACE, build_heartbeat_patch
-from kube32_sim.kubelet.node_types import NodeType
+from kube32_sim.kubelet.node.objects import LEASE_NAMESPACE, build_heartbeat_patch
+from kube32_sim.kubelet.node.types import NodeType
 from kube32_sim.kubelet.process import PROGRAM as KUBELET
 from kube32_sim.kubelet.process import KubeletGroup
-from kube32_sim.kubelet.resume import resolve_node_type
+from kube32_sim.kubelet.restore.nodes import resolve_node_type
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.usage import simulate_pod_usage
 from kube32_sim.options import ServeOptions

@@ -20,15 +20,15 @@ from kube32_sim.apimachinery.util.timers import do_nothing
 from kube32_sim.apis.sim.annotations import LINUX_FAULT_KINDS, NO_FAULT, NodeFault
 from kube32_sim.client import PODS, Client, UnreachableError, WatchEvent
 from kube32_sim.client.runtime.recorder import EventRecorder
-from kube32_sim.kubelet.disruptions import NodeDisruptions
-from kube32_sim.kubelet.firmware import FirmwareUpdater
-from kube32_sim.kubelet.heartbeats import LeaseRenewer, StatusReporter
-from kube32_sim.kubelet.node_status import LastHeartbeats, NodeStatusManager
-from kube32_sim.kubelet.node_types import NodeType
-from kube32_sim.kubelet.pod_entry import INITIAL_RETRY_DELAY, MAX_RETRY_DELAY, PodEntry
-from kube32_sim.kubelet.pod_manager import PodManager
+from kube32_sim.kubelet.board.firmware import FirmwareUpdater
+from kube32_sim.kubelet.linux.disruptions import NodeDisruptions
+from kube32_sim.kubelet.node.heartbeats import LeaseRenewer, StatusReporter
+from kube32_sim.kubelet.node.status import LastHeartbeats, NodeStatusManager
+from kube32_sim.kubelet.node.types import NodeType
 from kube32_sim.kubelet.retry import list_and_watch, try_call
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
+from kube32_sim.kubelet.state.kubelet import INITIAL_RETRY_DELAY, MAX_RETRY_DELAY, PodEntry
+from kube32_sim.kubelet.sync import PodManager
 from kube32_sim.options import DEFAULT_KUBELET_RULES, HeartbeatConfig, KubeletRules
 from kube32_sim.storage.logs import LogStore
 

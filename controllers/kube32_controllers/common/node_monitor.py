@@ -37,7 +37,7 @@ STALL_THRESHOLD = 5.0
 
 
 class LocalLease(Protocol):
-    """The Lease renewals of an in-process kubelet. See `kube32_sim.kubelet.heartbeats.LeaseRenewer`."""
+    """The Lease renewals of an in-process kubelet. See `kube32_sim.kubelet.node.heartbeats.LeaseRenewer`."""
 
     interval: float
 

@@ -17,7 +17,7 @@ from kube32_sim.apis.sim.annotations import FAULT, get_node_fault, parse_fault
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext, read_body
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.apiserver.registry.write import KindHook, Write
-from kube32_sim.kubelet.node_object import LEASE_NAMESPACE
+from kube32_sim.kubelet.node.objects import LEASE_NAMESPACE
 from kube32_sim.storage.interface import Store
 
 _FAULT_KEY = FAULT.encode()

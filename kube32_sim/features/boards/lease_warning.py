@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.meta import get_conditions, get_name
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apiserver.registry.write import KindHook, Write
-from kube32_sim.kubelet.node_object import LEASE_NAMESPACE
+from kube32_sim.kubelet.node.objects import LEASE_NAMESPACE
 from kube32_sim.storage.interface import Store
 
 _REASON = "NodeStatusUnknown"

@@ -22,7 +22,7 @@ from kube32_sim.apiserver.endpoints.responses import build_warning_header
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.features.boards.external_faults import get_object_name, read_field
-from kube32_sim.kubelet.node_object import LEASE_NAMESPACE
+from kube32_sim.kubelet.node.objects import LEASE_NAMESPACE
 from kube32_sim.scheduler.kube32.model import compute_pod_request, index_amounts_by_name, parse_amount
 from kube32_sim.storage.interface import Store
 

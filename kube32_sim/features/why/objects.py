@@ -13,7 +13,7 @@ from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.apis.kube32 import modules
 from kube32_sim.apis.printers.helpers import get_condition_status
 from kube32_sim.apis.sim.annotations import FAULT, parse_fault
-from kube32_sim.kubelet.admission import is_wasm_container
+from kube32_sim.kubelet.runtime.interface import is_wasm_container
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 

@@ -10,10 +10,9 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import list_all_container_statuses
 from kube32_sim.apis.sim.annotations import EXIT_CODE, LOG, READY_AFTER_SECONDS, RUN_SECONDS
 from kube32_sim.apis.sim.container_behaviors import ContainerBehavior
-from kube32_sim.kubelet.admission import is_wasm_container
 from kube32_sim.kubelet.runtime import commands, sources, unsimulated
 from kube32_sim.kubelet.runtime.container_ids import is_imported
-from kube32_sim.kubelet.runtime.interface import ContainerKind, find_container, iter_containers
+from kube32_sim.kubelet.runtime.interface import ContainerKind, find_container, is_wasm_container, iter_containers
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.runtime.pod_runtime import PodRuntime
 from kube32_sim.kubelet.runtime.records import PodRecord

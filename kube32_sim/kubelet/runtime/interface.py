@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping
 from math import inf
 from typing import Literal, NamedTuple, Protocol
 
+from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.container_behaviors import ImagePull
 
@@ -169,3 +170,9 @@ def find_container(pod: JsonObject, name: str) -> tuple[JsonObject, ContainerKin
 def find_volume(pod: JsonObject, name: str) -> JsonObject:
     """Return the entry of a pod's `volumes` with this name, or {} if there is none."""
     return next((volume for volume in pod["spec"].get("volumes") or () if volume["name"] == name), {})
+
+
+def is_wasm_container(pod: JsonObject, container: JsonObject) -> bool:
+    """Return whether a container has a `wasm://` image, or its pod's annotations supply a module."""
+    has_module = not get_annotations(pod).keys().isdisjoint(("kube32.io/wasm-sha256", "kube32.io/wasm-base64"))
+    return has_module or str(container.get("image", "")).startswith("wasm://")

@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.client import NODES, SERVICE_ACCOUNTS, SERVICES, Resource
-from kube32_sim.kubelet.resize import build_allocated_pod, is_resize_pending
+from kube32_sim.kubelet.runtime.allocated_resources import build_allocated_pod, is_resize_pending
 from kube32_sim.kubelet.runtime.interface import Environment
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
 from kube32_sim.kubelet.runtime.records import AttemptRecord

@@ -13,11 +13,10 @@ from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis.sim.annotations import MEMORY_USAGE
 from kube32_sim.apis.sim.container_behaviors import AttemptBehavior, ContainerBehavior, ImagePull
 from kube32_sim.client import Client
-from kube32_sim.kubelet.admission import is_wasm_container
-from kube32_sim.kubelet.cached_pod import CachedPod
 from kube32_sim.kubelet.runtime import sources, unsimulated
 from kube32_sim.kubelet.runtime.attempt import AttemptRuntime
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
+from kube32_sim.kubelet.runtime.cached_pod import CachedPod
 from kube32_sim.kubelet.runtime.container_ids import format_container_id, is_imported
 from kube32_sim.kubelet.runtime.interface import (
     START_ERROR,
@@ -32,6 +31,7 @@ from kube32_sim.kubelet.runtime.interface import (
     ProbeResult,
     find_volume,
     is_sidecar,
+    is_wasm_container,
     iter_containers,
 )
 from kube32_sim.kubelet.runtime.job_attempts import count_earlier_failures, find_job

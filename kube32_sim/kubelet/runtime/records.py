@@ -13,10 +13,10 @@ from kube32_sim.kubelet.runtime.program import ProgramExit
 from kube32_sim.kubelet.runtime.volumes import WritableVolume
 
 if TYPE_CHECKING:
-    from kube32_sim.kubelet.pod_state import PodState
     from kube32_sim.kubelet.runtime.local.rules import LocalRule
     from kube32_sim.kubelet.runtime.scripts.inputs import ShellInputs
     from kube32_sim.kubelet.runtime.scripts.state import ShellState
+    from kube32_sim.kubelet.state.pod import PodState
     from kube32_sim.shell import Fork
 
 EnvironmentSources = Mapping[tuple[str, str], JsonObject]  # the `data` of ConfigMaps and Secrets, by resource and name

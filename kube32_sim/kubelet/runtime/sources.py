@@ -21,9 +21,8 @@ from kube32_sim.apis.sim.annotations import (
     parse_seconds,
 )
 from kube32_sim.apis.sim.container_behaviors import AttemptBehavior, ContainerBehavior
-from kube32_sim.kubelet.admission import is_wasm_container
 from kube32_sim.kubelet.runtime import commands, unsimulated
-from kube32_sim.kubelet.runtime.interface import AttemptPlan, ContainerKind
+from kube32_sim.kubelet.runtime.interface import AttemptPlan, ContainerKind, is_wasm_container
 from kube32_sim.kubelet.runtime.records import AttemptRecord
 
 T = TypeVar("T")

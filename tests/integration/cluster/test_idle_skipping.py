@@ -18,7 +18,7 @@ from kube32_sim.apimachinery.util.clock import EPOCH, parse_time
 from kube32_sim.apis.sim.annotations import CPU_USAGE, FAULT
 from kube32_sim.client import AUTOSCALERS, DEPLOYMENTS, EVENTS, JOBS, LEASES, NODES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.kubelet.admission_retry import AdmissionRetries
+from kube32_sim.kubelet.pods.admission_retry import AdmissionRetries
 from kube32_sim.storage.objects import Event
 from tests.support.objects import container, deployment, job, pod, pod_spec
 from tests.support.policies import binding, policy

@@ -24,7 +24,7 @@ from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client import CLOCKS, JOBS, LEASES, NODES
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync.wait import ClockDriver
-from kube32_sim.kubelet.node_status import is_ready
+from kube32_sim.kubelet.node.status import is_ready
 from kube32_sim.options import OptionError, ServeOptions
 from tests.support.objects import job, node, pod_template
 from tests.support.waiting import eventually

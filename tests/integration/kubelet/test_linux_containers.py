@@ -10,9 +10,9 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import CONTAINER_BEHAVIORS, NODES, PODS, SERVICE_ACCOUNTS, Resource
-from kube32_sim.kubelet import addresses
-from kube32_sim.kubelet.images import check_image_name
-from kube32_sim.kubelet.pod_manager import PodManager
+from kube32_sim.kubelet.linux.images import check_image_name
+from kube32_sim.kubelet.node import addresses
+from kube32_sim.kubelet.sync import PodManager
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
 
 CONFIG_MAPS = Resource("", "v1", "configmaps")

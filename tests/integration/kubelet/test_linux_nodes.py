@@ -14,11 +14,13 @@ from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.preview.results import CandidatePod
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
-from kube32_sim.kubelet import addresses
-from kube32_sim.kubelet.admission import Rejection, ResourceGrant, create_ledger
-from kube32_sim.kubelet.cached_pod import CachedPod
-from kube32_sim.kubelet.node_object import build_node
-from kube32_sim.kubelet.node_types import load_board_types, load_machine_types
+from kube32_sim.kubelet.node import addresses
+from kube32_sim.kubelet.node.objects import build_node
+from kube32_sim.kubelet.node.types import load_board_types, load_machine_types
+from kube32_sim.kubelet.platforms import create_ledger
+from kube32_sim.kubelet.runtime.cached_pod import CachedPod
+from kube32_sim.kubelet.state.grant import ResourceGrant
+from kube32_sim.kubelet.state.rejection import Rejection
 from kube32_sim.options import LINUX
 from tests.integration.features.preview.helpers import create_placer, simulate_pods
 from tests.support import objects

@@ -7,7 +7,7 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client import NODES
-from kube32_sim.kubelet.node_status import NodeStatusManager, is_ready
+from kube32_sim.kubelet.node.status import NodeStatusManager, is_ready
 
 
 @pytest.mark.sample(2)

@@ -21,7 +21,8 @@ from kube32_controllers.kube32 import checkpoint
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.kubelet import firmware, kubelet
+from kube32_sim.kubelet import kubelet
+from kube32_sim.kubelet.board import firmware
 from kube32_sim.options import ServeOptions
 from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually
 

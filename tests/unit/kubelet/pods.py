@@ -4,12 +4,12 @@ from typing import Any, cast
 
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.client import Client
-from kube32_sim.kubelet import pod_lifecycle
-from kube32_sim.kubelet.cached_pod import CachedPod
-from kube32_sim.kubelet.pod_state import AdvanceResult, PodState, TerminatedState, create_pod_state
+from kube32_sim.kubelet.linux import pod_lifecycle
+from kube32_sim.kubelet.runtime.cached_pod import CachedPod
 from kube32_sim.kubelet.runtime.container_ids import format_container_id
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.runtime.pod_runtime import NodeHandle, PodRuntime
+from kube32_sim.kubelet.state.pod import AdvanceResult, PodState, TerminatedState, create_pod_state
 from kube32_sim.storage.logs import LogStore
 from tests.support import objects
 

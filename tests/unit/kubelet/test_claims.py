@@ -6,15 +6,13 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.kubelet.admission import (
-    Rejection,
-    ResourceGrant,
-    ResourceLedger,
-    create_ledger,
-    get_grant_restore_sort_key,
-)
-from kube32_sim.kubelet.imported_nodes import ImportedNodeType
-from kube32_sim.kubelet.node_types import KIB, PSRAM, SD, get_builtin_node_types
+from kube32_sim.kubelet.board.admission import get_grant_restore_sort_key
+from kube32_sim.kubelet.node.types import KIB, PSRAM, SD, get_builtin_node_types
+from kube32_sim.kubelet.platforms import create_ledger
+from kube32_sim.kubelet.pods.admission import ResourceLedger
+from kube32_sim.kubelet.restore.imported_nodes import ImportedNodeType
+from kube32_sim.kubelet.state.grant import ResourceGrant
+from kube32_sim.kubelet.state.rejection import Rejection
 from tests.support import objects
 
 

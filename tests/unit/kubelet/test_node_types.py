@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.kubelet import addresses
-from kube32_sim.kubelet.node_object import build_heartbeat_patch, build_lease, format_amounts
-from kube32_sim.kubelet.node_types import KIB, Chip, NodeType, load_board_types
+from kube32_sim.kubelet.node import addresses
+from kube32_sim.kubelet.node.objects import build_heartbeat_patch, build_lease, format_amounts
+from kube32_sim.kubelet.node.types import KIB, Chip, NodeType, load_board_types
 
 NAMES = sorted(load_board_types())
 

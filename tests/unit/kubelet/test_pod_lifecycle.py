@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.kubelet.admission import Rejection
-from kube32_sim.kubelet.pod_lifecycle import POWER_LOSS_FAILURE, fail_after_power_loss, reject_pod
-from kube32_sim.kubelet.pod_state import AdvanceResult, PodLifecycleEvent, create_pod_state
+from kube32_sim.kubelet.linux.pod_lifecycle import POWER_LOSS_FAILURE, fail_after_power_loss, reject_pod
 from kube32_sim.kubelet.runtime.unsimulated import STDIN_ONCE_SECONDS
+from kube32_sim.kubelet.state.pod import AdvanceResult, PodLifecycleEvent, create_pod_state
+from kube32_sim.kubelet.state.rejection import Rejection
 from tests.unit.kubelet.pods import T0, advance, deleted, exited, pod, reasons, running_flags, simulate, start
 
 SIDECAR = {"name": "log", "image": "log:1", "restartPolicy": "Always"}

@@ -39,7 +39,7 @@ from kube32_sim.features.preview.cluster_copy.scope import RunScope
 from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, select_cluster_profile
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
 from kube32_sim.features.preview.source.state import ClusterState
-from kube32_sim.kubelet.admission import CONFIG_ERROR, INSUFFICIENT_MEMORY
+from kube32_sim.kubelet.state.rejection import CONFIG_ERROR, INSUFFICIENT_MEMORY
 from kube32_sim.scheduler.algorithms import create_algorithm
 from kube32_sim.scheduler.cache import PodInfo, get_pod_key
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm

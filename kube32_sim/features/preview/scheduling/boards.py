@@ -15,7 +15,7 @@ from kube32_sim.kestrel.policies import KUBE32
 from kube32_sim.scheduler.kube32.model import read_node
 
 if TYPE_CHECKING:
-    from kube32_sim.kubelet.node_types import NodeType
+    from kube32_sim.kubelet.node.types import NodeType
 
 
 def is_running(pod: JsonObject) -> bool:
@@ -59,7 +59,7 @@ def copy_nodes_without_pods(
 
 def _copy_node_without_pods(node: JsonObject, pods: Iterable[JsonObject], revision: int) -> JsonObject:
     """Return a copy of a node at `revision`, with the requests of `pods` added back to its allocatable."""
-    from kube32_sim.kubelet.admission import compute_board_usage
+    from kube32_sim.kubelet.board.admission import compute_board_usage
 
     freed = compute_board_usage(pods, find_node_type(node))
     before = zip(KUBE32.fitted, read_node(node).free, strict=True)
@@ -80,8 +80,7 @@ def find_node_type(node: JsonObject) -> NodeType | None:
     """
     if not get_node_type_name(node):
         return None
-    from kube32_sim.kubelet.firewall import parse_amount
-    from kube32_sim.kubelet.node_types import PSRAM, SD, detect_node_type
+    from kube32_sim.kubelet.node.types import PSRAM, SD, detect_node_type, parse_amount
 
     node_type = detect_node_type(node)
     status = node.get("status") or {}

@@ -20,7 +20,8 @@ from kube32_sim.scheduler.kestrel.translation.unsupported import FieldProblem
 from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 
 if TYPE_CHECKING:
-    from kube32_sim.kubelet.admission import ResourceGrant, ResourceLedger
+    from kube32_sim.kubelet.pods.admission import ResourceLedger
+    from kube32_sim.kubelet.state.grant import ResourceGrant
 
 
 class BoundPod(NamedTuple):
@@ -125,7 +126,8 @@ class DryRunScheduler:
     def _get_ledger(self, node: str) -> ResourceLedger | None:
         """Return a node's ledger, which starts with its existing pods, or None if the node admits every pod."""
         if node in self.kubelet_nodes and node not in self._ledgers:
-            from kube32_sim.kubelet.admission import create_ledger, get_grant_restore_sort_key  # slow to import
+            from kube32_sim.kubelet.board.admission import get_grant_restore_sort_key  # slow to import
+            from kube32_sim.kubelet.platforms import create_ledger  # slow to import
 
             node_type = find_node_type(self.kubelet_nodes[node])
             self._ledgers[node] = create_ledger(node_type) if node_type else None

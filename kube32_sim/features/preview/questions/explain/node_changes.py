@@ -20,9 +20,10 @@ from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunSched
 from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel.filters import evaluate_node, find_static_rejection_reason
-from kube32_sim.kubelet.admission import ResourceGrant, create_ledger
-from kube32_sim.kubelet.node_object import build_node
-from kube32_sim.kubelet.node_types import detect_node_type, load_board_types, load_machine_types
+from kube32_sim.kubelet.node.objects import build_node
+from kube32_sim.kubelet.node.types import detect_node_type, load_board_types, load_machine_types
+from kube32_sim.kubelet.platforms import create_ledger
+from kube32_sim.kubelet.state.grant import ResourceGrant
 from kube32_sim.scheduler.cache import ZONE_LABEL
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kestrel.translation.objects import UNSCHEDULABLE

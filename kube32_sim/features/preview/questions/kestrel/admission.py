@@ -25,7 +25,7 @@ from kube32_sim.features.preview.source.kinds import CLUSTER_SCOPED_KINDS, DYNAM
 from kube32_sim.features.preview.source.references import iter_references
 from kube32_sim.features.preview.source.server_options import INHERITED_OPTIONS
 from kube32_sim.features.preview.source.state import ClusterState, get_object_key
-from kube32_sim.kubelet.images import check_image_name
+from kube32_sim.kubelet.linux.images import check_image_name
 from kube32_sim.scheduler.cache import needs_scheduling
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 

@@ -1,0 +1,1 @@
+"""ESP32 boards, which follow kube32's kubelet."""

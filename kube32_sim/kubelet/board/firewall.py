@@ -1,0 +1,208 @@
+"""Model kube32's capability firewall, which gives pods exclusive use of pins, ADC channels and buses.
+
+`hardware.kube32.io/*` permissions are always granted, except for the SD card. Unknown resources are ignored.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, field
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.pin_annotations import describe_syntax, parse_number, parse_pins
+from kube32_sim.kubelet.node.types import COUNTED_RESOURCES, SD, Chip, parse_amount
+from kube32_sim.kubelet.state.grant import Unit
+
+GPIO = "esp32.io/gpio"
+ADC = "esp32.io/adc"
+I2C = "esp32.io/i2c"
+UART = "esp32.io/uart"
+RMT_TX = "esp32.io/rmt-tx"
+RMT_RX = "esp32.io/rmt-rx"
+SD_VOLUME = "kube32.io/sd"
+
+_INPUT_PREFIX = "esp32.io/gpio-input-"
+_NAMED_PREFIXES = {
+    _INPUT_PREFIX: GPIO,
+    "esp32.io/gpio-": GPIO,
+    "esp32.io/adc1-channel-": ADC,
+    "esp32.io/i2c-bus-": I2C,
+    "esp32.io/uart-": UART,
+}
+_LABELS = {GPIO: "GPIO", ADC: "ADC1 channel", I2C: "I2C bus", UART: "UART", RMT_TX: "RMT TX", RMT_RX: "RMT RX"}
+
+
+class FirewallError(Exception):
+    """The capability firewall cannot grant a pod's hardware claims."""
+
+
+@dataclass(slots=True)
+class HardwareClaims:
+    """A pod's hardware requests.
+
+    Attributes:
+        named: Map from each pin, channel or bus that is requested by name to whether it is used only as an input.
+        counts: Number of pins, channels or buses that are requested by count instead of by name, by resource.
+        problem: The reason why no board would grant the requests, or "".
+    """
+
+    named: dict[Unit, bool] = field(default_factory=dict)
+    counts: dict[str, int] = field(default_factory=dict)
+    needs_card: bool = False
+    problem: str = ""
+
+    def count_by_resource(self) -> Counter[str]:
+        """Count the requested pins, channels and buses by resource, excluding the pins that the buses occupy."""
+        return Counter(self.counts) + Counter(resource for resource, _ in self.named)
+
+
+def read_claims(spec: JsonObject) -> HardwareClaims:
+    """Return the hardware claims of a pod spec: pins, channels, buses and the SD card.
+
+    A container's limits are used only if it has no requests.
+    """
+    claims = HardwareClaims()
+    for container in spec.get("containers") or ():
+        resources = container.get("resources") or {}
+        for name, text in (resources.get("requests") or resources.get("limits") or {}).items():
+            if name.startswith(("esp32.io/", "esp.io/")):
+                _add_request(claims, "esp32.io/" + name.partition("/")[2], parse_amount(text))
+            elif name == SD and parse_amount(text):
+                claims.needs_card = True
+        if context := container.get("securityContext"):
+            added = (context.get("capabilities") or {}).get("add") or ()
+            claims.needs_card |= "SD" in added or "SD_CARD" in added
+    if claims.needs_card or spec.get("volumes"):
+        _add_volumes(claims, spec.get("volumes") or [])
+    return claims
+
+
+def _add_request(claims: HardwareClaims, name: str, amount: int) -> None:
+    if name in (RMT_TX, RMT_RX):
+        if amount > 1:
+            claims.problem = f"{amount} channels of {name} were requested, but a pod can claim only one channel"
+        elif amount:
+            claims.counts[name] = 1
+    elif name in COUNTED_RESOURCES:
+        claims.counts[name] = claims.counts.get(name, 0) + amount
+    elif prefix := next((prefix for prefix in _NAMED_PREFIXES if name.startswith(prefix)), ""):
+        number = parse_number(name.removeprefix(prefix))
+        if number is None:
+            claims.problem = f"{name} is invalid: {prefix} must be followed by a number"
+        else:  # kube32 ignores the amount, even if it is 0.
+            unit = _NAMED_PREFIXES[prefix], number
+            claims.named[unit] = prefix == _INPUT_PREFIX and claims.named.get(unit, True)
+
+
+def _add_volumes(claims: HardwareClaims, volumes: list[JsonObject]) -> None:
+    names = sorted(set(_iter_volume_claim_names(volumes)))
+    claims.needs_card |= any(volume.get(SD_VOLUME) is not None for volume in volumes)
+    if len(names) > 1:
+        claims.problem = f"a pod can use only one volume claim, but this pod has {', '.join(names)}"
+    elif names and not re.fullmatch("[a-z0-9][a-z0-9-]{0,31}", names[0]):
+        claims.problem = (
+            f"volume claim name '{names[0]}' must have 1 to 32 characters (a-z, 0-9, '-') and not start with '-'"
+        )
+    elif claims.needs_card and not names:
+        claims.problem = f"{SD} requires a persistentVolumeClaim or {SD_VOLUME} volume"
+
+
+def _iter_volume_claim_names(volumes: list[JsonObject]) -> Iterator[str]:
+    for volume in volumes:
+        for source, key in ((SD_VOLUME, "claim"), ("persistentVolumeClaim", "claimName")):
+            if volume.get(source) is not None:
+                yield volume[source].get(key) or volume.get("name", "")
+
+
+class UnitAllocator:
+    """Allocator of a board's pins, channels and buses for one pod.
+
+    Args:
+        board: Name of the board type, for messages.
+        chip: The board's peripherals.
+        owners: The pod that holds each claimed pin, channel or bus.
+        running: The pod is already running, so skip claims that cannot be granted instead of raising.
+    """
+
+    def __init__(self, board: str, chip: Chip, owners: Mapping[Unit, str], *, running: bool) -> None:
+        self._board = board
+        self._chip = chip
+        self._owners = owners
+        self._running = running
+        self._offered: dict[str, Collection[int]] = {
+            GPIO: chip.pins,
+            ADC: chip.adc,
+            I2C: chip.i2c,
+            UART: chip.uart,
+            RMT_TX: range(chip.rmt_tx),
+            RMT_RX: range(chip.rmt_rx),
+        }
+        self.units: list[Unit] = []
+
+    def allocate(self, claims: HardwareClaims, annotations: Mapping[str, str]) -> Counter[str]:
+        """Allocate the claimed pins, channels and buses, and record them in `self.units`.
+
+        Returns:
+            The amount of each resource to subtract from the node's allocatable resources.
+
+        Raises:
+            FirewallError: A claim cannot be granted, and the pod is not already running.
+        """
+        chip = self._chip
+        for unit, input_only in claims.named.items():
+            self._claim(unit, must_be_offered=not (input_only and unit[1] in chip.input_pins))
+        for resource in (I2C, UART, RMT_TX, RMT_RX):
+            self._claim_lowest(resource, claims.counts.get(resource, 0))
+        for resource, number in tuple(self.units):
+            if resource == I2C:
+                self._claim_pins(f"kube32.io/i2c-bus-{number}", chip.i2c[number], annotations)
+            elif resource == UART:
+                self._claim_pins(f"kube32.io/uart-{number}", chip.uart[number], annotations)
+            elif resource in (RMT_TX, RMT_RX):
+                pin = chip.rmt_tx_pin if resource == RMT_TX else chip.rmt_rx_pin
+                self._claim_pins(resource.replace("esp32", "kube32"), () if pin is None else (pin,), annotations)
+        for resource in (GPIO, ADC):  # Last, so that they cannot take the pins of the pod's own buses.
+            self._claim_lowest(resource, claims.counts.get(resource, 0))
+        return Counter(resource for resource, number in self.units if number in self._offered[resource])
+
+    def _claim(self, unit: Unit, purpose: str = "", *, must_be_offered: bool) -> None:
+        resource, number = unit
+        label = f"{_LABELS[resource]} {number}{purpose}"
+        if must_be_offered and number not in self._offered[resource]:
+            self._reject_unless_running(f"Security Violation: {label} is reserved or absent on the {self._board} board")
+        elif unit in self.units:
+            self._reject_unless_running(f"the pod claims {label} twice")
+        elif unit in self._owners:
+            self._reject_unless_running(f"Hardware Collision: {label} already claimed by {self._owners[unit]}")
+            self._claim_lowest(resource, 1)  # The pod is running, so claim another unit to keep the total correct.
+        else:
+            self.units.append(unit)
+
+    def _claim_lowest(self, resource: str, count: int) -> None:
+        if count <= 0:
+            return
+        units = ((resource, number) for number in sorted(self._offered[resource]))
+        free = [unit for unit in units if unit not in self._owners and unit not in self.units]
+        if len(free) < count:
+            self._reject_unless_running(f"Insufficient {resource}: requested {count}, available {len(free)}")
+        self.units += free[:count]
+
+    def _claim_pins(self, annotation: str, defaults: Collection[int], annotations: Mapping[str, str]) -> None:
+        pins = defaults
+        name = annotation.partition("/")[2]
+        if annotation in annotations:
+            try:
+                pins = parse_pins(annotation, annotations[annotation])
+            except ValueError as error:
+                self._reject_unless_running(f"annotation {annotation} is invalid: {error}")
+        elif not defaults:
+            remedy = f'set the annotation {annotation} to "{describe_syntax(annotation)}"'
+            self._reject_unless_running(f"the {self._board} board has no default pins for {name}; {remedy}")
+        for pin in pins:
+            self._claim((GPIO, pin), f" ({name})", must_be_offered=pin not in defaults)
+
+    def _reject_unless_running(self, message: str) -> None:
+        if not self._running:
+            raise FirewallError(message)

@@ -1,0 +1,165 @@
+"""Model the lifecycle of a pod on a board, as kube32's kubelet runs it. All functions are pure.
+
+Only the first container runs, probes are not executed, and a deleted pod stops at once. Every restart waits for a
+backoff, and then for the pod to be admitted again.
+"""
+
+from __future__ import annotations
+
+from math import inf
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.apis.sim.container_behaviors import OOM_KILLED, ImagePull
+from kube32_sim.kubelet.pods.restarts import INITIAL_BACKOFF, build_backoff_event, compute_next_backoff, should_restart
+from kube32_sim.kubelet.runtime.interface import Attempt, RuntimeView
+from kube32_sim.kubelet.state.pod import (
+    EXIT_POWER_LOSS,
+    EXIT_SIGKILL,
+    STATUS_UNKNOWN,
+    AdvanceResult,
+    ContainerState,
+    PodLifecycleEvent,
+    PodState,
+    TerminatedState,
+    interrupt_attempt,
+)
+from kube32_sim.kubelet.state.rejection import CONTAINER_CREATING, IMAGE_ERROR, Rejection
+
+EXIT_START_ERROR = 128
+_EXIT_REASONS = {EXIT_START_ERROR: "StartError", EXIT_SIGKILL: OOM_KILLED}
+_CONTAINER_FIELDS = ("name", "image", "env", "envFrom")
+
+
+def trim_pod_for_board(pod: JsonObject) -> JsonObject:
+    """Return a pod with only the parts of its spec that affect its lifecycle on a board."""
+    spec = pod["spec"]
+    first = spec["containers"][0]
+    container = {field: first[field] for field in _CONTAINER_FIELDS if field in first}
+    return {**pod, "spec": {"containers": [container], "restartPolicy": spec.get("restartPolicy", "Always")}}
+
+
+def wait_for_image(state: PodState, pull: ImagePull | None, now: float) -> PodState | None:
+    """Return the state of a pod that waits for its image to load, or None if it need not wait any longer."""
+    if pull is None or state.containers[0].last_terminated is not None or state.started + pull.duration <= now:
+        return None
+    return state._replace(blocked=Rejection(CONTAINER_CREATING, ""), admit_at=state.started + pull.duration)
+
+
+def check_image_pull(pod: JsonObject, pull: ImagePull | None) -> Rejection | None:
+    """Return a final rejection if a pod's image fails to load. A board does not retry."""
+    if pull is None or not pull.error:
+        return None
+    return Rejection(IMAGE_ERROR, f"image {pod['spec']['containers'][0].get('image', '')}: {pull.error}")
+
+
+def start_on_board(pod: JsonObject, state: PodState, runtime: RuntimeView, now: float) -> AdvanceResult:
+    """Start or restart the container of a pod that a board has admitted."""
+    (before,) = state.containers
+    name = before.name
+    image = pod["spec"]["containers"][0].get("image", "")
+    is_restart = before.last_terminated is not None
+    restarts = before.restarts + is_restart
+    attempt = Attempt(name, restarts, now, runtime.derive_container_id(name, restarts))
+    container = before._replace(running=attempt, waiting=None, restarts=restarts, image=image)
+    events = (
+        PodLifecycleEvent("Normal", "Pulled", f'Container image "{image}" already present on machine'),
+        PodLifecycleEvent("Normal", "Created", f"Created container {name}"),
+        PodLifecycleEvent("Normal", "Started", f"Started container {name}"),
+    )
+    started = state.started if is_restart else now
+    return AdvanceResult(PodState(started, now, (), (container,), on_board=True), events, starts=(attempt,))
+
+
+def fail_to_start(pod: JsonObject, state: PodState, runtime: RuntimeView, message: str, now: float) -> AdvanceResult:
+    """End the attempt of an admitted pod whose module does not load. Its restart policy decides what follows."""
+    started = start_on_board(pod, state, runtime, now).state
+    (container,) = started.containers
+    terminated = TerminatedState(
+        code=EXIT_START_ERROR,
+        started=now,
+        finished=now,
+        message=message,
+        reason=_EXIT_REASONS[EXIT_START_ERROR],
+        container_id=runtime.derive_container_id(container.name, container.restarts),
+    )
+    events = [PodLifecycleEvent("Warning", "Failed", f"Error: {message}")]
+    container = _exit(pod, container, terminated, events)
+    failed = started._replace(
+        containers=(container,),
+        admit_at=container.waiting.until if container.waiting is not None else None,
+        is_terminal=container.terminated is not None,
+    )
+    return AdvanceResult(failed, tuple(events))
+
+
+def advance_on_board(pod: JsonObject, state: PodState, runtime: RuntimeView, now: float) -> AdvanceResult:
+    """Return the state and events of an unfinished pod at `now`."""
+    (container,) = state.containers
+    events: list[PodLifecycleEvent] = []
+    next_time = inf
+    if (attempt := container.running) is not None:
+        plan = container.injected_exit or runtime.get_plan(attempt)
+        exits_at = attempt.started_at + plan.duration
+        if exits_at <= now:
+            terminated = TerminatedState(
+                code=plan.exit_code,
+                started=attempt.started_at,
+                finished=max(exits_at, state.updated_at),
+                message=runtime.get_termination_message(attempt, plan.exit_code),
+                reason=plan.reason or _EXIT_REASONS.get(plan.exit_code, ""),
+                container_id=attempt.container_id,
+            )
+            container = _exit(pod, container, terminated, events)
+            state = state._replace(admit_at=container.waiting.until if container.waiting is not None else None)
+        else:
+            ready_at = attempt.started_at + plan.ready_after
+            container = container._replace(ready=ready_at <= now)
+            next_time = exits_at if container.ready else min(exits_at, ready_at)
+    if is_terminating(pod):
+        container = _stop(container, now, events)
+        state = state._replace(admit_at=None, blocked=None)
+        next_time = inf
+    state = state._replace(containers=(container,), updated_at=now, is_terminal=container.terminated is not None)
+    requeue_at = next_time if next_time < inf else state.admit_at
+    return AdvanceResult(state, tuple(events), requeue_at=requeue_at, can_delete=is_terminating(pod))
+
+
+def reboot_board(state: PodState, stopped_at: float, now: float, message: str) -> PodState:
+    """Return the state of an unfinished pod after a reboot. It is admitted again, regardless of its restart policy."""
+    (container,) = state.containers
+    last = container.last_terminated
+    if container.running is not None:
+        last = interrupt_attempt(container.running, EXIT_POWER_LOSS, stopped_at, message)
+    if last is not None:
+        container = container.wait_for_restart(last, now, backoff=None)
+    return state._replace(containers=(container,), admit_at=now, updated_at=now)
+
+
+def _exit(
+    pod: JsonObject, container: ContainerState, terminated: TerminatedState, events: list[PodLifecycleEvent]
+) -> ContainerState:
+    if should_restart(pod, pod["spec"]["containers"][0], terminated.code):
+        delay = compute_next_backoff(container.backoff, terminated) or INITIAL_BACKOFF
+        events.append(build_backoff_event(pod, container.name, _format_field_path(container)))
+        return container.wait_for_restart(terminated, terminated.finished + delay, delay)
+    message = f"Container {container.name} exited with code {terminated.code}"
+    if terminated.code:
+        events.append(PodLifecycleEvent("Warning", "Failed", message))
+    else:
+        events.append(PodLifecycleEvent("Normal", "Completed", message))
+    return container.end_attempt(terminated)
+
+
+def _stop(container: ContainerState, now: float, events: list[PodLifecycleEvent]) -> ContainerState:
+    if container.running is not None:
+        message = f"Stopping container {container.name}"
+        events.append(PodLifecycleEvent("Normal", "Killing", message, _format_field_path(container)))
+        return container.end_attempt(interrupt_attempt(container.running, EXIT_SIGKILL, now))
+    if container.terminated is None and container.last_terminated is None:  # The container never started.
+        return container.end_attempt(TerminatedState(EXIT_SIGKILL, now, now, reason=STATUS_UNKNOWN))
+    return container.cancel_restart()
+
+
+def _format_field_path(container: ContainerState) -> str:
+    return f"spec.containers{{{container.name}}}"

@@ -1,0 +1,63 @@
+"""Load a pod's Wasm module as a board does, to find the errors that `--strict` reports. No module is executed."""
+
+from __future__ import annotations
+
+from base64 import b64decode
+from typing import NamedTuple
+
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.kube32 import modules, node_files
+from kube32_sim.client import BLOBS, Client
+from kube32_sim.kubelet.node.types import Chip
+from kube32_sim.kubelet.state.rejection import IMAGE_ERROR, Rejection
+
+
+class LoadResult(NamedTuple):
+    """The outcome of loading a module.
+
+    Attributes:
+        pull_error: Why the module cannot be read. This fails the pod.
+        start_error: Why the module cannot start. This is handled by the pod's restart policy.
+    """
+
+    pull_error: Rejection | None = None
+    start_error: str = ""
+
+
+LOADED = LoadResult()
+
+
+async def load_module(client: Client, pod: JsonObject, node: str, chip: Chip) -> LoadResult:
+    """Read and check the module of a pod's first container."""
+    image = modules.get_image(pod)
+    source = modules.find_module_source(pod)
+    if source.kind == "embedded":
+        return LOADED
+    blob_names: list[str] = []
+    if source.kind == "inline":
+        blob_names = [source.name]
+    elif source.kind == "card":
+        file = await _get_blob(client, node_files.format_file_name(node, source.name))
+        if error := modules.find_card_error(image, source, file, has_card=bool(chip.sd), has_psram=bool(chip.psram)):
+            return _fail_pull(error)
+        assert file is not None
+        blob_names = node_files.list_part_names(node, file["status"])
+    parts = [await _get_blob(client, name) for name in blob_names]
+    if source.kind == "missing" or None in parts:
+        return _fail_pull(modules.explain_missing_module(image, source))
+    module = b"".join(b64decode(part.get("data", "")) for part in parts if part is not None)
+    return LoadResult(start_error=modules.find_load_error(module, has_psram=bool(chip.psram)))
+
+
+def _fail_pull(message: str) -> LoadResult:
+    return LoadResult(pull_error=Rejection(IMAGE_ERROR, message))
+
+
+async def _get_blob(client: Client, name: str) -> JsonObject | None:
+    try:
+        return await client.get(BLOBS, "", name)
+    except ApiError as error:
+        if error.code != 404:
+            raise
+        return None

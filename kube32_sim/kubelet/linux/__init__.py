@@ -1,0 +1,1 @@
+"""Linux nodes, which follow the upstream kubelet."""

@@ -1,0 +1,1 @@
+"""The checks that can keep an admitted pod from starting."""

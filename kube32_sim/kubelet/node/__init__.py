@@ -1,0 +1,1 @@
+"""The Node and its Lease: node types, registration, status and heartbeats."""

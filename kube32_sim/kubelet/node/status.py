@@ -1,0 +1,384 @@
+"""Register a Node, renew its Lease, report its status and watch it for changes."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any, NamedTuple
+
+from kube32_sim.apimachinery.errors import ApiError, already_exists
+from kube32_sim.apimachinery.meta import get_annotations, get_nested, strip_managed_fields
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import Clock, format_rfc3339, format_rfc3339_micro, parse_time
+from kube32_sim.apis.core.pod.requests import Amounts
+from kube32_sim.apis.kube32 import FIRMWARE_TARGET
+from kube32_sim.apis.sim.annotations import NO_FAULT, get_node_fault, validate_sim_annotations
+from kube32_sim.client import LEASES, NODES, Client, HeartbeatClient, WatchEvent
+from kube32_sim.client.runtime.controller import Emit, build_object_reference
+from kube32_sim.client.runtime.recorder import EventRecorder
+from kube32_sim.kubelet.node.objects import (
+    LEASE_NAMESPACE,
+    build_full_status_patch,
+    build_heartbeat_conditions,
+    build_heartbeat_patch,
+    build_lease,
+    build_lease_spec,
+    build_metadata_patch,
+    build_node,
+    derive_boot_id,
+    find_extended_capacity_changes,
+    get_last_report_time,
+)
+from kube32_sim.kubelet.node.types import NodeType
+from kube32_sim.kubelet.retry import list_and_watch
+from kube32_sim.storage.interface import HeartbeatWriter
+from kube32_sim.storage.objects import Heartbeat
+
+COMPONENT = "kubelet"
+EPOCH = "1970-01-01T00:00:00Z"
+
+log = logging.getLogger(__name__)
+
+
+class LastHeartbeats(NamedTuple):
+    """The Unix times of a node's last status report and Lease renewal, each 0.0 if it is outdated or unknown."""
+
+    reported: float
+    renewed: float
+
+
+class NodeStatusManager:
+    """Manager of one Node and its Lease.
+
+    It calls `on_change` when a new status report is needed or the Node's target firmware changes.
+    """
+
+    def __init__(
+        self,
+        client: Client,
+        clock: Clock,
+        recorder: EventRecorder,
+        name: str,
+        node_type: NodeType,
+        on_change: Callable[[], None],
+        lease_seconds: int,
+        ttl: int | None,
+    ) -> None:
+        self.name = name
+        self.node_type = node_type
+        self.node: JsonObject | None = None
+        self.reported: Amounts | None = None  # last reported allocatable; None forces a full report
+        self._client = client
+        self._heartbeats = client if isinstance(client, HeartbeatClient) else None
+        self._clock = clock
+        self._recorder = recorder
+        self._on_change = on_change
+        self._lease_seconds = lease_seconds
+        self._ttl = ttl
+        self._last_revision = 0  # of the last watch event
+        self._lease: JsonObject | None = None  # as last written, with private metadata
+        self.fault = NO_FAULT  # from the Node's annotation
+        self.report_deferred = False  # some used resources are not reported yet
+        self.is_booting = False  # nothing is sent while booting
+        self._boot_id = ""  # set from a reboot until it is reported
+        self._node_heartbeat: HeartbeatWriter | None = None
+        self._lease_heartbeat: HeartbeatWriter | None = None
+        self._warnings: list[str] = []  # annotation problems already reported
+        self._capacity_changes: dict[str, str | None] = {}  # extended resources to copy to allocatable
+
+    async def register(self, free: Amounts) -> None:
+        """Create the Node or adopt an existing one, and then renew its Lease.
+
+        An existing Node and its Lease are left unchanged if the Node has an injected fault that prevents writes.
+        """
+        now = self._clock.now()
+        try:
+            if not self.node_type.is_fully_specified:
+                raise already_exists("", "nodes", self.name)
+            node = await self._client.create(NODES, "", build_node(self.name, self.node_type, free, now, self._ttl))
+        except ApiError as error:
+            if error.reason != "AlreadyExists":
+                raise
+            node = await self._client.get(NODES, "", self.name)
+            if get_node_fault(node).silences_node:  # The fault prevents the kubelet from writing.
+                self._set_lease(None)
+                self._set_node(node)
+                return
+            node = await self._adopt_node(node, free, now)
+        self.reported = free
+        self._set_lease(None)
+        self._set_node(node)
+        await self.renew()
+        self.record("Normal", "Starting", "Starting kubelet.")
+        self._warnings = []
+        self._warn_invalid_annotations(node)
+
+    async def resume(self, free: Amounts) -> LastHeartbeats | None:
+        """Adopt the existing Node and Lease without writing. A deleted Node is not recreated.
+
+        Return None if the Lease cannot be read, in which case the caller must register the node.
+        """
+        try:
+            node = await self._client.get(NODES, "", self.name)
+        except ApiError as error:
+            if error.code != 404:
+                raise
+            self._set_node(None)
+            return LastHeartbeats(reported=0.0, renewed=0.0)
+        self._warnings = validate_sim_annotations("Node", node["metadata"])
+        self.fault = get_node_fault(node)
+        reported_at = get_last_report_time(node, self.node_type, free)
+        self.reported = free if reported_at else None
+        self._set_node(node)
+        if self.fault.kind:
+            return LastHeartbeats(reported=parse_time(reported_at or EPOCH), renewed=0.0)
+        try:
+            lease = await self._client.get(LEASES, LEASE_NAMESPACE, self.name)
+            renewed = parse_time(lease["spec"]["renewTime"])
+        except (ApiError, KeyError, TypeError, ValueError):
+            return None
+        self._set_lease(lease)
+        return LastHeartbeats(reported=parse_time(reported_at or EPOCH), renewed=renewed)
+
+    async def _adopt_node(self, node: JsonObject, free: Amounts, now: float) -> JsonObject:
+        """Update the labels and status of an existing Node, which may have had another node type."""
+        metadata = build_metadata_patch(node, self.node_type) if self.node_type.is_fully_specified else {}
+        if metadata:
+            node = await self._client.patch(NODES, "", self.name, {"metadata": metadata})
+        status = {"status": self._build_full_status(free, node, now)}
+        return await self._client.patch(NODES, "", self.name, status, subresource="status", kind="strategic")
+
+    def _build_full_status(self, free: Amounts, node: JsonObject, now: float) -> JsonObject:
+        """Build a complete status patch. An imported Node keeps its capacity, addresses and system info."""
+        boot = {"bootID": self._boot_id} if self._boot_id else {}
+        if self.node_type.is_fully_specified:
+            status = build_full_status_patch(node, self.node_type, free, now)
+            status["nodeInfo"] |= boot
+            return status
+        return build_heartbeat_patch(self.node_type, free, node, now) | ({"nodeInfo": boot} if boot else {})
+
+    @property
+    def can_renew_nowait(self) -> bool:
+        return self.fault.kind != "slow" and self._lease_heartbeat is not None and self._lease_heartbeat.can_beat()
+
+    def renew_nowait(self) -> bool:
+        """Try to renew the Lease of a node that is not silent. Return False if `renew` must be used instead."""
+        writer = self._lease_heartbeat
+        if writer is None or self.fault.kind == "slow":
+            return False
+        return writer.beat(format_rfc3339_micro(self._clock.now()))
+
+    @property
+    def can_report_nowait(self) -> bool:
+        writer = self._node_heartbeat
+        return self.fault.kind != "slow" and self.reported is not None and writer is not None and writer.can_beat()
+
+    def report_nowait(self) -> bool:
+        """Try to refresh the heartbeat times of a node that is not silent. Return False if `report` must be used."""
+        writer = self._node_heartbeat
+        if writer is None or self.fault.kind == "slow" or self.reported is None:
+            return False
+        return writer.beat(format_rfc3339(self._clock.now()))
+
+    @property
+    def is_silent(self) -> bool:
+        """Whether the kubelet sends no heartbeats, because the Node is deleted or writes are blocked."""
+        return self.node is None or self.is_write_blocked
+
+    @property
+    def is_write_blocked(self) -> bool:
+        """Whether a boot or a fault prevents the kubelet from writing to the API server."""
+        return self.is_booting or self.fault.silences_node
+
+    async def simulate_latency(self) -> None:
+        """Sleep for the configured delay if the node has the `slow` fault."""
+        if self.fault.kind == "slow":
+            await self._clock.sleep(self.fault.seconds)
+
+    async def on_boot(self) -> None:
+        """Finish a reboot: generate a boot ID, force a full status report and renew the Lease."""
+        self.is_booting = False
+        self.reported = None
+        self._boot_id = derive_boot_id(self.name, self._clock.now())
+        await self.renew()
+
+    async def renew(self) -> None:
+        """Renew the Lease, recreating or refetching it if another client deleted or changed it.
+
+        Nothing is written if the Node is deleted, or if a boot or fault prevents writes.
+        """
+        await self.simulate_latency()
+        if self.node is None or self.is_write_blocked:
+            return
+        if self._lease is not None:
+            with suppress(ApiError):  # A deleted or changed Lease is handled below.
+                if self._lease_heartbeat is not None:
+                    self._lease["metadata"]["resourceVersion"] = str(self._lease_heartbeat.revision)
+                await self._update_lease(self._lease)
+                return
+        try:
+            lease = build_lease(self.node, self._lease_seconds, self._clock.now())
+            self._set_lease(await self._client.create(LEASES, LEASE_NAMESPACE, lease))
+        except ApiError as error:
+            if error.reason != "AlreadyExists":
+                raise
+            existing = await self._client.get(LEASES, LEASE_NAMESPACE, self.name)
+            owners = lease["metadata"]["ownerReferences"]  # An earlier Node of this name may own the Lease.
+            await self._update_lease({**existing, "metadata": {**existing["metadata"], "ownerReferences": owners}})
+
+    async def _update_lease(self, lease: JsonObject) -> None:
+        self._set_lease(None)
+        spec = {**lease.get("spec", {}), **build_lease_spec(self.name, self._lease_seconds, self._clock.now())}
+        self._set_lease(await self._client.update(LEASES, LEASE_NAMESPACE, {**lease, "spec": spec}))
+
+    def _set_lease(self, lease: JsonObject | None) -> None:
+        """Cache the Lease and prepare its heartbeat writer."""
+        self._lease = lease and strip_managed_fields(lease)
+        self._lease_heartbeat = None
+        if lease is not None and self._heartbeats:
+            heartbeat = Heartbeat("renewTime", lease["spec"]["renewTime"])
+            version = lease["metadata"]["resourceVersion"]
+            self._lease_heartbeat = self._heartbeats.heartbeat_writer(
+                LEASES, LEASE_NAMESPACE, self.name, version, heartbeat
+            )
+
+    async def report(self, free: Amounts) -> None:
+        """Write the Node's conditions and its allocatable resources, which are given in `free`.
+
+        The full status is written if the stored one may be outdated. Nothing is written if the Node is deleted, or if a
+        boot or fault prevents writes.
+        """
+        await self.simulate_latency()
+        if self.node is None or self.is_write_blocked:
+            return
+        now = self._clock.now()
+        status = (
+            self._build_full_status(free, self.node, now)
+            if self.reported is None
+            else build_heartbeat_patch(self.node_type, free, self.node, now)
+        )
+        changes = self._capacity_changes
+        status["allocatable"] |= changes
+        try:
+            node = await self._client.patch(
+                NODES, "", self.name, {"status": status}, subresource="status", kind="strategic"
+            )
+        except ApiError as error:
+            if error.code != 404:
+                raise
+            log.info("node %s was deleted", self.name)
+            self._set_node(None)
+        else:
+            if changes is self._capacity_changes:  # Otherwise, the capacity changed again during the request.
+                self.reported = free
+                self._capacity_changes = {}
+            self._observe(node)
+            self._record_reboot()
+
+    async def patch(self, patch: JsonObject) -> None:
+        """Send a strategic merge patch of the Node's status and metadata to the API server, and cache the result."""
+        self._observe(await self._client.patch(NODES, "", self.name, patch, subresource="status", kind="strategic"))
+
+    def _record_reboot(self) -> None:
+        """Emit the events for a reboot, if a new boot ID was just reported."""
+        boot = self._boot_id
+        self._boot_id = ""
+        if boot:
+            self.record("Normal", "Starting", "Starting kubelet.")
+            self.record("Warning", "Rebooted", f"Node {self.name} has been rebooted, boot id: {boot}")
+
+    def record(self, event_type: str, reason: str, message: str) -> None:
+        """Record an Event about the Node, unless it is deleted."""
+        if self.node is not None:
+            reference = build_object_reference("v1", "Node", self.node)
+            self._recorder.record(Emit(reference, event_type, reason, message, COMPONENT))
+
+    async def watch(self, register: Callable[[], Any]) -> None:
+        """Watch the Node until cancelled.
+
+        Call `register` whenever listing finds no such Node, for example after a server restart.
+        """
+
+        async def on_list(nodes: list[JsonObject]) -> None:
+            if nodes:
+                self._observe(nodes[0])
+            else:
+                await register()
+
+        selector = f"metadata.name={self.name}"
+        await list_and_watch(self._client, self._clock, NODES, selector, on_list, self._on_event, heartbeats=False)
+
+    def _on_event(self, event: WatchEvent) -> None:
+        """Handle a Node event. As with a real kubelet, a deleted Node is not recreated."""
+        before = self._last_revision
+        self._last_revision = _get_revision(event.object)
+        if event.type == "DELETED":
+            self._set_node(None)
+        else:
+            self._observe(event.object, rolled_back=self._last_revision < before)
+
+    def _observe(self, node: JsonObject, *, rolled_back: bool = False) -> None:
+        """Cache a revision of the Node, and notify the kubelet if it must react to the changes.
+
+        A revision older than the cached one is ignored, unless `rolled_back` indicates that the store reverted to it.
+        """
+        same_node = self.node is not None and self.node["metadata"]["uid"] == node["metadata"]["uid"]
+        if same_node and not rolled_back and _get_revision(node) < _get_revision(self.node):
+            return  # The watch already delivered a newer version.
+        if self.report_deferred and _get_revision(node) > _get_revision(self.node):
+            self.reported = None  # The scheduler treats any write as a status report, so report now.
+            self._on_change()
+        if not self.node_type.reports_free_resources and (
+            changes := find_extended_capacity_changes(self.node or node, node)
+        ):
+            self.reported = None
+            self._capacity_changes = self._capacity_changes | changes  # a new dict, so that `report` notices
+            self._on_change()
+        fault = self.fault
+        if get_annotations(node).get(FIRMWARE_TARGET) != get_annotations(self.node or node).get(FIRMWARE_TARGET):
+            self._on_change()
+        if get_nested(node, "status.volumesAttached") != get_nested(self.node, "status.volumesAttached"):
+            self._on_change()
+        self._set_node(node)
+        if not same_node:
+            self._set_lease(None)
+            self._warnings = []
+        self._warn_invalid_annotations(node)
+        is_wrongly_unready = not is_ready(node) and self.fault.kind != "shutdown"
+        if not same_node or rolled_back or is_wrongly_unready or fault != self.fault:
+            self.reported = None
+            self._on_change()
+
+    def _set_node(self, node: JsonObject | None) -> None:
+        """Cache the Node and its fault, and prepare its heartbeat writer."""
+        self.node = node and strip_managed_fields(node)
+        self.fault = get_node_fault(node) if node is not None else NO_FAULT
+        self._node_heartbeat = None
+        if node is None or self.reported is None or not self._heartbeats:
+            return
+        if text := get_last_report_time(node, self.node_type, self.reported):
+            heartbeat = Heartbeat(
+                "lastHeartbeatTime", text, len(build_heartbeat_conditions(self.node_type, self.reported, node))
+            )
+            version = node["metadata"]["resourceVersion"]
+            self._node_heartbeat = self._heartbeats.heartbeat_writer(NODES, "", self.name, version, heartbeat)
+
+    def _warn_invalid_annotations(self, node: JsonObject) -> None:
+        """Emit a warning event for each new annotation problem, unless a boot or fault prevents writes."""
+        if self.is_write_blocked:
+            return
+        problems = validate_sim_annotations("Node", node["metadata"])
+        for problem in problems:
+            if problem not in self._warnings:
+                self.record("Warning", "InvalidAnnotation", problem)
+        self._warnings = problems
+
+
+def _get_revision(node: JsonObject | None) -> int:
+    return int(node["metadata"]["resourceVersion"]) if node is not None else 0
+
+
+def is_ready(node: JsonObject) -> bool:
+    conditions = (node.get("status") or {}).get("conditions") or ()
+    return any(condition.get("type") == "Ready" and condition.get("status") == "True" for condition in conditions)

@@ -1,0 +1,327 @@
+"""Define node types, and load them from `boards.toml`, a user's board file or a Node.
+
+A board has a chip whose pins and buses pods can claim. A Linux node has none. Amounts are integers;
+memory and PSRAM are in bytes and always a multiple of 1 KiB.
+"""
+
+from __future__ import annotations
+
+import re
+import tomllib
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from functools import lru_cache
+from pathlib import Path
+from typing import Any, NoReturn
+
+import orjson
+
+from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.validation.names import validate_label_value, validate_qualified_name
+from kube32_sim.apis.core.node_state import BOARD_LABEL, CONTROL_PLANE_LABEL, get_node_type_name
+from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
+from kube32_sim.options import LINUX, OptionError, format_choices, read_board_file
+
+KIB = 1024
+COUNTED_RESOURCES = (
+    "esp32.io/gpio",
+    "esp32.io/i2c",
+    "esp32.io/uart",
+    "esp32.io/adc",
+    "esp32.io/rmt-tx",
+    "esp32.io/rmt-rx",
+)
+"""Resource names of the board peripherals that a pod can request by count."""
+PSRAM = "esp32.io/psram"
+HARDWARE_PREFIX = "hardware.kube32.io/"
+SD = HARDWARE_PREFIX + "sd"
+MAX_PIN = 63  # kube32 tracks pins in a 64-bit mask
+MAX_PODS = 110  # the kubelet's default
+
+
+@dataclass(frozen=True, slots=True)
+class Chip:
+    """The peripherals that a board offers to pods.
+
+    Attributes:
+        psram: PSRAM in bytes.
+        shared_pool: Whether memory and PSRAM are the same pool.
+        sd: Size of the mounted card in bytes, or 0.
+        pins: GPIOs that pods can claim.
+        input_pins: Reserved GPIOs that pods can claim as inputs, such as the boot button.
+        adc: The pin of each ADC1 channel that pods can claim.
+        i2c: The default (SDA, SCL) pins of each bus, or () if it has none.
+        uart: The default (TX, RX) pins of each port, or () if it has none.
+        rmt_tx: Number of RMT transmit channels.
+        rmt_rx: Number of RMT receive channels.
+        rmt_tx_pin: The default transmit pin, which need not be in `pins`.
+        rmt_rx_pin: The default receive pin, which need not be in `pins`.
+    """
+
+    psram: int
+    shared_pool: bool
+    sd: int
+    pins: frozenset[int]
+    input_pins: tuple[int, ...]
+    adc: Mapping[int, int]
+    i2c: Mapping[int, tuple[int, ...]]
+    uart: Mapping[int, tuple[int, ...]]
+    rmt_tx: int
+    rmt_rx: int
+    rmt_tx_pin: int | None
+    rmt_rx_pin: int | None
+
+    def get_extended_resources(self) -> dict[str, int]:
+        """Return the amounts of the extended resources that the board has."""
+        amounts = {
+            "esp32.io/gpio": len(self.pins),
+            "esp32.io/i2c": len(self.i2c),
+            "esp32.io/uart": len(self.uart),
+            "esp32.io/adc": len(self.adc),
+            "esp32.io/rmt-tx": self.rmt_tx,
+            "esp32.io/rmt-rx": self.rmt_rx,
+            PSRAM: self.psram,
+            SD: self.sd,
+        }
+        return {name: amount for name, amount in amounts.items() if amount}
+
+
+@dataclass(frozen=True, slots=True)
+class NodeType:
+    """A node's hardware and role. Sizes are in bytes.
+
+    Attributes:
+        reserved: Memory that is not allocatable.
+        control_plane_reserved: Further memory that is not allocatable on the control plane.
+        labels: Labels in addition to the well-known ones.
+        definition: The fields of a user-defined board as JSON. They are stored in the Node.
+        host_ip: The node's IP address. If empty, the address is derived from the node name.
+    """
+
+    name: str
+    arch: str = ""
+    cores: int = 0
+    memory: int = 0
+    reserved: int = 0
+    control_plane_reserved: int = 0
+    storage: int = 0
+    chip: Chip | None = None
+    labels: Mapping[str, str] = field(default_factory=dict)
+    definition: str = ""
+    control_plane: bool = False
+    host_ip: str = ""
+
+    @property
+    def is_fully_specified(self) -> bool:
+        """Whether this type defines the entire Node. False for imported types."""
+        return bool(self.cores)
+
+    @property
+    def reports_free_resources(self) -> bool:
+        """Whether `status.allocatable` excludes the resources of running pods. This is true only for kube32 boards."""
+        return self.chip is not None
+
+    def compute_capacity(self) -> dict[str, int]:
+        """Return the node's `status.capacity`, without the `esp.io/` aliases."""
+        others = (
+            self.chip.get_extended_resources() if self.chip else {"ephemeral-storage": self.storage, "pods": MAX_PODS}
+        )
+        return {"cpu": self.cores, "memory": self.memory, **others}
+
+    def compute_allocatable(self) -> dict[str, int]:
+        """Return the allocatable resources of a node without pods."""
+        amounts = self.compute_capacity()
+        amounts["memory"] -= self.reserved + (self.control_plane_reserved if self.control_plane else 0)
+        if self.chip and self.chip.shared_pool:
+            amounts[PSRAM] = amounts["memory"]
+        return amounts
+
+    def with_role_of(self, node: JsonObject) -> NodeType:
+        """Return this node type with `control_plane` set according to a Node's role label."""
+        control_plane = CONTROL_PLANE_LABEL in (node["metadata"].get("labels") or {})
+        return self if control_plane == self.control_plane else replace(self, control_plane=control_plane)
+
+
+def get_builtin_node_types() -> dict[str, NodeType]:
+    """Return all built-in node types by name."""
+    return load_board_types() | load_machine_types()
+
+
+@lru_cache
+def load_board_types() -> dict[str, NodeType]:
+    """Load the built-in board types by name."""
+    tables = tomllib.loads(Path(__file__).with_name("boards.toml").read_text(encoding="utf-8"))
+    return {name: _BoardParser(name, table).parse() for name, table in tables.items()}
+
+
+@lru_cache
+def load_machine_types() -> dict[str, NodeType]:
+    """Return the built-in non-board node types by name: one Linux type, sized for typical Helm charts."""
+    labels = {
+        "kubernetes.io/os": "linux",
+        "node.kubernetes.io/instance-type": "kube32-sim-linux",
+        # Real nodes still have the pre-1.14 beta labels, and old charts select on them.
+        "beta.kubernetes.io/arch": "amd64",
+        "beta.kubernetes.io/os": "linux",
+    }
+    return {LINUX: NodeType(LINUX, "amd64", 4, memory=16 << 30, reserved=1 << 30, storage=100 << 30, labels=labels)}
+
+
+def load_node_types(board_file: Path | None) -> dict[str, NodeType]:
+    """Return the built-in node types and those in `board_file`. Raise OptionError if the file is invalid."""
+    node_types = get_builtin_node_types()
+    for name, table in read_board_file(board_file).items():
+        try:
+            node_types[name] = replace(_BoardParser(name, table).parse(), definition=orjson.dumps(table).decode())
+        except ValueError as error:
+            raise OptionError(f"--board-file {board_file}: {error}") from None
+    return node_types
+
+
+def detect_node_type(node: JsonObject) -> NodeType | None:
+    """Return the type and role of a simulated node or a real board, or None if the type is unknown."""
+    name = get_node_type_name(node)
+    definition = (node["metadata"].get("annotations") or {}).get(BOARD_DEFINITION, "")
+    node_type = _find_node_type(name, definition) if name else None
+    return node_type.with_role_of(node) if node_type else None
+
+
+@lru_cache
+def _find_node_type(name: str, definition: str) -> NodeType | None:
+    if not definition:
+        return get_builtin_node_types().get(name)
+    try:
+        return replace(_BoardParser(name, orjson.loads(definition)).parse(), definition=definition)
+    except ValueError:
+        return None
+
+
+class _BoardParser:
+    """Parser of one board definition. `parse` raises a ValueError that names the first invalid field."""
+
+    _FIELDS = (
+        *("arch", "cores", "memory", "reserved", "control-plane-reserved", "psram", "sd", "labels"),
+        *("pins", "input-pins", "adc", "i2c", "uart", "rmt-tx", "rmt-rx", "rmt-tx-pin", "rmt-rx-pin"),
+    )
+
+    def __init__(self, name: str, table: Any) -> None:
+        self._name = name
+        self._table = table
+
+    def parse(self) -> NodeType:
+        if not isinstance(self._table, dict):
+            raise ValueError(f"{self._name}: must be a table; start each board with a line such as [my-board]")
+        for key in self._table:
+            if key not in self._FIELDS:
+                self._fail(key, f"unknown field; {format_choices(self._FIELDS)}")
+        memory, reserved, extra = map(self._parse_size, ("memory", "reserved", "control-plane-reserved"))
+        if not memory:
+            self._fail("memory", 'must be set to a positive size such as "256Ki"')
+        if reserved + extra >= memory:
+            self._fail(
+                "reserved" if reserved >= memory else "control-plane-reserved",
+                "must leave memory for pods; reserve less or increase memory",
+            )
+        return NodeType(
+            name=self._name,
+            arch=self._parse_label_value("arch", self._table.get("arch", "xtensa")),
+            cores=self._parse_integer("cores", minimum=1) or 2,
+            memory=memory,
+            reserved=reserved,
+            control_plane_reserved=extra,
+            chip=self._parse_chip(memory),
+            labels=self._parse_labels(),
+        )
+
+    def _parse_chip(self, memory: int) -> Chip:
+        shared = self._table.get("psram") == "shared"
+        pins = frozenset(self._parse_pins("pins", self._table.get("pins", [])))
+        adc_pins = self._parse_pins("adc", self._table.get("adc", []))
+        return Chip(
+            psram=memory if shared else self._parse_size("psram"),
+            shared_pool=shared,
+            sd=self._parse_size("sd"),
+            pins=pins,
+            input_pins=self._parse_pins("input-pins", self._table.get("input-pins", [0])),
+            adc={channel: pin for channel, pin in enumerate(adc_pins) if pin in pins},
+            i2c=self._parse_buses("i2c", pins),
+            uart=self._parse_buses("uart", pins),
+            rmt_tx=self._parse_integer("rmt-tx") or 0,
+            rmt_rx=self._parse_integer("rmt-rx") or 0,
+            rmt_tx_pin=self._parse_integer("rmt-tx-pin"),
+            rmt_rx_pin=self._parse_integer("rmt-rx-pin"),
+        )
+
+    def _fail(self, key: str, reason: str) -> NoReturn:
+        raise ValueError(f"{self._name}.{key}: {reason}")
+
+    def _parse_size(self, key: str) -> int:
+        try:
+            size = quantity.parse_value(str(self._table.get(key, 0)))
+        except quantity.QuantityError:
+            size = -1
+        if not 0 <= size <= 1 << 40 or size % KIB:
+            self._fail(key, f'must be a multiple of 1Ki up to 1Ti, such as "256Ki", not {self._table[key]!r}')
+        return size
+
+    def _parse_integer(self, key: str, minimum: int = 0) -> int | None:
+        value: int | None = self._table.get(key)
+        if value is not None and (type(value) is not int or not minimum <= value <= MAX_PIN):
+            self._fail(key, f"must be an integer from {minimum} to {MAX_PIN}, not {value!r}")
+        return value
+
+    def _parse_pins(self, key: str, items: Any) -> tuple[int, ...]:
+        if not isinstance(items, list):
+            self._fail(key, 'must be a list of pins and ranges, such as [1, "4-7"]')
+        pins: list[int] = []
+        for index, item in enumerate(items):
+            match = re.fullmatch(r"([0-9]{1,2})(?:-([0-9]{1,2}))?", str(item))
+            if not match or not int(match[1]) <= int(match[2] or match[1]) <= MAX_PIN:
+                self._fail(
+                    f"{key}[{index}]", f'must be a pin from 0 to {MAX_PIN} or a range such as "4-7", not {item!r}'
+                )
+            pins += range(int(match[1]), int(match[2] or match[1]) + 1)
+        if len(set(pins)) < len(pins):
+            self._fail(key, "must list each pin only once")
+        return tuple(pins)
+
+    def _get_subtable(self, key: str, example: str) -> dict[str, Any]:
+        table = self._table.get(key, {})
+        if not isinstance(table, dict):
+            self._fail(key, f"must be a table such as {example}")
+        return table
+
+    def _parse_buses(self, key: str, offered: frozenset[int]) -> dict[int, tuple[int, ...]]:
+        buses = {}
+        for number, items in sorted(self._get_subtable(key, "{ 1 = [8, 9] }").items()):
+            if not re.fullmatch("[0-7]", number):
+                self._fail(f"{key}.{number}", "must be a bus number from 0 to 7")
+            pins = buses[int(number)] = self._parse_pins(f"{key}.{number}", items)
+            if len(pins) not in (0, 2) or not offered.issuperset(pins):
+                self._fail(f"{key}.{number}", "must be two of the board's pins, or [] for no default pins")
+        return buses
+
+    def _parse_labels(self) -> dict[str, str]:
+        labels = self._get_subtable("labels", '{ room = "kitchen" }')
+        for name, value in labels.items():
+            if problems := validate_qualified_name(name):
+                self._fail(f"labels.{name}", problems[0])
+            if name == BOARD_LABEL or name.startswith(("kubernetes.io/", "node-role.kubernetes.io/")):
+                self._fail(f"labels.{name}", "is reserved for the kubelet; remove it")
+            self._parse_label_value(f"labels.{name}", value)
+        return labels
+
+    def _parse_label_value(self, key: str, value: Any) -> str:
+        if problems := validate_label_value(value) if isinstance(value, str) else ["must be a string"]:
+            self._fail(key, problems[0])
+        return str(value)
+
+
+@lru_cache(maxsize=1024)
+def parse_amount(text: str | float | None) -> int:
+    """Parse a quantity. A missing or invalid one counts as 0."""
+    try:
+        return quantity.parse_value(str(text)) if text else 0
+    except quantity.QuantityError:
+        return 0

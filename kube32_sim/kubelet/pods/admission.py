@@ -1,0 +1,74 @@
+"""Account for the resources that pods hold on a node, and decide whether another pod can start.
+
+Kubelets and `preview` share this code. Boards follow kube32, and other nodes follow the upstream kubelet.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.requests import Amounts, compute_effective_pod_requests, get_container_requests_or_limits
+from kube32_sim.kubelet.node.types import NodeType, parse_amount
+from kube32_sim.kubelet.state.grant import ResourceGrant, Unit
+from kube32_sim.kubelet.state.rejection import Rejection
+
+IGNORED_RESOURCES = ("cpu", "ephemeral-storage", "pods")  # checked only by `PredicateLedger`
+
+
+class ResourceLedger:
+    """The resources that admitted pods hold on a node, accounted for as the upstream kubelet does."""
+
+    def __init__(self, node_type: NodeType) -> None:
+        self._node_type = node_type
+        self._total = node_type.compute_allocatable()
+        self._used: Amounts = {}
+        self._owners: dict[Unit, str] = {}
+
+    def add(self, grant: ResourceGrant) -> None:
+        for name, amount in grant.amounts.items():
+            self._used[name] = self._used.get(name, 0) + amount
+        for unit in grant.units:
+            self._owners[unit] = grant.owner
+
+    def remove(self, grant: ResourceGrant) -> None:
+        for name, amount in grant.amounts.items():
+            self._used[name] -= amount
+        for unit in grant.units:
+            del self._owners[unit]
+
+    def restore(self, pod: JsonObject) -> ResourceGrant:
+        """Return the resources that an already running pod holds, without checking capacity or reserving them."""
+        return ResourceGrant(compute_effective_pod_requests(pod["spec"], _get_container_requests, {}))
+
+    def check(self, pod: JsonObject, node: JsonObject | None = None) -> ResourceGrant | Rejection:
+        """Return the resources to grant to a new pod, or a rejection if it does not fit. Nothing is reserved.
+
+        The capacity of a resource that the node type does not define is read from the status of `node`.
+        """
+        grant = self.restore(pod)
+        for name, requested in sorted(grant.amounts.items()):
+            if requested > 0 and name not in IGNORED_RESOURCES:
+                used = self._used.get(name, 0)
+                capacity = self._total[name] if name in self._total else _get_advertised_amount(node or {}, name)
+                if requested + used > capacity:
+                    return build_out_of_resource_rejection(name, requested, used, capacity)
+        return grant
+
+    def compute_allocatable(self, grants: Iterable[ResourceGrant]) -> Amounts:
+        """Return the amounts for the node's `status.allocatable`. `grants` is ignored unless the node is a board."""
+        return dict(self._total)
+
+
+def _get_container_requests(container: JsonObject) -> Amounts:
+    return {name: parse_amount(text) for name, text in get_container_requests_or_limits(container).items()}
+
+
+def _get_advertised_amount(node: JsonObject, name: str) -> int:
+    status = node.get("status") or {}
+    return parse_amount((status.get("allocatable") or {}).get(name) or (status.get("capacity") or {}).get(name))
+
+
+def build_out_of_resource_rejection(name: str, requested: int, used: int, capacity: int) -> Rejection:
+    numbers = f"requested: {requested}, used: {used}, capacity: {capacity}"
+    return Rejection(f"OutOf{name}", f"Pod was rejected: Node didn't have enough resource: {name}, {numbers}")

@@ -1,0 +1,1 @@
+"""Rebuild a kubelet's state from API objects."""

@@ -1,0 +1,112 @@
+"""Determine how to simulate nodes that were imported from a snapshot.
+
+An imported Node's runs-as annotation holds either the name of a node type or the resources that are allocatable when
+the node has no pods. In the second case, the Node keeps its labels, addresses and nodeInfo, and its
+`status.allocatable` is constant unless it is a kube32 board.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field, replace
+
+import orjson
+
+from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.node_state import get_simulated_node_type, reports_free_resources
+from kube32_sim.apis.core.pod.requests import Amounts
+from kube32_sim.apis.core.pod.state import is_finished, is_pending_or_waiting
+from kube32_sim.apis.sim.annotations import RUNS_AS
+from kube32_sim.kubelet.board.admission import compute_board_usage
+from kube32_sim.kubelet.node.types import PSRAM, NodeType, detect_node_type, get_builtin_node_types
+from kube32_sim.kubelet.pods.admission import IGNORED_RESOURCES
+
+
+@dataclass(frozen=True)
+class ImportedNodeType(NodeType):
+    """A node type derived from an imported Node's status.
+
+    `allocatable_amounts` omits CPU, ephemeral storage and the pod limit, so status reports leave them unchanged.
+    """
+
+    total: Mapping[str, int] = field(default_factory=dict)
+    allocatable_amounts: Mapping[str, int] = field(default_factory=dict)
+    is_board: bool = False
+
+    @property
+    def reports_free_resources(self) -> bool:
+        return self.is_board
+
+    def compute_capacity(self) -> Amounts:
+        return dict(self.total)
+
+    def compute_allocatable(self) -> Amounts:
+        return dict(self.allocatable_amounts)
+
+
+def format_runs_as_annotation(node: JsonObject, pods: Iterable[JsonObject] = ()) -> str:
+    """Return a Node's runs-as annotation value: its type name, or its allocatable resources without pods as JSON.
+
+    Args:
+        node: The Node object.
+        pods: The pods bound to the node. A real board subtracts the usage of running pods from its allocatable
+            resources, so that usage is added back. Ignored for other nodes.
+    """
+    if get_simulated_node_type(node) and (node_type := detect_node_type(node)):
+        return node_type.name
+    status = node.get("status") or {}
+    capacity = status.get("capacity") or {}
+    allocatable = dict(status.get("allocatable") or capacity)
+    if reports_free_resources(node):
+        running = (pod for pod in pods if not is_finished(pod) and not is_pending_or_waiting(pod.get("status") or {}))
+        reported = parse_runs_as_annotation(orjson.dumps(allocatable).decode(), node)
+        for name, used in compute_board_usage(running, reported).items():
+            if name in allocatable and used:
+                total = quantity.parse_value(allocatable[name]) + used
+                allocatable[name] = str(min(total, quantity.parse_value(capacity[name])) if name in capacity else total)
+    return orjson.dumps(allocatable).decode()
+
+
+def get_annotated_node_type(node: JsonObject) -> NodeType | None:
+    """Return the node type in the runs-as annotation, or None if it is missing or invalid."""
+    return parse_runs_as_annotation((node["metadata"].get("annotations") or {}).get(RUNS_AS, ""), node)
+
+
+def parse_runs_as_annotation(text: str, node: JsonObject) -> NodeType | None:
+    """Parse a runs-as annotation value into a node type. Return None if it is invalid."""
+    own_type = detect_node_type(node)
+    named = own_type if own_type and own_type.name == text else get_builtin_node_types().get(text)
+    if named is not None:
+        return named.with_role_of(node)
+    allocatable = _parse_amounts(text)
+    if allocatable is None:
+        return None
+    status = node.get("status") or {}
+    total = {name: quantity.parse_value(amount) for name, amount in (status.get("capacity") or {}).items()}
+    is_board = reports_free_resources(node)
+    if is_board and not allocatable:  # A board's `status.allocatable` may already exclude running pods.
+        allocatable = total
+    chip = own_type.chip if own_type else None
+    if chip and allocatable.get("memory") != allocatable.get(PSRAM):  # Early firmware reports two separate pools.
+        chip = replace(chip, shared_pool=False)
+    return ImportedNodeType(
+        name=own_type.name if own_type else "imported",
+        chip=chip,
+        host_ip=_get_host_ip(status),
+        is_board=is_board,
+        total=total or allocatable,
+        allocatable_amounts={name: amount for name, amount in allocatable.items() if name not in IGNORED_RESOURCES},
+    )
+
+
+def _parse_amounts(text: str) -> Amounts | None:
+    try:
+        return {name: quantity.parse_value(amount) for name, amount in orjson.loads(text).items()}
+    except (ValueError, AttributeError, TypeError):
+        return None
+
+
+def _get_host_ip(status: JsonObject) -> str:
+    addresses = status.get("addresses") or ()
+    return next((str(address.get("address")) for address in addresses if address.get("type") == "InternalIP"), "")

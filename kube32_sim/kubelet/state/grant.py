@@ -1,0 +1,25 @@
+"""The resources that a pod holds on its node."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, NamedTuple
+
+if TYPE_CHECKING:
+    from kube32_sim.scheduler.kubernetes.model import HostPort
+
+Unit = tuple[str, int]
+"""One specific pin, channel or bus as (resource name, index), such as `("esp32.io/gpio", 4)` for GPIO 4."""
+
+
+class ResourceGrant(NamedTuple):
+    """The resources granted to an admitted pod.
+
+    `units` are the pins, channels and buses that the pod holds exclusively. If there are any, `owner` is the pod's
+    `namespace/name`.
+    """
+
+    amounts: Mapping[str, int]
+    units: tuple[Unit, ...] = ()
+    owner: str = ""
+    host_ports: tuple[HostPort, ...] = ()

@@ -1,0 +1,44 @@
+"""The reasons for which a kubelet refuses to start a pod, for now or for good."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+CAPABILITY_FAILURE = "CapabilityAdmissionFailed"
+FIREWALL_PREFIX = "Capability Admission Rejected: "
+CONFIG_ERROR = "CreateContainerConfigError"
+IMAGE_ERROR = "ErrImagePull"
+INSUFFICIENT_MEMORY = "InsufficientMemory"
+FAILED_MOUNT = "FailedMount"
+FAILED_DEVICES = "FailedPrepareDynamicResources"
+FAILED_SANDBOX = "FailedCreatePodSandBox"
+CONTAINER_CREATING = "ContainerCreating"
+SANDBOX_REASONS = (FAILED_MOUNT, FAILED_DEVICES, FAILED_SANDBOX)  # only an Event reports these
+ATTACHMENT_RETRY_SECONDS = 120.0  # notices that a volume no longer needs to be attached
+RETRY_SECONDS = {
+    FAILED_MOUNT: 2.0,
+    FAILED_DEVICES: 2.0,
+    FAILED_SANDBOX: 10.0,
+    INSUFFICIENT_MEMORY: 5.0,
+    CONFIG_ERROR: 10.0,
+}
+"""Retry delays for the rejection reasons that leave a pod waiting. Any other reason fails the pod."""
+
+
+@dataclass(frozen=True, slots=True)
+class Rejection:
+    """The reason and message for a pod that cannot run. `container` is set if one container is the cause.
+
+    A pod that `awaits_attachment` gets no Event, and is admitted again as soon as its volumes are attached.
+    """
+
+    reason: str
+    message: str
+    container: str = ""
+    awaits_attachment: bool = False
+
+    @property
+    def summary(self) -> str:
+        """The rejection reason, followed by the detailed cause in parentheses for a capability failure."""
+        cause = self.message.removeprefix(FIREWALL_PREFIX)
+        return f"{self.reason} ({cause})" if self.reason == CAPABILITY_FAILURE else self.reason
