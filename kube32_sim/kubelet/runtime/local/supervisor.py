@@ -74,7 +74,7 @@ class _Supervisor:
             return
         self._reply(f"started {program.pid}")
         try:
-            self._follow(program.pid)
+            self._follow(program)
         finally:
             with suppress(OSError):
                 os.killpg(program.pid, signal.SIGKILL)
@@ -83,15 +83,17 @@ class _Supervisor:
             _kill_children()
         self._reply(f"exited {128 - code if code < 0 else code}")
 
-    def _follow(self, program: int) -> None:
-        # The program is not reaped here, so that its ID cannot be reused while signals are sent to it.
+    def _follow(self, program: subprocess.Popen[bytes]) -> None:
+        """Forward signals to the program and reap adopted orphans, until the program exits or must be killed."""
         while signal.SIGKILL not in (numbers := self.read_signals()):
             for number in numbers:
-                os.kill(program, number)
-            while ended := os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT):
-                if ended.si_pid == program:
+                os.kill(program.pid, number)
+            # `os.waitid` could leave the program for `Popen` to reap, but macOS has it only from Python 3.13.
+            while (ended := os.waitpid(-1, os.WNOHANG))[0]:
+                pid, status = ended
+                if pid == program.pid:
+                    program.returncode = os.waitstatus_to_exitcode(status)
                     return
-                os.waitpid(ended.si_pid, 0)
 
     def read_signals(self) -> bytes:
         """Wait briefly, and return the signals that are due to the program. SIGKILL means that it is time to end."""
