@@ -39,6 +39,7 @@ from kube32_sim.cluster.quiet import DEFAULT_TIMEOUT, wait_until_quiet
 from kube32_sim.cluster.store_factory import to_startup_error
 from kube32_sim.cluster.wiring import Stoppable
 from kube32_sim.options import OptionError, OptionKeywords, ServeOptions
+from kube32_sim.options.platforms import require_posix
 from kube32_sim.storage.interface import StoreUnavailableError
 
 if TYPE_CHECKING:
@@ -330,8 +331,10 @@ class Cluster:
         """Run matching containers on the host from now on. This implements `run_locally` and `local_programs`.
 
         Raises:
-            OptionError: The cluster requires no authentication, is strict, is stored in etcd, or is a fork.
+            OptionError: The cluster requires no authentication, is strict, is stored in etcd, or is a fork, or
+                the platform is Windows.
         """
+        require_posix("local programs")
         from kube32_sim.kubelet.runtime.local.manager import LocalPrograms  # Most clusters have no rules.
 
         if not self.options.requires_authentication:
@@ -454,6 +457,7 @@ class Cluster:
 def _read_local_rules(path: Path | None) -> list[LocalRule]:
     if path is None:
         return []
+    require_posix("local programs")
     from kube32_sim.kubelet.runtime.local.rules import read_rule_file  # Most clusters have no rules.
 
     return read_rule_file(path)

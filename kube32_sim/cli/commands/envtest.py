@@ -13,6 +13,7 @@ from pathlib import Path
 
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.options import CommandError, ServeOptions
+from kube32_sim.options.platforms import require_posix
 
 HEADER = "#!/bin/sh\n# Written by `kube32-sim envtest`.\n"
 DEFAULT_NODES = "2"
@@ -21,6 +22,7 @@ _NO_KUBECTL = "kubectl was not on PATH when kube32-sim envtest ran; install it a
 
 def run(parsed: argparse.Namespace) -> int:
     """Write the scripts, print their directory and return the exit code."""
+    require_posix("envtest's programs")
     controllers, nodes = _resolve_components(parsed.controllers, parsed.nodes)
     commands = {
         "etcd": _build_module_command("etcd"),

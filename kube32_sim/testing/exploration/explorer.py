@@ -13,6 +13,8 @@ import pytest
 
 from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apimachinery.util.terminal import format_names, pluralize
+from kube32_sim.options import OptionError
+from kube32_sim.options.platforms import require_posix
 from kube32_sim.testing.exploration import report
 from kube32_sim.testing.exploration.exploration import Exploration, is_accepted
 from kube32_sim.testing.exploration.outcome import Fault
@@ -42,8 +44,10 @@ class Explorer:
     """Runs each test that uses the `kube32` fixture in forked processes, and reports its findings as its failure."""
 
     def __init__(self, config: pytest.Config) -> None:
-        if not hasattr(os, "fork"):
-            raise pytest.UsageError("fault exploration needs Linux or macOS")
+        try:
+            require_posix("fault exploration")
+        except OptionError as error:
+            raise pytest.UsageError(str(error)) from None
         self._config = config
         self._options = config.option
         workers = getattr(config, "workerinput", {}).get("workercount", 1)
