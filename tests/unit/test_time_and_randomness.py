@@ -56,7 +56,11 @@ ALLOWED = {
     "kube32_sim/apiserver/endpoints/watch.py": {"kube32_sim.apimachinery.util.clock.RealClock", "asyncio.timeout"},
     "kube32_sim/testing/exploration/explorer.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/testing/exploration/pacer.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
-    "kube32_sim/testing/exploration/processes.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/testing/exploration/processes.py": {
+        "kube32_sim.apimachinery.util.clock.RealClock",
+        "time.process_time",
+        "time.thread_time",
+    },
     "kube32_sim/features/faults/middleware.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/features/faults/streams.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/apiserver/filters/rejections.py": {"kube32_sim.apimachinery.util.clock.RealClock"},

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import sys
 import threading
 from contextvars import ContextVar
 
@@ -65,8 +66,10 @@ def has_concurrent_code(old_threads: set[threading.Thread]) -> bool:
 
 
 def _has_child_process() -> bool:
-    if not hasattr(os, "waitid"):
-        return True
+    if sys.platform != "linux":  # Windows has no `os.waitid`, and macOS has it only from Python 3.13.
+        import psutil
+
+        return bool(psutil.Process().children())
     try:
         os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)  # WNOWAIT leaves the exit code to its owner.
     except ChildProcessError:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import threading
 from collections.abc import Callable
 from contextlib import suppress
 
@@ -45,7 +44,7 @@ class Pacer:
         self._skip_after = skip_after
         self._clock = recorder.cluster.clock
         self._tree = ProcessTree(os.getpid())
-        self._stopwatch = Stopwatch(self._tree, ignored_threads=frozenset([threading.get_native_id()]))
+        self._stopwatch = Stopwatch(self._tree, ignore_own_thread=True)
         self._quiet_since = 0.0
 
     @property
