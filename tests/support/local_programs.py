@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
-from pathlib import Path
+import sys
 from typing import Any
+
+import psutil
 
 from kube32_sim.apimachinery.types import JsonObject
 
 IMAGE = "example.com/local:1"
-# Prints the IDs of itself, a child, and a daemon that has left both its parent and its session.
-FAMILY = "sleep 600 & child=$!; daemon=$(setsid sh -c 'sleep 600 >/dev/null 2>&1 & echo $!'); echo $$$$ $child $daemon"
+# Only Linux lets a process adopt its orphans, so elsewhere a daemon is found only if it stays in the process group.
+_SETSID = "setsid " if sys.platform == "linux" else ""
+# Prints the IDs of itself, a child, and a daemon that has left its parent and, on Linux, its session.
+FAMILY = f"sleep 600 & c=$!; daemon=$({_SETSID}sh -c 'sleep 600 >/dev/null 2>&1 & echo $!'); echo $$$$ $c $daemon"
 
 
 def build_local_pod(script: str, *, name: str = "p", container: JsonObject | None = None, **spec: Any) -> JsonObject:
@@ -22,6 +26,6 @@ def build_local_pod(script: str, *, name: str = "p", container: JsonObject | Non
 def is_alive(process: str) -> bool:
     """Return whether a process exists and is not a zombie."""
     try:
-        return Path(f"/proc/{process}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
-    except OSError:
+        return psutil.Process(int(process)).status() != psutil.STATUS_ZOMBIE
+    except psutil.NoSuchProcess:
         return False

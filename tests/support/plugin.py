@@ -33,9 +33,8 @@ class Suite:
     def __init__(self, pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch, entry: Path) -> None:
         self.home = pytester.path
         self._pytester = pytester
-        monkeypatch.setenv(
-            "PYTHONPATH", os.pathsep.join((str(CLONE), str(CLONE / "controllers"), str(install_entry_points(entry))))
-        )
+        folders = (CLONE, CLONE / "controllers", install_entry_points(entry))
+        monkeypatch.setenv("PYTHONPATH", os.pathsep.join(map(str, folders)), prepend=os.pathsep)
         monkeypatch.setenv("PATH", str(Path(DEFAULT_KUBECTL.path()).parent), prepend=os.pathsep)
         for name in ("KUBECONFIG", "KUBECACHEDIR", "PYTEST_ADDOPTS"):
             monkeypatch.delenv(name, raising=False)

@@ -40,7 +40,8 @@ class Server:
 def command_environment(**extra: str) -> dict[str, str]:
     """Return an environment that imports this checkout and ignores the caller's kubeconfig."""
     environment = {name: value for name, value in os.environ.items() if name not in ("KUBECONFIG", "KUBECACHEDIR")}
-    environment["PYTHONPATH"] = os.pathsep.join((str(CLONE), str(CLONE / "controllers")))
+    folders = (str(CLONE), str(CLONE / "controllers"), os.environ.get("PYTHONPATH"))
+    environment["PYTHONPATH"] = os.pathsep.join(filter(None, folders))
     return environment | extra
 
 

@@ -309,10 +309,11 @@ def test_runs_can_take_turns_with_a_shared_port(suite: Suite) -> None:
     result.stdout.fnmatch_lines(["*test_explored: 3 faults: 2 survived, 1 gave up"])
 
 
-HANGS = """
+# Only Linux lets a run adopt its orphans, so elsewhere a daemon is found only if it stays in the process group.
+HANGS = f"""
 def start_daemon():
     script = "sleep 600 >/dev/null 2>&1 & echo $! $PPID >> pids"
-    subprocess.run(["sh", "-c", script], start_new_session=True, check=True)
+    subprocess.run(["sh", "-c", script], start_new_session={sys.platform == "linux"}, check=True)
 
 def test_blocks_signals(kube32):
     if send(kube32) != 200:
