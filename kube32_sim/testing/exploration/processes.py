@@ -12,11 +12,11 @@ import sys
 import threading
 import time
 from contextlib import suppress
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from kube32_sim.apimachinery.util.clock import RealClock
 
-if sys.platform != "linux":
+if TYPE_CHECKING or sys.platform != "linux":
     import psutil
 
 PR_SET_CHILD_SUBREAPER = 36
