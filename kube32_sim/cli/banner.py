@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import math
 import os
+import shlex
+import sys
 from collections import Counter
 from pathlib import Path
 
@@ -20,10 +22,18 @@ from kube32_sim.options import DEFAULT_PROFILE, LINUX, ServeOptions
 MAX_ADDRESSES = 3
 
 
+def format_kubectl_hint(kubeconfig: Path) -> str:
+    """Return a first kubectl command for the platform's usual shell, which on Windows is PowerShell."""
+    if sys.platform == "win32":
+        quoted = str(kubeconfig).replace("'", "''")
+        return f"$env:KUBECONFIG = '{quoted}'; kubectl get nodes"
+    return f"export KUBECONFIG={shlex.quote(str(kubeconfig))} && kubectl get nodes"
+
+
 def format_banner(options: ServeOptions, url: str, port: int, kubeconfig: Path) -> list[str]:
     """Return the lines of the banner. Scripts wait for the first line, so its format must not change."""
     scheme = url.partition("://")[0]
-    kubectl_hint = f"export KUBECONFIG={kubeconfig} && kubectl get nodes"
+    kubectl_hint = format_kubectl_hint(kubeconfig)
     if options.token_file is not None and not options.tls:
         kubectl_hint = "cannot authenticate, because it sends tokens only over HTTPS; add --tls-self-signed"
     lines = [

@@ -5,6 +5,7 @@ The exit code is 0 on success, 1 on a runtime error and 2 on a usage error.
 
 from __future__ import annotations
 
+import io
 import os
 import sys
 from collections.abc import Sequence
@@ -21,6 +22,8 @@ MAX_ERROR_LINES = 25  # high enough not to cut error lists that a command has al
 
 def main(arguments: Sequence[str] | None = None) -> NoReturn:
     """Run the command line and exit. This is the console script's entry point."""
+    if sys.platform == "win32":
+        _use_utf8_output()
     try:
         code: str | int | None = run(arguments)
     except SystemExit as stop:  # raised by argparse, which may have buffered help output
@@ -28,6 +31,13 @@ def main(arguments: Sequence[str] | None = None) -> NoReturn:
     except BrokenPipeError:  # The help was longer than the output buffer.
         code = _handle_broken_pipe()
     sys.exit(_flush_stdout(code))
+
+
+def _use_utf8_output() -> None:
+    """Write UTF-8 with LF line endings, like kubectl. A Windows pipe would get a code page that lacks most letters."""
+    for stream in (sys.stdout, sys.stderr):
+        if isinstance(stream, io.TextIOWrapper):
+            stream.reconfigure(encoding="utf-8", errors=stream.errors, newline="\n")
 
 
 def _flush_stdout(code: str | int | None) -> str | int | None:

@@ -6,14 +6,14 @@ import asyncio
 import logging
 import signal
 import sys
-from collections.abc import Callable
-from typing import Any
+from contextlib import suppress
 
 from kube32_sim.apimachinery.types import Work
+from kube32_sim.apimachinery.util.event_loops import create_event_loop
 
 log = logging.getLogger(__name__)
 
-
+MACOS_OPEN_MAX = 10_240
 LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
 
 
@@ -22,23 +22,15 @@ def run_until_stopped(work: Work) -> None:
     logging.basicConfig(stream=sys.stderr, level=logging.INFO, format=LOG_FORMAT)
     _raise_open_file_limit()
     try:
-        with asyncio.Runner(loop_factory=_get_loop_factory()) as runner:
+        with asyncio.Runner(loop_factory=create_event_loop) as runner:
             runner.run(_run_with_signal_handlers(work))
-    except KeyboardInterrupt:  # on platforms without event loop signal handlers
+    except KeyboardInterrupt:  # It came before the handlers were installed, or after the loop had removed them.
         return
     log.info("stopped")
 
 
-def _handle_loop_error(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
-    # If a connection is cancelled just as its TLS handshake ends, uvloop still writes to the closed socket.
-    if context["message"] == "Fatal error on SSL protocol" and "the handler is closed" in str(context.get("exception")):
-        return
-    loop.default_exception_handler(context)
-
-
 async def _run_with_signal_handlers(work: Work) -> None:
     loop = asyncio.get_running_loop()
-    loop.set_exception_handler(_handle_loop_error)
     task = loop.create_task(work(), name="main")
     stopped = False
 
@@ -47,7 +39,10 @@ async def _run_with_signal_handlers(work: Work) -> None:
         stopped = True
         task.cancel()
 
-    if sys.platform != "win32":
+    if sys.platform == "win32":  # Its event loop has no signal handlers. SIGBREAK is Ctrl-Break.
+        for signum in (signal.SIGTERM, signal.SIGINT, signal.SIGBREAK):
+            signal.signal(signum, lambda number, frame: loop.call_soon_threadsafe(stop))
+    else:
         for signum in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(signum, stop)
     try:
@@ -57,23 +52,15 @@ async def _run_with_signal_handlers(work: Work) -> None:
             raise
 
 
-def _get_loop_factory() -> Callable[[], asyncio.AbstractEventLoop] | None:
-    """Return uvloop's event loop factory if uvloop is installed."""
-    try:
-        import uvloop
-    except ImportError:
-        return None
-    return uvloop.new_event_loop
-
-
 def _raise_open_file_limit() -> None:
     """Raise the soft limit on open files to the hard limit, since every watch needs a connection."""
-    if sys.platform == "win32":
-        return
-    import resource
+    if sys.platform != "win32":
+        import resource
 
-    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    try:
-        resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
-    except (OSError, ValueError):
+        soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+        # On macOS, the soft limit starts at 256. The hard limit is infinite, which may be refused as a soft limit.
+        for limit in (hard, max(soft, MACOS_OPEN_MAX)):
+            with suppress(OSError, ValueError):
+                resource.setrlimit(resource.RLIMIT_NOFILE, (limit, hard))
+                return
         log.debug("failed to raise the open file limit")

@@ -10,13 +10,13 @@ import shutil
 import ssl
 import subprocess
 import sys
-import tempfile
 import threading
 from concurrent.futures import Future
 from dataclasses import dataclass, field
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock, parse_time
+from kube32_sim.apimachinery.util.key_pairs import load_key_pair
 from kube32_sim.options import CommandError
 
 
@@ -153,7 +153,7 @@ def _parse_status(status: object) -> Credential:
         raise ValueError("status.token must not contain newlines or other control characters")
     if certificate or key:
         try:
-            load_client_certificate(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), certificate.encode(), key.encode())
+            load_key_pair(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), certificate.encode(), key.encode())
         except ssl.SSLError:
             raise ValueError("status.clientCertificateData and clientKeyData must be a matching PEM pair") from None
     elif not token:
@@ -163,11 +163,3 @@ def _parse_status(status: object) -> Credential:
     except ValueError:
         raise ValueError(f'status.expirationTimestamp "{expiry}" is not an RFC 3339 time') from None
     return Credential(token, certificate.encode(), key.encode(), expires_at)
-
-
-def load_client_certificate(context: ssl.SSLContext, certificate: bytes, key: bytes) -> None:
-    """Load a PEM key pair through a private temporary file, because `ssl` cannot load one from memory."""
-    with tempfile.NamedTemporaryFile() as file:
-        file.write(certificate + b"\n" + key)
-        file.flush()
-        context.load_cert_chain(file.name)

@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import io
 import logging
-import os
 import ssl
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
@@ -22,11 +21,13 @@ import orjson
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.hosts import describe_socket_error
+from kube32_sim.apimachinery.util.key_pairs import load_key_pair
 from kube32_sim.apimachinery.util.warning_headers import parse_warning_headers
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apis.sim import VERSION as SIM_API_VERSION
 from kube32_sim.client import PATCHES, ListResult, Resource, UnreachableError, WatchEvent
-from kube32_sim.client.exec_credentials import Credential, ExecPluginError, load_client_certificate
+from kube32_sim.client.exec_credentials import Credential, ExecPluginError
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.version import VERSION
 
@@ -290,8 +291,7 @@ def _to_payload(body: JsonObject) -> bytes | io.BytesIO:
 def _describe_error(error: Exception) -> str:
     """Describe a connection error without aiohttp's internal details."""
     if isinstance(error, aiohttp.ClientConnectorError) and not isinstance(error, aiohttp.ClientSSLError):
-        cause = error.os_error
-        return os.strerror(cause.errno) if cause.errno and cause.errno > 0 else cause.strerror or str(error)
+        return describe_socket_error(error.os_error) or str(error)
     return str(error) or "request timed out"
 
 
@@ -380,5 +380,5 @@ def _create_ssl_context(access: Access) -> ssl.SSLContext:
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
     if access.client_certificate is not None and access.client_key is not None:
-        load_client_certificate(context, access.client_certificate, access.client_key)
+        load_key_pair(context, access.client_certificate, access.client_key)
     return context

@@ -112,7 +112,7 @@ def write_kubeconfig(path: Path, access: Access) -> Path:
         target = Path(os.path.realpath(path))  # do not replace a symlink
         handle, temporary = tempfile.mkstemp(dir=target.parent, prefix=f".{target.name}.")
         try:
-            with os.fdopen(handle, "w") as file:
+            with os.fdopen(handle, "w", encoding="utf-8") as file:
                 file.write(text)
             os.replace(temporary, target)
         except BaseException:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ipaddress
+import os
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -52,7 +53,7 @@ def parse_store_url(url: str) -> StoreConfig:
         return StoreConfig("memory")
     scheme, colon, rest = url.partition(":")
     if scheme == "sqlite" and colon:
-        if not rest or rest.endswith("/"):
+        if not rest or rest.endswith(("/", os.sep)):
             raise OptionError(format_invalid_value("--store", url, "must name a file, as in sqlite:PATH"))
         if rest == ":memory:":
             raise OptionError(

@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.cli.process import _get_loop_factory
+from kube32_sim.apimachinery.util.event_loops import create_event_loop
 from kube32_sim.client import CLOCKS, DAEMONSETS, DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS, SERVICES, Client
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
@@ -127,5 +127,5 @@ async def run(driver: str, seed: int | None) -> list[str]:
 
 
 if __name__ == "__main__":
-    with asyncio.Runner(loop_factory=_get_loop_factory()) as runner:
+    with asyncio.Runner(loop_factory=create_event_loop) as runner:
         print("\n".join(runner.run(run(sys.argv[1], int(sys.argv[2])))))

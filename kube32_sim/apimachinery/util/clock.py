@@ -17,7 +17,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import AbstractAsyncContextManager, contextmanager
 from contextvars import ContextVar, copy_context
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from functools import lru_cache
 from typing import Any
 
@@ -28,6 +28,12 @@ EPOCH = 1_767_225_600.0  # 2026-01-01T00:00:00Z, the default start of a virtual 
 MAX_TIME = 253_402_300_799.0  # 9999-12-31T23:59:59Z, the latest time that RFC 3339 can represent
 WAKEUPS_PER_YIELD = 64  # yield periodically, so that a long advance does not starve the event loop
 IDLE_POLL_SECONDS = 0.02  # interval for polling a condition on a real clock
+_UNIX_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+
+
+def to_datetime(seconds: float) -> datetime:
+    """Convert Unix seconds to a time in UTC. On Windows, `datetime.fromtimestamp` fails before 1970 and after 3000."""
+    return _UNIX_EPOCH + timedelta(seconds=seconds)
 
 
 def format_rfc3339(seconds: float) -> str:
@@ -42,7 +48,7 @@ def _format_seconds(seconds: int) -> str:
 
 @lru_cache(maxsize=64)
 def _format_minute(minutes: int) -> str:
-    return datetime.fromtimestamp(minutes * 60, UTC).strftime("%Y-%m-%dT%H:%M:")
+    return to_datetime(minutes * 60).strftime("%Y-%m-%dT%H:%M:")
 
 
 @lru_cache(maxsize=16)

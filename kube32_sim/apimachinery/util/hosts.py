@@ -1,8 +1,10 @@
-"""Parse and format hostnames and IP addresses, and discover those of this machine."""
+"""Parse and format hostnames and IP addresses, discover those of this machine, and describe socket errors."""
 
 from __future__ import annotations
 
+import errno
 import ipaddress
+import os
 import re
 import socket
 import struct
@@ -18,6 +20,16 @@ DEFAULT_HOSTNAMES = (
     "kubernetes.default.svc.cluster.local",
 )
 """Hostnames that every server accepts: localhost and the names of the `kubernetes` Service."""
+
+# On Windows, `os.strerror` returns "Unknown error" for the numbers of socket errors.
+_SOCKET_ERRORS = {
+    errno.EADDRINUSE: "Address already in use",
+    errno.EADDRNOTAVAIL: "Cannot assign requested address",
+    errno.ECONNRESET: "Connection reset by peer",
+    errno.EHOSTUNREACH: "No route to host",
+    errno.ENETUNREACH: "Network is unreachable",
+    errno.ETIMEDOUT: "Connection timed out",
+}
 Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 
 _AUTHORITY = re.compile(r"(?:\[([^\[\]]*)\]|([^:\[\]@/]*))(?::\d*)?", re.ASCII)
@@ -127,3 +139,14 @@ def get_client_host(host: str) -> str:
     if is_wildcard_address(host):
         host = "::1" if ":" in host else "127.0.0.1"
     return format_url_host(host)
+
+
+def describe_socket_error(error: OSError) -> str:
+    """Return why binding or connecting failed, such as `Connection refused`, without the address that asyncio adds."""
+    if isinstance(error, ConnectionRefusedError):  # On Windows, its number is that of "Invalid argument".
+        return "Connection refused"
+    if isinstance(error, socket.gaierror) or not error.errno or error.errno < 0:
+        return error.strerror or ""
+    if error.errno in _SOCKET_ERRORS:
+        return _SOCKET_ERRORS[error.errno]
+    return (error.strerror or "") if sys.platform == "win32" else os.strerror(error.errno)

@@ -1,7 +1,7 @@
 """Read and write special files such as pipes, terminals and devices.
 
 These must be written in place, because an atomic rename would replace them. They are opened without blocking, so that a
-pipe without a peer cannot hang the process.
+pipe without a peer cannot hang the process. Windows has no such pipes, and no way to open a file without blocking.
 """
 
 from __future__ import annotations
@@ -11,12 +11,14 @@ import os
 import re
 import select
 import stat
+import sys
+from contextlib import suppress
 from pathlib import Path
 from typing import BinaryIO
 
 TIMEOUT_SECONDS = 10.0  # how long to wait for data from a pipe
 _CHUNK_SIZE = 65536
-_PROC_FD_RE = re.compile(r"/proc/\d+(?:/task/\d+)?/fd")
+_FD_DIRECTORY_RE = re.compile(r"/proc/\d+(?:/task/\d+)?/fd|/dev/fd")  # The second is not a link on macOS.
 _MAX_LINKS = 40
 _KINDS = (
     (stat.S_ISDIR, "a directory"),
@@ -43,7 +45,7 @@ def describe_special_file(path: Path) -> str:
 def _is_fd_path(path: Path) -> bool:
     for _ in range(_MAX_LINKS):
         path = path.parent.resolve() / path.name
-        if _PROC_FD_RE.fullmatch(str(path.parent)):
+        if _FD_DIRECTORY_RE.fullmatch(str(path.parent)):
             return True
         if not path.is_symlink():
             return False
@@ -53,6 +55,8 @@ def _is_fd_path(path: Path) -> bool:
 
 def open_for_writing(path: Path) -> BinaryIO:
     """Open an existing file for appending. Raise OSError on failure, including for a pipe without a reader."""
+    if sys.platform == "win32":
+        return path.open("ab")
     try:
         fd = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_NONBLOCK | os.O_NOCTTY)
     except OSError as error:
@@ -65,25 +69,18 @@ def open_for_writing(path: Path) -> BinaryIO:
 
 def read_with_timeout(path: Path) -> bytes:
     """Read a file or pipe to the end. Raise OSError on failure or if no data arrives for `TIMEOUT_SECONDS`."""
+    if sys.platform == "win32":
+        return path.read_bytes()
     fd = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOCTTY)
     try:
+        poller = select.poll()
+        poller.register(fd, select.POLLIN)
         parts: list[bytes] = []
-        while part := _read_chunk(fd, path):
-            parts.append(part)
-        return b"".join(parts)
+        while poller.poll(TIMEOUT_SECONDS * 1000):
+            with suppress(BlockingIOError):
+                if not (part := os.read(fd, _CHUNK_SIZE)):
+                    return b"".join(parts)
+                parts.append(part)
     finally:
         os.close(fd)
-
-
-def _read_chunk(fd: int, path: Path) -> bytes:
-    poller = select.poll()
-    poller.register(fd, select.POLLIN)
-    while True:
-        if not poller.poll(TIMEOUT_SECONDS * 1000):
-            raise OSError(
-                errno.ETIMEDOUT, f"no data received for {TIMEOUT_SECONDS:.0f}s: check the pipe's writer", str(path)
-            )
-        try:
-            return os.read(fd, _CHUNK_SIZE)
-        except BlockingIOError:
-            continue
+    raise OSError(errno.ETIMEDOUT, f"no data received for {TIMEOUT_SECONDS:.0f}s: check the pipe's writer", str(path))

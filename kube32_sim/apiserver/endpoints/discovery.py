@@ -24,7 +24,8 @@ READ_VERBS = ("get", "list", "watch")
 def build_version_info() -> JsonObject:
     """Build the response to `GET /version`."""
     minor = GIT_VERSION.split(".")[1]
-    machine = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
+    machine = platform.machine().lower()  # Windows reports "AMD64" or "ARM64".
+    machine = {"x86_64": "amd64", "aarch64": "arm64"}.get(machine, machine)
     return {
         "major": "1",
         "minor": minor,

@@ -126,8 +126,9 @@ class ApiServer:
             self._tls_acceptor = TlsAcceptor(server, context)
             create_protocol = self._tls_acceptor.create_protocol
             context = None
+        # By default, this sets SO_REUSEADDR except on Windows, where it would let two servers bind the same port.
         self._listener = await asyncio.get_running_loop().create_server(
-            create_protocol, host, port, ssl=context, backlog=LISTEN_BACKLOG, reuse_address=True
+            create_protocol, host, port, ssl=context, backlog=LISTEN_BACKLOG
         )
         sockets = self._listener.sockets
         configure_keepalive(sockets)

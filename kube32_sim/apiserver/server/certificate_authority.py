@@ -16,6 +16,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
+from kube32_sim.apimachinery.util.clock import to_datetime
 from kube32_sim.apimachinery.util.hosts import DEFAULT_HOSTNAMES, normalize_host, parse_address
 
 CA_COMMON_NAME = "kube32-sim-ca"
@@ -71,7 +72,7 @@ def create_ca_certificate(key: bytes, now: float) -> bytes:
 def outlives_server_certificate(certificate: bytes, now: float) -> bool:
     """Return whether a CA certificate stays valid for as long as a server certificate issued now."""
     expiry = x509.load_pem_x509_certificate(certificate).not_valid_after_utc
-    return expiry >= _to_datetime(now) + datetime.timedelta(days=SERVER_VALIDITY_DAYS)
+    return expiry >= to_datetime(now) + datetime.timedelta(days=SERVER_VALIDITY_DAYS)
 
 
 def has_key_usage(certificate: bytes) -> bool:
@@ -100,7 +101,7 @@ def issue_server_certificate(hosts: Sequence[str], now: float, authority: Certif
 
 def _create_builder(name: str, key: ec.EllipticCurvePublicKey, now: float, days: int) -> x509.CertificateBuilder:
     """Create a certificate builder with the common fields, backdated by an hour to allow for clock skew."""
-    start = _to_datetime(now)
+    start = to_datetime(now)
     return (
         x509.CertificateBuilder(_to_x509_name(CA_COMMON_NAME), _to_x509_name(name), key)
         .serial_number(x509.random_serial_number())
@@ -111,10 +112,6 @@ def _create_builder(name: str, key: ec.EllipticCurvePublicKey, now: float, days:
 
 def _to_x509_name(text: str) -> x509.Name:
     return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, text)])
-
-
-def _to_datetime(now: float) -> datetime.datetime:
-    return datetime.datetime.fromtimestamp(now, datetime.UTC)
 
 
 def _encode_private_key(key: ec.EllipticCurvePrivateKey) -> bytes:

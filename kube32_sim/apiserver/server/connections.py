@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import socket
 from collections.abc import Iterable
+from contextlib import suppress
 from typing import Any
 
 from aiohttp import StreamReader, web
@@ -23,7 +24,8 @@ from kube32_sim.options import Limits, format_flag_name
 
 CHECK_INTERVAL = 1.0  # seconds between checks for header timeouts
 MAX_HEADERS = 256
-KEEPALIVE_OPTIONS = (("TCP_KEEPIDLE", 15), ("TCP_KEEPINTVL", 15), ("TCP_KEEPCNT", 9))  # Go's defaults
+# These are Go's defaults. TCP_KEEPALIVE is what macOS calls TCP_KEEPIDLE.
+KEEPALIVE_OPTIONS = (("TCP_KEEPIDLE", 15), ("TCP_KEEPALIVE", 15), ("TCP_KEEPINTVL", 15), ("TCP_KEEPCNT", 9))
 _END_OF_HEADERS = b"\r\n\r\n"
 
 
@@ -209,4 +211,5 @@ def configure_keepalive(sockets: Iterable[socket.socket]) -> None:
     for listener in sockets:
         for name, value in KEEPALIVE_OPTIONS:
             if hasattr(socket, name):
-                listener.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+                with suppress(OSError):  # Python may define an option that the running system refuses.
+                    listener.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)

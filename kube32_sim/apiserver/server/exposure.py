@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 import stat
+import sys
 from collections.abc import Iterable
 from pathlib import Path
 
@@ -36,6 +37,8 @@ def check_exposure(options: ServeOptions, addresses: Iterable[str]) -> None:
 
 def warn_if_world_readable(option: str, path: Path) -> None:
     """Log a warning if every local user can read a file that contains secrets."""
+    if sys.platform == "win32":  # Access control lists protect files there, and Python reports every mode as readable.
+        return
     try:
         mode = path.stat().st_mode
     except OSError:

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import ssl
-import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from kube32_sim.apimachinery.util.key_pairs import load_key_pair
 from kube32_sim.apiserver.server.exposure import warn_if_world_readable
 from kube32_sim.options import OptionError
 
@@ -59,8 +59,5 @@ def create_self_signed_context(
     authority = authority or generate_ca(now)
     chain, key = issue_server_certificate(hosts, now, authority)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    with tempfile.NamedTemporaryFile(suffix=".pem") as file:  # `ssl` cannot load a key from memory.
-        file.write(key + chain)
-        file.flush()
-        context.load_cert_chain(file.name)
+    load_key_pair(context, chain, key)
     return context, authority.certificate

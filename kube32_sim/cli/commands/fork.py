@@ -14,6 +14,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_table
 from kube32_sim.apis.sim import API_VERSION
 from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
+from kube32_sim.cli.banner import format_kubectl_hint
 from kube32_sim.cli.commands.output import format_document, write_stdout
 from kube32_sim.cli.commands.requests import call_server
 from kube32_sim.client import FORKS, Client
@@ -133,7 +134,7 @@ def _format_banner(fork: JsonObject, access: Access, child_access: Access, path:
     return "\n".join(
         [
             f"fork {name} of {access.server}, as of {status['forkedAt']}, is serving on {child_access.server}",
-            f"kubectl: export KUBECONFIG={path} && kubectl get nodes",
+            f"kubectl: {format_kubectl_hint(path)}",
             f"The clock is virtual. To advance it, run:  {program} clock advance 10s",
         ]
     )

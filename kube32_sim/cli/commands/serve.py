@@ -5,17 +5,18 @@ from __future__ import annotations
 import argparse
 import errno
 import gc
-import os
 import socket
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 
+from kube32_sim.apimachinery.util.hosts import describe_socket_error
 from kube32_sim.cli.arguments.serve import build_serve_options
 from kube32_sim.options import KUBECONFIG, CommandError, OptionError, ServeOptions
 from kube32_sim.storage.gc_pause import pause_gc
 
-BIND_ERRNOS = (errno.EADDRINUSE, errno.EADDRNOTAVAIL, errno.EACCES, errno.EPERM)
+_WSAEACCES = 10013  # Windows has reserved the port, or another program has bound it exclusively.
+BIND_ERRNOS = (errno.EADDRINUSE, errno.EADDRNOTAVAIL, errno.EACCES, errno.EPERM, _WSAEACCES)
 PORT_HINT = "; choose another port with --port N, or a free one with --port 0"
 
 
@@ -43,8 +44,8 @@ def run_server(options: ServeOptions) -> None:
         except OSError as error:
             if error.errno not in BIND_ERRNOS and not isinstance(error, socket.gaierror):
                 raise
-            reason = error.strerror if isinstance(error, socket.gaierror) else os.strerror(error.errno or 0)
-            hint = PORT_HINT if error.errno == errno.EADDRINUSE else ""
+            reason = describe_socket_error(error)
+            hint = PORT_HINT if error.errno in (errno.EADDRINUSE, _WSAEACCES) else ""
             raise OSError(f"cannot listen on {options.host}:{options.port}: {reason}{hint}") from error
 
     run_until_stopped(serve_or_fail)

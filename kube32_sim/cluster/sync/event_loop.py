@@ -8,8 +8,9 @@ import os
 import threading
 from collections.abc import Coroutine
 from concurrent.futures import Future
-from contextlib import suppress
 from typing import Any, TypeVar
+
+from kube32_sim.apimachinery.util.event_loops import create_event_loop
 
 T = TypeVar("T")
 
@@ -17,20 +18,12 @@ THREAD_NAME = "kube32-sim"
 SHUTDOWN_TIMEOUT = 1.0  # seconds to wait for cancelled tasks
 
 
-def _create_loop() -> asyncio.AbstractEventLoop:
-    with suppress(ImportError):
-        import uvloop
-
-        return uvloop.new_event_loop()
-    return asyncio.new_event_loop()
-
-
 class BackgroundLoop:
     """An event loop that runs in a daemon thread until `stop` is called."""
 
     def __init__(self) -> None:
         self.pid = os.getpid()
-        self._loop = _create_loop()
+        self._loop = create_event_loop()
         self._thread = threading.Thread(target=self._loop.run_forever, name=THREAD_NAME, daemon=True)
         self._thread.start()
 

@@ -9,12 +9,13 @@ import shutil
 import tempfile
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from contextvars import copy_context
-from datetime import UTC, datetime
+from datetime import datetime
 from functools import wraps
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, ParamSpec, TypeVar
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.util.clock import to_datetime
 from kube32_sim.apimachinery.util.terminal import suggest
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.client.kubeconfig import to_absolute_path, write_kubeconfig
@@ -274,7 +275,7 @@ class BlockingCluster:
     @property
     def now(self) -> datetime:
         """The current time on the cluster's clock, in UTC."""
-        return datetime.fromtimestamp(self.cluster.clock.now(), UTC)
+        return to_datetime(self.cluster.clock.now())
 
     @property
     def kubeconfig(self) -> Path:

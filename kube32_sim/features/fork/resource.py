@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import errno
-import os
 from collections.abc import Awaitable, Callable, Collection, Iterable
 from dataclasses import dataclass
 from typing import Generic, Protocol, TypeVar
@@ -12,6 +10,7 @@ from typing import Generic, Protocol, TypeVar
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339, format_rfc3339_micro
+from kube32_sim.apimachinery.util.hosts import describe_socket_error
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 
@@ -100,7 +99,7 @@ class ForkResource(Generic[HandleT]):
         except BaseException as error:
             self._quota.remaining += 1
             if isinstance(error, OSError):
-                reason = os.strerror(error.errno or errno.EADDRNOTAVAIL)
+                reason = describe_socket_error(error) or str(error)
                 field_error = errors.invalid_value(
                     PORT_FIELD, port, f"cannot listen on this port: {reason}; use 0 for any free port"
                 )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from datetime import UTC, datetime
+from datetime import datetime, timedelta
 from functools import lru_cache
 
 from kube32_sim.shell.errors import quote, unsupported
@@ -34,7 +34,7 @@ def check_time_zone(process: Process) -> None:
 
 @lru_cache(maxsize=16)  # The replicas of a workload all print the same time.
 def _format_fields(second: int) -> Mapping[str, str]:
-    moment = datetime.fromtimestamp(second, UTC)
+    moment = datetime(1970, 1, 1) + timedelta(seconds=second)  # On Windows, `fromtimestamp` fails after 3000.
     day, month = _DAYS[moment.weekday()], _MONTHS[moment.month - 1]
     return {
         **_CONSTANTS,

@@ -10,6 +10,7 @@ import logging
 import os
 import sqlite3
 import stat
+import sys
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -74,11 +75,12 @@ def _create_file(path: Path) -> bool:
         os.close(os.open(path, os.O_CREAT | os.O_EXCL | os.O_RDWR, 0o600))
     except FileExistsError:
         return False
-    directory = os.open(path.parent, os.O_RDONLY)
-    try:
-        os.fsync(directory)
-    finally:
-        os.close(directory)
+    if sys.platform != "win32":  # Windows cannot open a directory. NTFS syncs a file's name together with its data.
+        directory = os.open(path.parent, os.O_RDONLY)
+        try:
+            os.fsync(directory)
+        finally:
+            os.close(directory)
     return True
 
 
@@ -118,6 +120,12 @@ COMMIT;
 """
 _CHECKPOINT_PAGES = 4096  # WAL size that triggers a checkpoint
 _CACHE_KIB = 64 << 10  # large enough that staged rows stay in memory until the commit
+_SETTINGS = (
+    "locking_mode = EXCLUSIVE",
+    "synchronous = FULL",
+    "fullfsync = ON",  # On macOS, a plain fsync leaves the data in the drive's cache. Other systems ignore this.
+    f"cache_size = -{_CACHE_KIB}",
+)
 _PROBE_BYTES = 64 << 10  # size of the test write that checks for free disk space
 _BUSY_TIMEOUT = 1.0  # seconds to wait for an exiting process to release the file
 
@@ -159,7 +167,7 @@ class StoreFile:
         database = self._database = sqlite3.connect(
             self.path, timeout=_BUSY_TIMEOUT, isolation_level=None, check_same_thread=False
         )
-        for setting in ("locking_mode = EXCLUSIVE", "synchronous = FULL", f"cache_size = -{_CACHE_KIB}"):
+        for setting in _SETTINGS:
             database.execute(f"PRAGMA {setting}")
         database.execute("BEGIN EXCLUSIVE")  # the lock is held until the file is closed
         database.execute("COMMIT")

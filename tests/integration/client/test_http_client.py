@@ -239,11 +239,11 @@ async def test_tls_requires_trusted_ca_and_valid_token() -> None:
 
 
 def test_invalid_client_certificate_leaves_no_temporary_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    from kube32_sim.client.exec_credentials import load_client_certificate
+    from kube32_sim.apimachinery.util.key_pairs import load_key_pair
 
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
     with pytest.raises(ssl.SSLError):
-        load_client_certificate(ssl.create_default_context(), b"no certificate", b"no key")
+        load_key_pair(ssl.create_default_context(), b"no certificate", b"no key")
     assert list(tmp_path.iterdir()) == []
 
 

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim.cli.process import _get_loop_factory
+from kube32_sim.apimachinery.util.event_loops import create_event_loop
 from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.churn import ChurnRound
@@ -131,5 +131,5 @@ def test_days_of_churn_keep_memory_stable(profile: str, store: str, tmp_path: Pa
 
 
 if __name__ == "__main__":
-    with asyncio.Runner(loop_factory=_get_loop_factory()) as runner:
+    with asyncio.Runner(loop_factory=create_event_loop) as runner:
         runner.run(run_soak(sys.argv[1], sys.argv[2], Path(sys.argv[3])))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Callable, Iterable, Sequence
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from typing import cast
 
 from cryptography import x509
@@ -16,6 +16,7 @@ from kube32_controllers.upstream.certificates.requests import COMPONENT, KIND, S
 from kube32_sim.apimachinery.meta import find_condition, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.clock import to_datetime
 from kube32_sim.apis.certificates import parse_request
 from kube32_sim.client import SIGNING_REQUESTS, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, ReconcileResult, Update
@@ -64,7 +65,7 @@ class SigningController(Controller):
         return ReconcileResult((Update(SIGNING_REQUESTS, "", updated, subresource="status", cause=cause),))
 
     def _issue(self, request: x509.CertificateSigningRequest, usages: Sequence[str], seconds: int | None) -> bytes:
-        now = datetime.fromtimestamp(self._real_now(), UTC)
+        now = to_datetime(self._real_now())
         lifetime = MAX_LIFETIME if seconds is None else min(timedelta(seconds=seconds), MAX_LIFETIME)
         expiry = now + lifetime if lifetime < SHORT_LIFETIME else now + lifetime - BACKDATE
         builder = (

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from copy import deepcopy
-from datetime import datetime
 from math import inf
 
 from kube32_controllers.common.job.controller import find_finished_condition
@@ -15,7 +14,7 @@ from kube32_controllers.upstream.cronjob.schedule import find_most_recent_time, 
 from kube32_sim.apimachinery.meta import get_controller_of, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
-from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time, to_datetime
 from kube32_sim.client import CRON_JOBS, JOBS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
@@ -143,7 +142,7 @@ def _plan_job_start(cron_job: JsonObject, active: Sequence[JsonObject], due: flo
         yield build_status_patch(CRON_JOBS, cron_job, active=None)
     template = deepcopy(spec["jobTemplate"])
     inherited = template.get("metadata", {})
-    local_time = datetime.fromtimestamp(due, load_time_zone(spec.get("timeZone", "")))
+    local_time = to_datetime(due).astimezone(load_time_zone(spec.get("timeZone", "")))
     timestamp = local_time.isoformat().replace("+00:00", "Z")
     metadata = {
         "name": _format_job_name(cron_job, due),

@@ -9,6 +9,7 @@ from importlib.resources import files
 from math import floor, inf
 from zoneinfo import ZoneInfo
 
+from kube32_sim.apimachinery.util.clock import to_datetime
 from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.apis.batch.cron import CronField, expand_fields
 
@@ -61,7 +62,7 @@ def _find_next_time(fields: Sequence[CronField], zone: ZoneInfo, after: float) -
     at = (max(after, _EARLIEST) // 60 + 1) * 60
     end = min(after + _SEARCH_SECONDS, _LATEST)
     while at < end:
-        local = datetime.fromtimestamp(at, zone)
+        local = to_datetime(at).astimezone(zone)
         day_matches = combine((local.day in days.values, local.isoweekday() % 7 in weekdays.values))
         if local.month not in months.values or not day_matches:
             at += max(1, 22 - local.hour) * 3600 - local.minute * 60  # DST can shorten a day to 22 hours.

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import base64
 import binascii
-import os
 import posixpath
 import socket
 import ssl
@@ -24,6 +23,7 @@ from kube32_sim.apimachinery.group_resources import ENDPOINTS, PODS, SERVICES
 from kube32_sim.apimachinery.strategy import ObjectReader
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.floats import convert_whole_floats
+from kube32_sim.apimachinery.util.hosts import describe_socket_error
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.apiserver.admission.webhook.review import MAX_RESPONSE_BYTES
 from kube32_sim.options import WebhookRoutes
@@ -176,7 +176,7 @@ def format_connection_error(error: BaseException, url: str) -> str:
         return _format_tls_error(error.os_error)
     if isinstance(error, aiohttp.ClientConnectorError):
         cause = error.os_error
-        detail = os.strerror(cause.errno).lower() if cause.errno and cause.errno > 0 else str(cause)
+        detail = describe_socket_error(cause).lower() or str(cause)
         return f"dial tcp {address}: connect: {detail}"
     return "EOF" if isinstance(error, aiohttp.ServerDisconnectedError) else str(error) or type(error).__name__
 

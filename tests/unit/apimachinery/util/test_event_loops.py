@@ -1,10 +1,10 @@
-"""Test the event loop setup of long-running commands."""
+"""Test the event loop setup of clusters."""
 
 import asyncio
 
 import pytest
 
-from kube32_sim.cli.process import _handle_loop_error
+from kube32_sim.apimachinery.util.event_loops import _handle_loop_error
 
 
 @pytest.mark.parametrize(
