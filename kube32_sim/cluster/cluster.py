@@ -9,6 +9,8 @@ from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar, Unpack, cast
 
+from kube32_controllers.common.node_monitor import NodeMonitorBase
+
 from kube32_sim.apimachinery.group_resources import CLUSTER_ROLES
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.durations import to_seconds
@@ -140,6 +142,7 @@ class Cluster:
         self.logs = components.backend.registry.logs
         self.runtime = components.runtime
         self.executor = components.executor
+        self.external_kubelets = components.external_kubelets
         self.faults = components.faults
         self._credentials = deps.credentials
         self._components = components
@@ -250,13 +253,15 @@ class Cluster:
             authorizer=self.registry.authorizer,
             cluster_metrics=self._components.backend.metrics,
             find_local_lease=kubelets.find_lease,
+            external_heartbeats=self.external_kubelets,
         )
+        self.external_kubelets.follow(manager.find_controller(NodeMonitorBase))
         return manager, kubelets
 
     async def _finish_startup(self, server: ApiServer) -> None:
         # The server is already on the stack in case startup fails. Push it again, so that a normal shutdown
         # disconnects the clients before it stops the controllers and kubelets.
-        self._stop_stack += [server, *self._components.virtual_resources]
+        self._stop_stack += [server, self.external_kubelets, *self._components.virtual_resources]
         # This also makes all earlier writes durable, which they must be before a client is told to connect.
         await self.store.persist_time(self.clock.now())
         if self.options.kubeconfig is not None:
@@ -369,6 +374,10 @@ class Cluster:
         streams = self._components.handler.streams
         return len(streams) if group_resource is None else streams.count_streams(group_resource)
 
+    def get_last_request_time(self) -> float:
+        """Return when the last HTTP request arrived, on the monotonic real clock, or -inf if none has."""
+        return self._components.handler.last_request_time
+
     def log_requests(self) -> RequestLog:
         """Return the log of clients' requests. Logging begins with the first call."""
         from kube32_sim.features.request_log import RequestLog  # `serve` never needs it.
@@ -409,6 +418,9 @@ class Cluster:
     async def advance(self, duration: str | float | timedelta) -> None:
         """Advance a virtual or ticking clock and run all work that becomes due.
 
+        On a ticking clock, a jump past the heartbeat timeout of an external kubelet first waits for that kubelet's next
+        heartbeat, or until the timeout has passed in real time.
+
         Args:
             duration: A Go duration such as `"330s"`, a number of seconds, or a timedelta.
 
@@ -416,7 +428,7 @@ class Cluster:
             ClockNotVirtualError: The cluster uses the real clock.
             ValueError: The duration is invalid.
         """
-        await self.store.persist_time(await self.clock.advance(to_seconds(duration)))
+        await self.store.persist_time(await self.external_kubelets.advance(to_seconds(duration)))
 
     async def wait_for(
         self,

@@ -31,6 +31,7 @@ from kube32_sim.cluster.wiring import (
     load_faults,
     register_virtual_resources,
 )
+from kube32_sim.features.external_kubelets import ExternalKubelets
 from kube32_sim.features.faults.resource import FaultScenarioResource
 from kube32_sim.kubelet.runtime.exec import ContainerExecutor
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
@@ -58,6 +59,7 @@ class Components:
     backend: ApiBackend
     runtime: ContainerRuntime
     executor: ContainerExecutor
+    external_kubelets: ExternalKubelets
     faults: FaultScenarioResource
     forks: LazyForkResource
     virtual_resources: Sequence[Stoppable]
@@ -82,7 +84,10 @@ async def build_components(
 
     # A fork's parent serves requests on the same event loop, so loading a large store must not block that loop.
     scheduler = await create_scheduler(options, profile, deps.store, may_yield=deps.is_fork)
-    backend = build_backend(options, profile, deps, scheduler, runs_locally=runs_locally)
+    external_kubelets = ExternalKubelets(deps.store, deps.clock)
+    backend = build_backend(
+        options, profile, deps, scheduler, extra_hooks=[external_kubelets], runs_locally=runs_locally
+    )
     registry = backend.registry
     faults = load_faults(options, registry)
     runtime = _build_runtime(options, profile, deps, registry)
@@ -99,6 +104,7 @@ async def build_components(
             faults=faults,
             journal=deps.journal,
             runtime=runtime,
+            external_kubelets=external_kubelets,
         )
     )
     handler, non_resource_handler = build_handlers(
@@ -118,6 +124,7 @@ async def build_components(
         backend=backend,
         runtime=runtime,
         executor=executor,
+        external_kubelets=external_kubelets,
         faults=faults,
         forks=forks,
         virtual_resources=virtual_resources,

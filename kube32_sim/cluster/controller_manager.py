@@ -5,9 +5,9 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
-from kube32_controllers.common.node_monitor import LocalLease, NodeTimeouts, find_no_lease
+from kube32_controllers.common.node_monitor import ExternalHeartbeats, LocalLease, NodeTimeouts, find_no_lease
 from kube32_controllers.common.pre_bind import COMPONENT as SCHEDULER_COMPONENT
 from kube32_controllers.common.scheduler import Scheduler
 
@@ -21,7 +21,7 @@ from kube32_sim.apis.core.service_account_tokens import SigningKey
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.computed_endpoints import ComputedEndpoints
 from kube32_sim.client.runtime.apply import EventSink
-from kube32_sim.client.runtime.controller import Create, Emit
+from kube32_sim.client.runtime.controller import Controller, Create, Emit
 from kube32_sim.client.runtime.lister import StoreLister
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.client.runtime.runner import ControllerRunner
@@ -36,6 +36,8 @@ if TYPE_CHECKING:
     from kube32_sim.apiserver.server.certificate_authority import CertificateAuthority
 
 log = logging.getLogger(__name__)
+
+C = TypeVar("C", bound=Controller)
 
 LOAD_BATCH_SIZE = 128  # pods loaded into the scheduler cache between yields to the event loop
 # Field manager names.
@@ -85,7 +87,7 @@ def create_recorder(client: LocalClient, clock: Clock) -> EventRecorder:
 
 
 def build_node_timeouts(
-    options: ServeOptions, find_local_lease: Callable[[str], LocalLease | None] = find_no_lease
+    options: ServeOptions, find_local_lease: Callable[[str], LocalLease | None], external: ExternalHeartbeats | None
 ) -> NodeTimeouts:
     not_ready, eviction = options.node_timeouts
     return NodeTimeouts(
@@ -93,7 +95,7 @@ def build_node_timeouts(
         eviction=max(0.0, eviction - not_ready),  # --eviction-timeout includes the not-ready timeout.
         interval=options.lease_check_interval,
         find_local_lease=find_local_lease,
-        real_clock=RealClock() if options.clock == "ticking" else None,
+        external=external,
     )
 
 
@@ -156,6 +158,7 @@ class ControllerManager:
         authorizer: Authorizer = ALWAYS_ALLOW,
         cluster_metrics: ClusterMetrics | None = None,
         find_local_lease: Callable[[str], LocalLease | None] = find_no_lease,
+        external_heartbeats: ExternalHeartbeats | None = None,
     ) -> None:
         """Create the runners. `ca` (PEM, or empty) and `key` are used to populate ServiceAccount token Secrets."""
         profile = resolve_profile(options)
@@ -166,7 +169,7 @@ class ControllerManager:
             clock=clock,
             enabled=profile.controllers,
             scheduler=scheduler,
-            node_timeouts=build_node_timeouts(options, find_local_lease),
+            node_timeouts=build_node_timeouts(options, find_local_lease, external_heartbeats),
             computed_resources=ComputedEndpoints.group_resources if profile.api.computed_endpoints else (),
             ca=ca,
             signing_key=key,
@@ -185,6 +188,7 @@ class ControllerManager:
         if profile.api.computed_endpoints and disables_endpoints:
             log.warning("--controllers disables endpoints, but the %s profile always computes Endpoints", profile.name)
 
+        self._controllers: list[Controller] = []
         self._runners: list[ControllerRunner | OnDemandController] = []
         factories = set()
         for row in self._select_rows(profile):
@@ -204,6 +208,7 @@ class ControllerManager:
         """Create a row's controller, and a runner that writes as that controller's user."""
         assert row.create is not None
         controller = row.create(self._context)
+        self._controllers.append(controller)
         is_scheduler = controller is self._context.scheduler
         component = SCHEDULER if is_scheduler else CONTROLLER_MANAGER
         if row.service_account:
@@ -225,6 +230,10 @@ class ControllerManager:
         if is_scheduler:
             runner.skip_first_pass()
         return runner
+
+    def find_controller(self, kind: type[C]) -> C | None:
+        """Return the controller of a class, or None if it is disabled or has not been needed yet."""
+        return next((controller for controller in self._controllers if isinstance(controller, kind)), None)
 
     def start(self) -> None:
         for runner in self._runners:

@@ -26,6 +26,7 @@ from kube32_sim.apiserver.registry.resource_metrics import ResourceMetrics
 from kube32_sim.client import CLOCKS, FORKS
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.features.clock import ClockResource
+from kube32_sim.features.external_kubelets import ExternalKubelets
 from kube32_sim.features.faults import resource
 from kube32_sim.features.faults.resource import FaultScenarioResource
 from kube32_sim.features.preview.source.server_options import publish_options
@@ -71,6 +72,7 @@ class SimApiDependencies:
     journal: Journal
     control_plane_factory: ControlPlaneFactory
     runtime: ContainerRuntime
+    external_kubelets: ExternalKubelets
 
 
 def build_admission_config(options: ServeOptions) -> AdmissionConfig:
@@ -139,6 +141,7 @@ def register_virtual_resources(deps: SimApiDependencies) -> Sequence[Stoppable]:
     clocks = ClockResource(
         registry.clock,
         registry.ids,
+        advance=deps.external_kubelets.advance,
         persist=registry.store.persist_time,
         profile=profile.name,
         scheduler=profile.scheduler,

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
+from typing import Any
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.types import JsonObject
@@ -28,19 +29,22 @@ DURATION_FIELD = "spec.duration"
 class ClockResource:
     """The virtual resource for the Clock singleton.
 
-    After each advance, `persist` is called with the new Unix time before the response is sent.
+    `advance` takes the seconds and a function that receives warnings. After each advance, `persist` is called with the
+    new Unix time before the response is sent.
     """
 
     def __init__(
         self,
         clock: Clock,
         ids: IdGenerator,
+        advance: Callable[[float, Callable[[Sequence[str]], None]], Coroutine[Any, Any, float]],
         persist: Callable[[float], Awaitable[None]],
         profile: str,
         scheduler: str,
         annotations: Mapping[str, str],
     ) -> None:
         self._clock = clock
+        self._advance_clock = advance
         self._persist = persist
         self._metadata = {
             "name": NAME,
@@ -70,7 +74,7 @@ class ClockResource:
         seconds = self._parse_duration(obj.get("spec") or {})
         if self._clock.mode == "Real":
             raise errors.conflict(GROUP, CLOCKS.plural, NAME, str(ClockNotVirtualError()))
-        now = self._clock.now() + seconds if request.dry_run else await self._advance(seconds)
+        now = self._clock.now() + seconds if request.dry_run else await self._advance(seconds, request)
         return {
             "kind": "ClockAdvance",
             "apiVersion": API_VERSION,
@@ -91,10 +95,10 @@ class ClockResource:
             raise _build_out_of_range_error(duration)
         return seconds
 
-    async def _advance(self, seconds: float) -> float:
+    async def _advance(self, seconds: float, request: WriteRequest) -> float:
         """Advance the clock, then persist and return the new time."""
         # Use a separate task, so that `stop` can cancel the advance and the client still gets a response.
-        task = asyncio.get_running_loop().create_task(self._clock.advance(seconds), name="advance")
+        task = asyncio.get_running_loop().create_task(self._advance_clock(seconds, request.warn), name="advance")
         self._in_flight.add(task)
         try:
             reached = await task

@@ -9,7 +9,6 @@ from collections import deque
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass, field
-from math import inf
 from typing import Any
 
 from aiohttp import hdrs, web
@@ -19,7 +18,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.paths import RequestInfo
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.serializer import field_validation, jsontext, negotiation, yamltext
-from kube32_sim.apimachinery.util.clock import Clock, RealClock
+from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.warning_headers import parse_warning_headers
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.request_context import sanitize_text
@@ -79,7 +78,6 @@ class RequestLog:
         latest_activity: The last request that started or ended, apart from streams that stay open and Lease renewals.
         activity_count: Increases whenever `latest_activity` is set.
         in_progress: The number of such requests that have not been answered yet.
-        last_heartbeat: When an external kubelet last wrote its Lease, on the monotonic real clock.
         interceptor: Takes a request and its Authorization header, and returns a context in which to serve the
             request. The response is sent after that context exits.
     """
@@ -90,9 +88,7 @@ class RequestLog:
         self.latest_activity: ClientRequest | None = None
         self.activity_count = 0
         self.in_progress = 0
-        self.last_heartbeat = -inf
         self.interceptor: Callable[[ClientRequest, str], AbstractAsyncContextManager[None]] | None = None
-        self._real_clock = RealClock()
         self._table = table
         self._clock = clock
         self._entries: deque[_Entry] = deque()
@@ -131,8 +127,6 @@ class RequestLog:
             return await handler(request)
 
         entry = self._append(request, info)
-        if (info.plural, info.namespace) == ("leases", "kube-node-lease") and request.method not in ("GET", "DELETE"):
-            self.last_heartbeat = self._real_clock.monotonic()
         is_stream = info.verb == "watch" or info.subresource in ("log", "exec", "attach")
         # Leader election and external kubelets renew Leases forever, whether or not they have work to do.
         is_activity = info.plural != "leases"

@@ -8,15 +8,15 @@ from __future__ import annotations
 
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from math import inf
 from typing import NamedTuple, Protocol
 
-from kube32_sim.apimachinery.meta import find_condition, get_conditions
+from kube32_sim.apimachinery.meta import find_condition, get_conditions, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
-from kube32_sim.apimachinery.util.clock import Clock, format_rfc3339, parse_optional_time
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time
 from kube32_sim.client import LEASES, NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
@@ -49,6 +49,18 @@ class LocalLease(Protocol):
     def call_when_irregular(self, callback: Callable[[], None]) -> Callable[[], None]: ...
 
 
+class ExternalHeartbeats(Protocol):
+    """What real time says about the kubelets of other processes. See `kube32_sim.features.external_kubelets`."""
+
+    def is_alive(self, node: JsonObject) -> bool: ...
+
+    def get_last_jump_end(self, name: str) -> float: ...
+
+    def call_when_in_doubt(self, node: JsonObject, callback: Callable[[], None]) -> Callable[[], None]: ...
+
+    def note_failure(self, node: JsonObject) -> None: ...
+
+
 def find_no_lease(name: str) -> None:
     """Stand in for `NodeTimeouts.find_local_lease` in a process without kubelets."""
 
@@ -63,15 +75,14 @@ class NodeTimeouts:
         eviction: Delay before an Unknown node gets the NoExecute taint.
         interval: Time between controller passes.
         find_local_lease: Maps a node name to its Lease renewals, or to None if its kubelet is not in this process.
-        real_clock: Set if the cluster's clock is ticking. External kubelets run in real time, so their Leases must then
-            expire on this clock as well.
+        external: Can keep the node of an external kubelet alive although its timeout has passed on the cluster's clock.
     """
 
     not_ready: float = 15.0
     eviction: float = 15.0
     interval: float = 0.5
     find_local_lease: Callable[[str], LocalLease | None] = find_no_lease
-    real_clock: Clock | None = None
+    external: ExternalHeartbeats | None = None
 
 
 class LeaseRenewal(NamedTuple):
@@ -151,7 +162,7 @@ def build_unknown_status_update(
 
 
 @dataclass(slots=True)
-class _NodeHealth:
+class NodeHealth:
     """The controller's state for one node.
 
     Missed renewals before `grace_start` are ignored. `lost_at` is when the lease expired, and `deadline` is the next
@@ -166,10 +177,15 @@ class _NodeHealth:
 
 
 class NodeMonitorBase(Controller):
-    """Tracks when each node's Lease expires. Subclasses decide what happens to the node and its pods."""
+    """Tracks when each node's Lease expires. Subclasses decide what happens to the node and its pods.
+
+    Attributes:
+        counts_status_reports: A new `lastHeartbeatTime` in the Ready condition counts like a Lease renewal.
+    """
 
     watches: tuple[Resource, ...] = (NODES, LEASES, PODS)
     heartbeats: tuple[Resource, ...] = (LEASES,)
+    counts_status_reports = False
 
     def __init__(
         self,
@@ -181,8 +197,23 @@ class NodeMonitorBase(Controller):
         self._started = now()
         self._has_reconciled = False
         self._renewals: dict[str, LeaseRenewal] = {}
-        self._nodes: dict[str, _NodeHealth] = {}
-        self._last_seen: dict[str, float] = {}  # by node name, on the monotonic real clock
+        self._nodes: dict[str, NodeHealth] = {}
+
+    def has_local_kubelet(self, name: str) -> bool:
+        """Return whether a node's kubelet runs in this process."""
+        return self._timeouts.find_local_lease(name) is not None
+
+    def get_timeout(self, node: JsonObject) -> float:
+        """Return the seconds without a heartbeat after which a node fails."""
+        return self._get_lease_duration(self._renewals.get(get_name(node)))
+
+    def get_expiry(self, node: JsonObject) -> float:
+        """Return the Unix time at which a node's timeout passes, or has passed, unless it sends another heartbeat."""
+        uid = node["metadata"].get("uid", "")
+        health = self._nodes.get(get_name(node))
+        # Use a copy, because only a reconciliation may start a new grace period.
+        health = NodeHealth(uid, self._started) if health is None or health.uid != uid else replace(health)
+        return self._compute_expiry(health, node, self._now())
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         name: str = obj["metadata"]["name"]
@@ -210,8 +241,6 @@ class NodeMonitorBase(Controller):
         if old is not None and time in ("", old.time):
             self._renewals[name] = old._replace(duration=duration)
         else:
-            if self._has_reconciled:
-                self._note_sign_of_life(name)
             at = self._get_renewal_time(parse_optional_time(time))
             self._renewals[name] = LeaseRenewal(time=time, duration=duration, at=at, fresh=self._has_reconciled)
 
@@ -261,22 +290,24 @@ class NodeMonitorBase(Controller):
         node = lister.get(NODES, "", key)
         if node is None:
             self._nodes.pop(key, None)
-            self._last_seen.pop(key, None)
             if lister.get(LEASES, LEASE_NAMESPACE, key) is None:  # Otherwise, the node may register again.
                 self._renewals.pop(key, None)
             return ReconcileResult()
         uid = node["metadata"].get("uid", "")
         health = self._nodes.get(key)
         if health is None or health.uid != uid:
-            health = _NodeHealth(uid, grace_start=self._started)
+            health = NodeHealth(uid, grace_start=self._started)
             self._nodes[key] = health
-            if not is_marked_unknown(node):
-                self._note_sign_of_life(key)
         down = self._is_down(node)
         expires = self._compute_expiry(health, node, now)
-        real_time_left = self._get_real_time_left(key) if now >= expires else 0.0
-        if real_time_left > 0:
-            expires = inf
+        external = self._timeouts.external
+        recheck = None
+        if external is not None and now >= expires:
+            if external.is_alive(node):
+                expires = inf
+                recheck = partial(external.call_when_in_doubt, node)
+            else:
+                external.note_failure(node)
         lost = now >= expires
         if not lost:
             health.lost_at = None
@@ -291,19 +322,19 @@ class NodeMonitorBase(Controller):
         pods = lister.list_by_field(PODS, "spec.nodeName", key) if lost or down else ()
         result = self._reconcile_node(NodeObservation(node=node, expires=expires, unknown_since=since, pods=pods), now)
         health.watched = down or lost
-        if real_time_left > 0:
-            result = ReconcileResult(result.actions, requeue_on=partial(self._call_after_real_time, real_time_left))
+        if recheck is not None:
+            result = ReconcileResult(result.actions, requeue_on=recheck)
         elif not health.watched and (lease := self._find_routine_lease(key, expires)):
             result = ReconcileResult(result.actions, requeue_on=lease.call_when_irregular)
         health.deadline = inf if result.requeue_at is None else result.requeue_at
         return result
 
-    def _compute_expiry(self, health: _NodeHealth, node: JsonObject, now: float) -> float:
+    def _compute_expiry(self, health: NodeHealth, node: JsonObject, now: float) -> float:
         """Return the Unix time at which the node's lease expires on the cluster's clock."""
         name = node["metadata"]["name"]
         unknown = is_marked_unknown(node)
         last_heartbeat = self._get_last_heartbeat(health, node, unknown, now)
-        expires = last_heartbeat + self._get_lease_duration(self._renewals.get(name))
+        expires = last_heartbeat + self.get_timeout(node)
         if now >= expires and not unknown:
             due = self._get_next_renewal_time(name)
             if due is not None and due < expires:
@@ -323,23 +354,6 @@ class NodeMonitorBase(Controller):
         duration = self._get_lease_duration(self._renewals.get(name))
         return lease if due is not None and due < expires and lease.interval < duration else None
 
-    def _note_sign_of_life(self, name: str) -> None:
-        if self._timeouts.real_clock is not None:
-            self._last_seen[name] = self._timeouts.real_clock.monotonic()
-
-    def _get_real_time_left(self, name: str) -> float:
-        """Return the real seconds for which an external kubelet still counts as alive on a ticking clock, or 0."""
-        real_clock = self._timeouts.real_clock
-        if real_clock is None or name not in self._last_seen or self._timeouts.find_local_lease(name) is not None:
-            return 0.0
-        duration = self._get_lease_duration(self._renewals.get(name))
-        return max(0.0, self._last_seen[name] + duration - real_clock.monotonic())
-
-    def _call_after_real_time(self, seconds: float, callback: Callable[[], None]) -> Callable[[], None]:
-        real_clock = self._timeouts.real_clock
-        assert real_clock is not None
-        return real_clock.call_at(real_clock.now() + seconds, callback)
-
     @abstractmethod
     def _is_down(self, node: JsonObject) -> bool:
         """Return whether the Node object shows a failure, so that changes to its pods must be watched."""
@@ -348,7 +362,7 @@ class NodeMonitorBase(Controller):
     def _reconcile_node(self, observed: NodeObservation, now: float) -> ReconcileResult:
         """Return the actions for a node and its pods, and the time of its next check."""
 
-    def _get_last_heartbeat(self, health: _NodeHealth, node: JsonObject, unknown: bool, now: float) -> float:
+    def _get_last_heartbeat(self, health: NodeHealth, node: JsonObject, unknown: bool, now: float) -> float:
         """Return the Unix time from which the node's lease duration is counted, usually its last Lease renewal.
 
         After the controller starts or stalls, or the clock is set back, a node gets a full lease duration because
@@ -369,4 +383,6 @@ class NodeMonitorBase(Controller):
             times.append(health.grace_start)
         if renewal is not None and renewal.time and renewal.at <= now and (renewal.fresh or not unknown):
             times.append(renewal.at)
+        if self._timeouts.external is not None:
+            times.append(self._timeouts.external.get_last_jump_end(name))
         return max(times, default=-inf)

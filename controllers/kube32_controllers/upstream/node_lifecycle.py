@@ -13,6 +13,7 @@ from math import inf
 from kube32_controllers.common.node_monitor import (
     COMPONENT,
     LeaseRenewal,
+    NodeHealth,
     NodeMonitorBase,
     NodeObservation,
     NodeTimeouts,
@@ -103,6 +104,8 @@ class NodeMonitor(NodeMonitorBase):
     fork and restart of the cluster would repeat it.
     """
 
+    counts_status_reports = True
+
     def __init__(self, now: Callable[[], float], timeouts: NodeTimeouts, existing: Iterable[StoredObject] = ()) -> None:
         super().__init__(now, timeouts)
         self._reported_at: dict[str, float] = {}
@@ -131,11 +134,20 @@ class NodeMonitor(NodeMonitorBase):
                 self._reported_at.pop(name, None)
             elif _get_heartbeat_time(node) != _get_heartbeat_time(obj):
                 self._reported_at[name] = self._now()
-                self._note_sign_of_life(name)
         return super().map_to_keys(resource, obj, lister)
 
     def _get_lease_duration(self, renewal: LeaseRenewal | None) -> float:
         return self._timeouts.not_ready
+
+    def get_timeout(self, node: JsonObject) -> float:
+        if not find_condition(node, "Ready"):  # A node that has never reported gets the startup grace period instead.
+            return _scale_period(STARTUP_GRACE_PERIOD, self._timeouts)
+        return self._timeouts.not_ready
+
+    def _get_last_heartbeat(self, health: NodeHealth, node: JsonObject, unknown: bool, now: float) -> float:
+        renewed_at = super()._get_last_heartbeat(health, node, unknown, now)
+        reported_at = self._reported_at.get(get_name(node), -inf)
+        return max(renewed_at, reported_at) if reported_at <= now else renewed_at
 
     def _is_down(self, node: JsonObject) -> bool:
         return not is_node_ready(node)
@@ -143,25 +155,18 @@ class NodeMonitor(NodeMonitorBase):
     def _reconcile_node(self, observed: NodeObservation, now: float) -> ReconcileResult:
         node = observed.node
         ready = find_condition(observed.node, "Ready")
-        reported_at = self._reported_at.get(node["metadata"]["name"], -inf)
         expires = observed.expires
-        if reported_at <= now:  # Upstream also counts a status report as a heartbeat.
-            expires = max(expires, reported_at + self._timeouts.not_ready)
-        if not ready:  # A node that has never reported gets the startup grace period instead.
-            expires += _scale_period(STARTUP_GRACE_PERIOD, self._timeouts) - self._timeouts.not_ready
         actions: list[Action] = []
         if now >= expires and ready.get("status") != "Unknown":
             never = {"reason": "NodeStatusNeverUpdated", "lastHeartbeatTime": node["metadata"].get("creationTimestamp")}
-            actions.append(
-                build_unknown_status_update(replace(observed, expires=expires), now, _KUBELET_CONDITIONS, never)
-            )
+            actions.append(build_unknown_status_update(observed, now, _KUBELET_CONDITIONS, never))
             if is_node_ready(node):
                 actions.append(build_status_event(node, "NodeNotReady"))
             actions += _mark_pods_not_ready(observed.pods, lost_at=now, now=now)
         elif is_marked_unknown(node):
             lost_at = parse_optional_time(ready.get("lastTransitionTime")) or now
             actions += _mark_pods_not_ready(observed.pods, lost_at=lost_at, now=now)
-        return ReconcileResult(tuple(actions), expires if now < expires else None)
+        return ReconcileResult(tuple(actions), expires if now < expires < inf else None)
 
 
 def _build_node_event(name: str, uid: str, reason: str, message: str) -> Emit:

@@ -483,6 +483,14 @@ class VirtualClock(Clock):
         """Return the Unix time of the next timer that is not periodic, or infinity if there is none."""
         return min(self._due.get_next_deadline(), self._routine.get_next_deadline())
 
+    def has_work_due(self, until: float) -> bool:
+        """Return whether anything other than idle heartbeats and routine work is due by the Unix time `until`."""
+        return (
+            self._due.get_next_deadline() <= until
+            or any(work.get_busy_time() <= until for work in self._routine_work)
+            or self._periodic.get_busy_time() <= until
+        )
+
     def _get_next_timer_time(self) -> float:
         return min(self.get_next_event_time(), self._periodic.get_next_deadline())
 

@@ -44,13 +44,16 @@ class TickingClock(VirtualClock):
         self._offset = 0.0  # the time that the clock should show, minus the scaled monotonic time
         self._limit = -inf  # `now` does not pass this time: the next timer, or -inf while the clock is held
         self._limit_changed = asyncio.Event()
+        self._ceilings: dict[object, float] = {}  # by owner
+        self._ceiling = inf  # the lowest of them
+        self._paused_seconds = 0.0  # simulated time that did not pass because the clock was at a ceiling
         self._is_overloaded = False
         self._task: asyncio.Task[None] | None = None
 
     def start(self) -> None:
         if self._starts_at_system_time:
             self.jump_forward(self._real.now())
-        self._offset = self._now - self.speed * self._real.monotonic()
+        self._offset = self._now + self._paused_seconds - self.speed * self._real.monotonic()
         self._task = asyncio.get_running_loop().create_task(self._run(), name="ticking clock")
         self.crashes.watch(self._task)
         self._release()
@@ -70,7 +73,29 @@ class TickingClock(VirtualClock):
         return self._now
 
     def _get_target_time(self) -> float:
-        return min(MAX_TIME, round_to_micros(self._offset + self.speed * self._real.monotonic()))
+        return min(MAX_TIME, max(self._ceiling, self._now), self._get_free_running_time())
+
+    def _get_free_running_time(self) -> float:
+        return round_to_micros(self._offset - self._paused_seconds + self.speed * self._real.monotonic())
+
+    def set_ceiling(self, owner: object, time: float) -> None:
+        """Keep the clock from ticking or stepping past a Unix time, until `owner` sets another. Infinity removes it.
+
+        A time in the past pauses the clock where it is. The clock does not make up for a pause afterwards, and
+        `advance` ignores ceilings.
+        """
+        self._now = self.now()
+        if self._task is not None:
+            self._paused_seconds += max(0.0, self._get_free_running_time() - max(self._ceiling, self._now))
+        if time == inf:
+            self._ceilings.pop(owner, None)
+        else:
+            self._ceilings[owner] = round_to_micros(time)
+        self._ceiling = max(self._now, min(self._ceilings.values(), default=inf))
+        self._limit_changed.set()
+
+    async def step(self, until: float, *, skip_idle: bool = False) -> bool:
+        return await super().step(min(until, self._ceiling), skip_idle=skip_idle)
 
     def restore(self, stored: float) -> None:
         # A clock that follows the system time also counts the time for which the cluster was down.

@@ -9,6 +9,7 @@ import traceback
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from functools import partial
+from math import inf
 from typing import Protocol
 
 from aiohttp import hdrs, web
@@ -162,6 +163,7 @@ class ApiHandler:
         self._request_metrics = request_metrics or RequestMetrics()
         self._idle_waiter = IdleWaiter(registry.clock, limits.request_timeout)
         self.observer: RequestObserver | None = None
+        self.last_request_time = -inf  # on the monotonic real clock
         self.anonymous_denial = ""  # if set, why requests without credentials are forbidden, whatever RBAC grants
         self._max_body_bytes = limits.max_request_body_bytes
         self._filter = request_filter
@@ -187,6 +189,7 @@ class ApiHandler:
 
     async def _handle(self, request: web.BaseRequest) -> web.StreamResponse:
         started = stopwatch()
+        self.last_request_time = started
         accept = request.headers.get(hdrs.ACCEPT, "")
         holder = _RequestInfoHolder()
         try:

@@ -7,7 +7,7 @@ import atexit
 import os
 import threading
 from collections.abc import Coroutine
-from concurrent.futures import Future
+from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any, TypeVar
 
 from kube32_sim.apimachinery.util.event_loops import create_event_loop
@@ -24,6 +24,8 @@ class BackgroundLoop:
     def __init__(self) -> None:
         self.pid = os.getpid()
         self._loop = create_event_loop()
+        # The name lets a wait tell these workers from the threads of the code under test.
+        self._loop.set_default_executor(ThreadPoolExecutor(thread_name_prefix=THREAD_NAME))
         self._thread = threading.Thread(target=self._loop.run_forever, name=THREAD_NAME, daemon=True)
         self._thread.start()
 

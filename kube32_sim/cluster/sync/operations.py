@@ -7,7 +7,6 @@ requests raise `ApiError`, and invalid arguments raise `ValueError`.
 from __future__ import annotations
 
 import logging
-import threading
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import timedelta
 from typing import Any, Unpack
@@ -41,7 +40,7 @@ from kube32_sim.client.references import (
 )
 from kube32_sim.cluster.sync.behaviors import BehaviorFields, build_behavior, choose_name
 from kube32_sim.cluster.sync.matching import find_differences, format_differences
-from kube32_sim.cluster.sync.outcomes import has_concurrent_code
+from kube32_sim.cluster.sync.outcomes import CodeAtStart, has_concurrent_code
 from kube32_sim.cluster.sync.wait import (
     ConditionWaiter,
     RunningCluster,
@@ -77,7 +76,7 @@ class ClusterOperations:
     def __init__(self, cluster: RunningCluster) -> None:
         self.cluster = cluster
         self.reword_hints: Callable[[str], str] = str
-        self._threads_at_start = set(threading.enumerate())
+        self._code_at_start = CodeAtStart()
 
     @property
     def _client(self) -> LocalClient:
@@ -127,7 +126,11 @@ class ClusterOperations:
         await self.cluster.settle(quiet=quiet, timeout=timeout)
 
     async def advance(self, duration: str | float | timedelta) -> None:
-        """Advance the clock by `"330s"`, a number of seconds or a timedelta, and run all due work."""
+        """Advance the clock by `"330s"`, a number of seconds or a timedelta, and run all due work.
+
+        On a ticking clock, a jump past the heartbeat timeout of an external kubelet first waits for that kubelet's next
+        heartbeat, or until the timeout has passed in real time.
+        """
         await self.cluster.advance(duration)
 
     async def get(self, reference: str, namespace: str = DEFAULT_NAMESPACE) -> JsonObject:
@@ -538,10 +541,9 @@ class ClusterOperations:
     ) -> Objects:
         """Wait for a condition, like `kubectl wait --for`, and return the matching objects.
 
-        A ticking or virtual clock is advanced only as far as necessary. While an external client has an open watch, or
-        an external kubelet is alive on a ticking clock, the clock runs at most 20 times faster than real time so that
-        the client can keep up. The same holds for a local program, but while one is starting, stopping or meant to
-        finish, the clock runs no faster than real time.
+        A ticking or virtual clock is advanced only as far as necessary, and no faster than other programs can follow.
+        While another program, such as an operator or a kubelet script, could still change the outcome, a wait on a
+        ticking clock does not fail before its timeout or one minute, whichever is shorter, has passed in real time too.
 
         Args:
             reference: An object such as `deployment/web`, or a type. For a type, all selected objects must meet the
@@ -560,7 +562,8 @@ class ClusterOperations:
         await self._wait_until_idle()
         _check_selectors(labels=labels)
         target = self._resolve_wait_target(reference, namespace)
-        objects = await ConditionWaiter(self.cluster, target, condition, labels).wait(timeout, self._may_others_act)
+        waiter = ConditionWaiter(self.cluster, target, condition, labels)
+        objects = await waiter.wait(timeout, self._may_others_act, self._code_at_start.has_newer_code)
         await self.cluster.registry.store.persist_time(self.cluster.clock.now())
         return objects
 
@@ -579,7 +582,7 @@ class ClusterOperations:
     def _may_others_act(self) -> bool:
         """Return whether other code may use the API during a wait, for example to recreate a failed Job."""
         # A thread that is older than the cluster, such as a worker of a global pool, counts once any client has acted.
-        old_threads = set() if self.cluster.log_requests().count else self._threads_at_start
+        old_threads = set() if self.cluster.log_requests().count else self._code_at_start.threads
         return bool(self.cluster.watchers() or self.cluster.runtime.local_programs) or has_concurrent_code(old_threads)
 
     async def wait_for_watch(self, kind: str, timeout: str | float | timedelta = 10.0) -> None:

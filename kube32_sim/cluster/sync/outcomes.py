@@ -1,4 +1,4 @@
-"""Decide whether a wait is futile, because its object has finished and nothing could replace it."""
+"""Decide whether a wait is futile, because its object has finished and no other code could replace it."""
 
 from __future__ import annotations
 
@@ -26,6 +26,7 @@ _FIXED_UPSTREAM_JOB_CONDITIONS = r"condition=.*|jsonpath=\W?\{\.status\.[^{]*"  
 _FIXED_POD_CONDITIONS = (
     r"condition=(?!DisruptionTarget)\w+(=True)?|jsonpath=\W?\{\.status\.(phase|reason|(init)?containerStatuses)[^{]*"
 )
+_OWN_THREADS = (THREAD_NAME, "sqlite")
 _OWNERS_WITH_NEW_NAMES = ("CronJob", "DaemonSet", "Deployment", "Job", "ReplicaSet", "ReplicationController")
 
 
@@ -61,8 +62,26 @@ def _may_be_rescheduled(store: Store, pod: JsonObject) -> bool:
 
 def has_concurrent_code(old_threads: set[threading.Thread]) -> bool:
     """Return whether a task, a child process or a thread other than `old_threads` runs beside the waiting code."""
-    threads = set(threading.enumerate()) - old_threads - {threading.main_thread()}
-    return CALLER_HAS_TASKS.get() or any(thread.name != THREAD_NAME for thread in threads) or _has_child_process()
+    return _has_task_or_thread(old_threads) or _has_child_process()
+
+
+class CodeAtStart:
+    """The threads and child processes that were running before a cluster started."""
+
+    def __init__(self) -> None:
+        self.threads = set(threading.enumerate())
+        # On other systems, the check would slow down the start of every cluster, so all children count as new.
+        self._has_process = sys.platform == "linux" and _has_child_process()
+
+    def has_newer_code(self) -> bool:
+        """Return whether a task runs beside the waiting code, or a thread or child process that was started since."""
+        return _has_task_or_thread(self.threads) or (not self._has_process and _has_child_process())
+
+
+def _has_task_or_thread(ignored: set[threading.Thread]) -> bool:
+    threads = set(threading.enumerate()) - ignored - {threading.main_thread()}
+    # A pool names its threads after itself, with a number after an underscore.
+    return CALLER_HAS_TASKS.get() or any(thread.name.partition("_")[0] not in _OWN_THREADS for thread in threads)
 
 
 def _has_child_process() -> bool:

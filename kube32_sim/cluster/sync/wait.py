@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from contextlib import closing
 from datetime import timedelta
-from math import inf
 from typing import TYPE_CHECKING, Any, Protocol
 
 from kube32_sim.apimachinery.errors import ApiError
@@ -15,7 +15,6 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import IDLE_POLL_SECONDS, Clock, RealClock, VirtualClock, format_rfc3339
 from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
 from kube32_sim.apimachinery.util.terminal import escape_unprintable
-from kube32_sim.apimachinery.util.ticking_clock import TickingClock
 from kube32_sim.apis.apiextensions.jsonpath import JSONPath, JSONPathError
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.registry import Registry
@@ -23,7 +22,9 @@ from kube32_sim.client import CLOCKS, DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, 
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.client.references import Reference
 from kube32_sim.cluster.sync.outcomes import find_final_outcome
+from kube32_sim.cluster.sync.pacing import ClockDriver, OtherPrograms
 from kube32_sim.features.boards.hints import collect_hints
+from kube32_sim.features.external_kubelets import ExternalKubelets
 from kube32_sim.features.faults.resource import FaultScenarioResource
 from kube32_sim.features.request_log import RequestLog
 from kube32_sim.features.why.diagnosis import PodDiagnoser
@@ -282,8 +283,6 @@ def format_section(title: str, lines: Sequence[str], last: bool = False) -> Iter
 
 VIRTUAL_TIMEOUT = 600.0  # default timeout in seconds on a virtual or ticking clock
 REAL_TIMEOUT = 30.0  # default timeout in seconds on the real clock
-MAX_SPEEDUP = 20.0  # virtual seconds per real second while external clients watch; they react in about 50 ms
-UNHURRIED_SECONDS = 5.0  # real time for which a ticking clock is left to run by itself before a wait times out
 LOCAL_TIMEOUT = 60.0  # default limit on the seconds for which local programs hold a wait to real time
 
 
@@ -296,6 +295,7 @@ class RunningCluster(Protocol):
     client: LocalClient
     runtime: ContainerRuntime
     executor: ContainerExecutor
+    external_kubelets: ExternalKubelets
     faults: FaultScenarioResource
     access: Access
     url: str
@@ -316,6 +316,8 @@ class RunningCluster(Protocol):
     def add_local_rules(self, rules: Sequence[LocalRule]) -> None: ...
 
     def watchers(self, group_resource: GroupResource | None = None) -> int: ...
+
+    def get_last_request_time(self) -> float: ...
 
 
 def describe_skipped_commands(pods: Iterable[JsonObject], runtime: ContainerRuntime, shown: str) -> Iterable[str]:
@@ -339,68 +341,8 @@ async def poll_real_time(condition: Callable[[], object], seconds: float) -> boo
     return True
 
 
-class ClockDriver:
-    """Clock stepper that throttles virtual time for external clients that watch, external kubelets and local programs.
-
-    Attributes:
-        held_seconds: For how long local programs have held the clock to real time.
-    """
-
-    def __init__(self, cluster: RunningCluster, *, skip_idle: bool = False) -> None:
-        self._cluster = cluster
-        self._skip_idle = skip_idle
-        self._clock = cluster.clock
-        self._real = RealClock()
-        self.held_seconds = 0.0
-        self._speed_limit = inf
-        self._throttle_start = (0.0, 0.0)  # the virtual and real time at which that limit began to apply
-
-    async def step(self, until: float) -> bool:
-        """Step the clock toward the Unix time `until`, and return False when there is nothing left to wait for."""
-        if not isinstance(self._clock, TickingClock):
-            return await self._hurry(until)
-        # The condition may depend on code that runs in real time and has no watch open, such as a polling thread.
-        hurry_until = until - UNHURRIED_SECONDS * self._clock.speed
-        if self._clock.now() < hurry_until:
-            await self._hurry(hurry_until)
-            return True
-        remaining = (until - self._clock.now()) / self._clock.speed
-        await self._real.step(self._real.now() + min(remaining, IDLE_POLL_SECONDS))
-        await self._clock.settle()
-        return self._clock.now() < until
-
-    async def _hurry(self, until: float) -> bool:
-        speed = self._get_speed_limit(until)
-        if speed != self._speed_limit:
-            self._speed_limit = speed
-            self._throttle_start = (self._clock.now(), self._real.monotonic())
-        if speed == inf:
-            return await self._clock.step(until, skip_idle=self._skip_idle)
-        virtual_start, real_start = self._throttle_start
-        step_start = self._real.monotonic()
-        has_fired = await self._clock.step(min(until, virtual_start + speed * (step_start - real_start)))
-        if not has_fired:
-            await self._real.step(self._real.now() + IDLE_POLL_SECONDS)
-        if speed == 1:
-            self.held_seconds += self._real.monotonic() - step_start
-        return has_fired or self._clock.now() < until
-
-    def _get_speed_limit(self, until: float) -> float:
-        """Return the most simulated seconds that may pass per real second."""
-        if not isinstance(self._clock, VirtualClock):
-            return inf
-        local_programs = self._cluster.runtime.local_programs
-        if local_programs is not None and local_programs.has_running:
-            is_about_to_time_out = until - self._clock.now() <= UNHURRIED_SECONDS
-            return 1 if local_programs.needs_real_time or is_about_to_time_out else MAX_SPEEDUP
-        return MAX_SPEEDUP if self._cluster.watchers() or self._has_external_kubelet() else inf
-
-    def _has_external_kubelet(self) -> bool:
-        """Return whether a kubelet that only polls may still act, or its node may still fail, in real time."""
-        if not isinstance(self._clock, TickingClock):
-            return False
-        not_ready, _ = self._cluster.options.node_timeouts
-        return self._real.monotonic() < self._cluster.log_requests().last_heartbeat + not_ready
+def _format_real_time(driver: ClockDriver) -> str:
+    return f"{driver.real_elapsed:.1f}s of real time passed"
 
 
 class ConditionWaiter:
@@ -420,31 +362,45 @@ class ConditionWaiter:
         self._client = cluster.client
 
     async def wait(
-        self, timeout: str | float | timedelta | None, may_others_act: Callable[[], bool]
+        self,
+        timeout: str | float | timedelta | None,
+        may_others_act: Callable[[], bool],
+        has_new_code: Callable[[], bool],
     ) -> list[JsonObject]:
-        """Return the objects once they meet the condition. A futile wait ends early unless `may_others_act`."""
-        clock = self._cluster.clock
-        default = VIRTUAL_TIMEOUT if isinstance(clock, VirtualClock) else REAL_TIMEOUT
+        """Return the objects once they meet the condition.
+
+        A futile wait ends early unless `may_others_act`. `OtherPrograms` describes `has_new_code`.
+        """
+        cluster = self._cluster
+        default = VIRTUAL_TIMEOUT if isinstance(cluster.clock, VirtualClock) else REAL_TIMEOUT
         seconds = default if timeout is None else to_seconds(timeout)
-        until = clock.now() + seconds
-        await self._cluster.settle()
+        programs = OtherPrograms(
+            runtime=cluster.runtime,
+            kubelets=cluster.external_kubelets,
+            count_watches=cluster.watchers,
+            get_last_request_time=cluster.get_last_request_time,
+            has_new_code=has_new_code,
+        )
         # The condition can depend on a heartbeat or a futile retry only if it is about one of these resources.
-        driver = ClockDriver(self._cluster, skip_idle=self._target.resource not in (NODES, LEASES, EVENTS, CLOCKS))
-        while True:
-            objects = await self._fetch()
-            if self._is_met(objects):
-                return objects
-            if (outcome := self._describe_final_outcome(objects)) and not may_others_act():
-                raise TimeoutError(await self._format_failure(objects, f"can no longer be met, because {outcome}"))
-            if timeout is None and driver.held_seconds >= LOCAL_TIMEOUT:
-                raise TimeoutError(await self._format_timeout_message(objects, round(seconds - (until - clock.now()))))
-            if not await driver.step(until):  # The last step may still have met the condition.
+        skip_idle = self._target.resource not in (NODES, LEASES, EVENTS, CLOCKS)
+        with closing(ClockDriver(cluster.clock, programs, seconds, skip_idle=skip_idle)) as driver:
+            await cluster.settle()
+            has_time_left = True
+            while True:
                 objects = await self._fetch()
                 if self._is_met(objects):
                     return objects
-                message = await self._format_timeout_message(objects, seconds)
-                hint = '\n  hint: that is the default timeout; to wait longer, pass one such as timeout="2h"'
-                raise TimeoutError(message + hint if timeout is None else message)
+                if not has_time_left:
+                    message = await self._format_timeout_message(objects, seconds, driver)
+                    hint = '\n  hint: that is the default timeout; to wait longer, pass one such as timeout="2h"'
+                    raise TimeoutError(message + hint if timeout is None else message)
+                if (outcome := self._describe_final_outcome(objects)) and not may_others_act():
+                    message = await self._format_failure(objects, f"can no longer be met, because {outcome}")
+                    elapsed = f"{format_duration(round(driver.elapsed))} on the cluster's clock"
+                    raise TimeoutError(f"{message}\n  waited: {elapsed}; {_format_real_time(driver)}")
+                if timeout is None and driver.held_seconds >= LOCAL_TIMEOUT:
+                    raise TimeoutError(await self._format_timeout_message(objects, round(driver.elapsed), driver))
+                has_time_left = await driver.step()
 
     async def _fetch(self) -> list[JsonObject]:
         target = self._target
@@ -470,11 +426,18 @@ class ConditionWaiter:
                 return f"{self._target.resource_type.singular}/{obj['metadata']['name']} has finished as {outcome}"
         return ""
 
-    async def _format_timeout_message(self, objects: list[JsonObject], seconds: float) -> str:
+    async def _format_timeout_message(self, objects: list[JsonObject], seconds: float, driver: ClockDriver) -> str:
         clock = self._cluster.clock
-        simulated = isinstance(clock, VirtualClock)  # which includes the ticking clock
-        time = f"simulated time, now {format_rfc3339(clock.now())}" if simulated else "real time"
-        return await self._format_failure(objects, f"was not met within {format_duration(seconds)} ({time})")
+        problem = f"was not met within {format_duration(seconds)}"
+        if not isinstance(clock, VirtualClock):  # which includes the ticking clock
+            return await self._format_failure(objects, f"{problem} (real time)")
+        problem += f" (simulated time, now {format_rfc3339(clock.now())}; {_format_real_time(driver)})"
+        message = await self._format_failure(objects, problem)
+        if driver.waited_for:
+            return f"{message}\n  waited in real time for {driver.waited_for}"
+        if clock.speed and not objects:
+            return f"{message}\n  did not wait in real time, because no other program was using the cluster"
+        return message
 
     async def _format_failure(self, objects: list[JsonObject], problem: str) -> str:
         lines = [f"{self._target.display_name}: {self._condition.text} {problem}"]

@@ -89,9 +89,12 @@ class Pacer:
     async def _move_clock(self, seconds: float, is_client_waiting: bool) -> None:
         programs = self._recorder.cluster.runtime.local_programs
         needs_real_time = self.holds or self.elapsed < self._skip_after or (programs and programs.needs_real_time)
-        if needs_real_time or not is_client_waiting:
-            if self._clock.speed:
-                await self._clock.advance(seconds * self._clock.speed)
+        # Skipping would use up the heartbeat timeout of a kubelet script.
+        if needs_real_time or not is_client_waiting or self._recorder.cluster.external_kubelets.list_live_nodes():
+            # Unlike an advance, a step does not move the clock while a wait or an advance has paused it.
+            until = self._clock.now() + seconds * self._clock.speed
+            while self._clock.speed and await self._clock.step(until, skip_idle=True):
+                pass
             return
         if self._injector is not None and self._injector.awaits_eviction:
             until = self._clock.now() + MAX_EVICTION_DELAY

@@ -8,25 +8,21 @@ from math import inf, nan
 from pathlib import Path
 from typing import Any
 
-import aiohttp
 import pytest
 
 from kube32_sim.apimachinery.util.clock import (
     EPOCH,
     RealClock,
     VirtualClock,
-    format_rfc3339_micro,
     parse_time,
     yield_to_loop,
 )
 from kube32_sim.apimachinery.util.ticking_clock import TickingClock
-from kube32_sim.apis.sim.annotations import FAULT
-from kube32_sim.client import CLOCKS, JOBS, LEASES, NODES
+from kube32_sim.client import CLOCKS, JOBS, NODES
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.cluster.sync.wait import ClockDriver
 from kube32_sim.kubelet.node.status import is_ready
 from kube32_sim.options import OptionError, ServeOptions
-from tests.support.objects import job, node, pod_template
+from tests.support.objects import job, pod_template
 from tests.support.waiting import eventually
 
 PROFILES = ("kube32", "kubernetes")
@@ -183,51 +179,3 @@ async def test_fork_continues_on_a_virtual_clock() -> None:
 def test_meaningless_clock_options_are_rejected(options: dict[str, Any], message: str) -> None:
     with pytest.raises(OptionError, match=message):
         ServeOptions(**options)
-
-
-@pytest.mark.parametrize("profile", PROFILES)
-async def test_external_kubelet_fails_only_when_its_lease_expires_in_real_time_too(
-    profile: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    real_time = VirtualClock()
-    monkeypatch.setattr("kube32_sim.cluster.controller_manager.RealClock", lambda: real_time)
-    async with Cluster(profile=profile, clock="ticking", clock_speed=CRAWL, not_ready_timeout=20) as cluster:
-        client = cluster.client
-        local = (await client.list(NODES)).items[0]["metadata"]["name"]
-        not_ready = record_nodes_not_ready(cluster)
-        await client.create(NODES, "", node("external"))
-        await cluster.advance("1h")  # before the first renewal
-        lease = {"metadata": {"name": "external"}, "spec": {"leaseDurationSeconds": 20}}
-        await client.create(LEASES, "kube-node-lease", lease)
-        for _ in range(3):
-            renewal = {"spec": {"renewTime": format_rfc3339_micro(real_time.now())}}
-            await client.patch(LEASES, "kube-node-lease", "external", renewal)
-            await cluster.advance("720h")
-            await real_time.advance(19)
-            await cluster.advance("1m")
-        assert not not_ready
-        async with cluster.fork() as fork:
-            await fork.advance("2m")
-            assert is_ready(await fork.client.get(NODES, "", "external"))
-
-        await client.patch(NODES, "", local, {"metadata": {"annotations": {FAULT: "stopped"}}})
-        await cluster.advance("1m")
-        assert not_ready == {local}
-
-        await real_time.advance(1.5)
-        await cluster.advance("1s")
-        assert not_ready == {local, "external"}
-
-
-async def test_wait_does_not_skip_ahead_of_an_external_kubelet() -> None:
-    async with Cluster(clock="ticking", clock_speed=CRAWL, nodes=0, not_ready_timeout=3600) as cluster:
-        cluster.log_requests()
-        async with aiohttp.ClientSession(cluster.url, raise_for_status=True) as http:
-            path = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
-            await http.post(path, json={"metadata": {"name": "desk"}, "spec": {}})
-        await cluster.settle()
-        start = cluster.clock.now()
-        driver = ClockDriver(cluster, skip_idle=True)
-        for _ in range(5):
-            await driver.step(start + 86_400)
-        assert cluster.clock.now() < start + 3600

@@ -1,0 +1,203 @@
+"""Move the cluster's clock during a wait, as fast as the programs that use the cluster can follow."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from math import inf
+
+from kube32_sim.apimachinery.util.clock import (
+    IDLE_POLL_SECONDS,
+    MAX_TIME,
+    Clock,
+    RealClock,
+    VirtualClock,
+    round_to_micros,
+)
+from kube32_sim.apimachinery.util.terminal import format_noun_and_names
+from kube32_sim.apimachinery.util.ticking_clock import TickingClock
+from kube32_sim.features.external_kubelets import ExternalKubelets
+from kube32_sim.kubelet.runtime.manager import ContainerRuntime
+
+MAX_SPEEDUP = 20.0  # simulated seconds per real second while other programs follow; they react in about 50 ms
+MAX_REAL_WAIT = 60.0  # real seconds for which a wait on a ticking clock gives other programs time to act
+RECENT_SECONDS = 10.0  # real time for which a client counts as running after a request, or before its first one
+RESERVED_SHARE = 1 / 6  # simulated seconds that are kept back for each real second that other programs have left
+UNHURRIED_SECONDS = 5.0  # the end of a wait on a virtual clock, which passes in real time while local programs run
+EXPIRY_MARGIN = 0.001  # seconds before a node's expiry at which the clock waits for evidence
+
+
+class OtherPrograms:
+    """The programs that could change the outcome of a wait that begins now.
+
+    Args:
+        count_watches: Returns the number of open watches and log streams.
+        get_last_request_time: Returns when the last HTTP request arrived, on the monotonic real clock.
+        has_new_code: Returns whether the caller has started a thread, task or process, which may be about to connect.
+    """
+
+    def __init__(
+        self,
+        *,
+        runtime: ContainerRuntime,
+        kubelets: ExternalKubelets,
+        count_watches: Callable[[], int],
+        get_last_request_time: Callable[[], float],
+        has_new_code: Callable[[], bool],
+    ) -> None:
+        self.kubelets = kubelets
+        self._runtime = runtime
+        self._count_watches = count_watches
+        self._get_last_request_time = get_last_request_time
+        self._has_new_code = has_new_code
+        self._real = RealClock()
+        self._started = self._real.monotonic()
+
+    @property
+    def has_local_program(self) -> bool:
+        return self._runtime.local_programs is not None and self._runtime.local_programs.has_running
+
+    @property
+    def needs_real_time(self) -> bool:
+        """Whether a local program is starting, stopping or meant to finish."""
+        return self._runtime.local_programs is not None and self._runtime.local_programs.needs_real_time
+
+    @property
+    def is_following(self) -> bool:
+        """Whether a program reacts to the cluster's changes as they happen."""
+        return bool(self.has_local_program or self._count_watches() or self.kubelets.list_live_nodes())
+
+    def describe(self) -> str:
+        """Name one of the programs, or return "" if there is none."""
+        if self.has_local_program:
+            return "a local program"
+        if self._count_watches():
+            return "a client with an open watch"
+        if nodes := self.kubelets.list_live_nodes():
+            return f"the kubelet of {format_noun_and_names('node', nodes)}"
+        now = self._real.monotonic()
+        if now < self._get_last_request_time() + RECENT_SECONDS:
+            return "a client that had sent a request"
+        if now < self._started + RECENT_SECONDS and self._has_new_code():
+            return "a thread, task or process that had not sent a request"
+        return ""
+
+
+class ClockDriver:
+    """Moves a clock toward the timeout of one wait, a step at a time. Call `close` when the wait ends.
+
+    Args:
+        timeout: Seconds on the cluster's clock.
+        skip_idle: The wait cannot depend on heartbeats or other routine work.
+
+    Attributes:
+        held_seconds: For how long local programs have held the clock to real time.
+        waited_for: Describes the last program that was given real time, or is "".
+    """
+
+    def __init__(self, clock: Clock, programs: OtherPrograms, timeout: float, *, skip_idle: bool = False) -> None:
+        self.held_seconds = 0.0
+        self.waited_for = ""
+        self._clock = clock
+        self._programs = programs
+        self._skip_idle = skip_idle
+        self._real = RealClock()
+        if isinstance(clock, TickingClock):
+            clock.set_ceiling(self, clock.now())  # A fast clock could pass the timeout before the first step.
+        self._start = clock.now()
+        self._until = round_to_micros(min(self._start + timeout, MAX_TIME))
+        self._real_start = self._real.monotonic()
+        self._real_until = self._real_start + min(timeout, MAX_REAL_WAIT)
+        self._speed_limit = inf
+        self._throttle_start = (0.0, 0.0)  # the simulated and real time at which that limit began to apply
+
+    @property
+    def elapsed(self) -> float:
+        """The seconds that have passed on the cluster's clock."""
+        return self._clock.now() - self._start
+
+    @property
+    def real_elapsed(self) -> float:
+        return self._real.monotonic() - self._real_start
+
+    def close(self) -> None:
+        """Let a ticking clock run freely again."""
+        if isinstance(self._clock, TickingClock):
+            self._clock.set_ceiling(self, inf)
+
+    async def step(self) -> bool:
+        """Move the clock or let real time pass, and return False when the wait has timed out."""
+        clock = self._clock
+        step_start = self._real.monotonic()
+        is_held = isinstance(clock, VirtualClock) and self._programs.needs_real_time
+        if isinstance(clock, TickingClock):
+            has_time_left = await self._step_ticking_clock(clock)
+        elif isinstance(clock, VirtualClock):
+            is_ending = self._until - clock.now() <= UNHURRIED_SECONDS
+            speed = 1.0 if is_ending and self._programs.has_local_program else self._get_speed_limit()
+            has_time_left = await self._hurry(self._until, speed)
+        else:
+            has_time_left = await clock.step(self._until)
+        if is_held:
+            self.held_seconds += self._real.monotonic() - step_start
+        return has_time_left
+
+    async def _step_ticking_clock(self, clock: TickingClock) -> bool:
+        """Skip ahead as far as that cannot harm another program, or else let the clock tick for a moment.
+
+        What a program does often takes effect only after some cluster time, as when it creates a Deployment. While
+        programs have real time left, the clock therefore skips ahead only to get to work that is due, and stays short
+        of the timeout. It also does not skip past the expiry of an external node that has yet to show a heartbeat.
+        """
+        real_time_left = self._get_real_time_left()
+        now = clock.now()
+        expiry = self._programs.kubelets.get_unproven_expiry(self._real_start)
+        limit = round_to_micros(min(self._until - real_time_left * RESERVED_SHARE, expiry - EXPIRY_MARGIN))
+        has_work = not self._skip_idle or clock.has_work_due(limit)
+        if now < limit and (has_work or not real_time_left):
+            speed = self._get_speed_limit() if has_work or self._programs.needs_real_time else inf
+            clock.set_ceiling(self, limit)
+            if not await self._hurry(limit, speed) and real_time_left:
+                await self._pause()  # The limit moves with real time, so this would otherwise be a busy loop.
+            return True
+        # A node that has already outlived its expiry fails whenever its real timeout ends, so the clock need not stop.
+        stop_at = expiry - EXPIRY_MARGIN if now < expiry else inf
+        clock.set_ceiling(self, min(self._until - real_time_left, stop_at))
+        has_time_left = real_time_left > 0 or now < self._until
+        if has_time_left:
+            self._speed_limit = inf  # The throttle must not make up for this pause afterwards.
+            await self._pause()
+        await clock.settle()
+        return has_time_left
+
+    def _get_real_time_left(self) -> float:
+        """Return the real seconds for which the wait must go on, because another program could still act."""
+        seconds = self._real_until - self._real.monotonic()
+        program = self._programs.describe() if seconds > 0 else ""
+        self.waited_for = program or self.waited_for
+        return seconds if program else 0.0
+
+    def _get_speed_limit(self) -> float:
+        """Return the most simulated seconds that may pass per real second."""
+        if self._programs.needs_real_time:
+            return 1.0
+        return MAX_SPEEDUP if self._programs.is_following else inf
+
+    async def _hurry(self, until: float, speed: float) -> bool:
+        """Fire the next timer if `speed` allows it. Return False once the clock has reached `until` without one."""
+        if speed != self._speed_limit:
+            self._speed_limit = speed
+            self._throttle_start = (self._clock.now(), self._real.monotonic())
+        if speed == inf:
+            has_fired = await self._clock.step(until, skip_idle=self._skip_idle)
+        else:
+            start, real_start = self._throttle_start
+            has_fired = await self._clock.step(min(until, start + speed * (self._real.monotonic() - real_start)))
+        if has_fired:
+            return True
+        if self._clock.now() >= until:
+            return False
+        await self._pause()  # The throttle holds the clock back, or a concurrent wait or advance does.
+        return True
+
+    async def _pause(self) -> None:
+        await self._real.step(self._real.now() + IDLE_POLL_SECONDS)

@@ -1,0 +1,227 @@
+"""Reconcile the cluster's clock with external kubelets, which run in real time.
+
+Skipping time must neither fail a kubelet that works nor excuse one that has stopped. On a ticking clock, an external
+kubelet therefore counts as alive until its heartbeat timeout has passed in real time, and a jump past that timeout
+first waits for evidence: the kubelet's next heartbeat, or the end of that real time.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Iterator, Sequence
+from math import inf
+
+from kube32_controllers.common.node_monitor import LEASE_NAMESPACE, NodeMonitorBase, is_marked_unknown
+
+from kube32_sim.apimachinery.group_resources import LEASES, NODES
+from kube32_sim.apimachinery.meta import find_condition, get_name, get_nested
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import IDLE_POLL_SECONDS, Clock, RealClock, parse_optional_time
+from kube32_sim.apimachinery.util.durations import format_duration
+from kube32_sim.apimachinery.util.ticking_clock import TickingClock
+from kube32_sim.apimachinery.util.timers import Callback
+from kube32_sim.apis.sim.annotations import get_node_fault
+from kube32_sim.apiserver.registry.write import KindHook, Write
+from kube32_sim.storage.interface import Store
+
+_FAILURE_HINTS = {
+    "Ticking": (
+        "node {name} failed because its kubelet sent no heartbeat for {timeout}; a script that does not run in the "
+        "background has to renew its Lease between advances that are shorter than that"
+    ),
+    "Virtual": (
+        "node {name} failed because its kubelet sent no heartbeat for {timeout} of cluster time; on a virtual clock, "
+        "a script has to renew its Lease between advances that are shorter than that"
+    ),
+}
+
+log = logging.getLogger(__name__)
+
+
+class ExternalKubelets(KindHook):
+    """Tracks the heartbeats of the nodes whose kubelets are not in this process, and advances the clock around them.
+
+    It observes writes and not the store's events. While the clock is paused, a renewal that is dated by the cluster's
+    clock changes nothing, and so causes no event.
+    """
+
+    def __init__(self, store: Store, clock: Clock) -> None:
+        self._store = store
+        self._clock = clock
+        self._real = RealClock()
+        self._monitor: NodeMonitorBase | None = None
+        self._last_heartbeats: dict[str, float] = {}  # by node name, on the monotonic real clock
+        self._jump_ends: dict[str, float] = {}  # by node name, the end of the last jump in which it sent a heartbeat
+        self._seen_in_jump: set[str] | None = None  # None unless a jump is in progress
+        self._failures_in_jump: list[str] = []
+        self._jump_lock = asyncio.Lock()
+        self._listeners: dict[Callback, None] = {}
+        self._is_stopped = False
+
+    def follow(self, monitor: NodeMonitorBase | None) -> None:
+        """Take timeouts from the node controller. Without one, no node ever fails, so there is nothing to wait for."""
+        self._monitor = monitor
+        if self._clock.mode == "Ticking":
+            # After a restart, the kubelets of the stored nodes get one timeout in which to reconnect.
+            alive = (stored.name for stored in self._store.list(NODES) if not stored.summarize(is_marked_unknown))
+            self._last_heartbeats = dict.fromkeys(alive, self._real.monotonic())
+
+    async def stop(self) -> None:
+        """End an advance that is waiting for evidence."""
+        self._is_stopped = True
+
+    def applies_to(self, resource_type: ResourceType) -> bool:
+        return self._clock.mode != "Real" and resource_type.group_resource in (LEASES, NODES)
+
+    async def commit(self, write: Write) -> None:
+        monitor = self._monitor
+        name = get_name(write.obj)
+        if monitor is None or write.request.dry_run or monitor.has_local_kubelet(name):
+            return
+        if self._is_heartbeat(write, monitor):
+            self._last_heartbeats[name] = self._real.monotonic()
+            if self._seen_in_jump is not None:
+                self._seen_in_jump.add(name)
+
+    def _is_heartbeat(self, write: Write, monitor: NodeMonitorBase) -> bool:
+        request = write.request
+        if request.resource_type.group_resource == LEASES:
+            old, new = (get_nested(lease, "spec.renewTime") for lease in (write.old, write.obj))
+            return request.namespace == LEASE_NAMESPACE and self._is_new_timestamp(old, new)
+        if write.old is None:  # A node's timeout starts when it registers.
+            return True
+        writes_status = request.subresource == "status" or request.with_status
+        if not monitor.counts_status_reports or not writes_status or is_marked_unknown(write.obj):
+            return False
+        old, new = (find_condition(node, "Ready").get("lastHeartbeatTime") for node in (write.old, write.obj))
+        return self._is_new_timestamp(old, new)
+
+    def _is_new_timestamp(self, old: object, new: object) -> bool:
+        """Return whether a timestamp has changed, or could not change because it shows the cluster's current second."""
+        time = parse_optional_time(new)
+        return time is not None and (new != old or 0 <= self._clock.now() - time + 1e-6 < 1)
+
+    def is_alive(self, node: JsonObject) -> bool:
+        """Return whether a node has an external kubelet that must not fail, whatever the cluster's clock shows."""
+        has_renewed_in_jump = get_name(node) in (self._seen_in_jump or ())
+        return self._get_real_time_left(node) > 0 or (has_renewed_in_jump and self._may_be_alive(node))
+
+    def _may_be_alive(self, node: JsonObject) -> bool:
+        # The server rejects the heartbeats of a node that a fault silences, so no evidence can arrive.
+        return self._clock.mode == "Ticking" and not get_node_fault(node).silences_node
+
+    def _get_real_time_left(self, node: JsonObject) -> float:
+        last_heartbeat = self._last_heartbeats.get(get_name(node))
+        if self._monitor is None or last_heartbeat is None or not self._may_be_alive(node):
+            return 0.0
+        if self._monitor.has_local_kubelet(get_name(node)):
+            return 0.0
+        return max(0.0, last_heartbeat + self._monitor.get_timeout(node) - self._real.monotonic())
+
+    def get_last_jump_end(self, name: str) -> float:
+        """Return the Unix time at which a node's last heartbeat during a jump counts as made, or -inf."""
+        return self._jump_ends.get(name, -inf)
+
+    def call_when_in_doubt(self, node: JsonObject, callback: Callback) -> Callback:
+        """Call back whenever `is_alive` may have become false, until the returned function is called."""
+        cancel_timer = self._real.call_at(self._real.now() + self._get_real_time_left(node) + 0.001, callback)
+        self._listeners[callback] = None
+
+        def cancel() -> None:
+            cancel_timer()
+            del self._listeners[callback]
+
+        return cancel
+
+    def note_failure(self, node: JsonObject) -> None:
+        """Record that a node's timeout has passed, so that only a new heartbeat makes its kubelet count as alive."""
+        was_alive = self._last_heartbeats.pop(get_name(node), None) is not None
+        if was_alive and self._seen_in_jump is not None and (hint := self.explain_failure(node)):
+            self._failures_in_jump.append(hint)
+
+    def explain_failure(self, node: JsonObject) -> str:
+        """Say how a script avoids the failure of its node, or return "" if the clock cannot have caused it."""
+        monitor = self._monitor
+        name = get_name(node)
+        if monitor is None or monitor.has_local_kubelet(name) or get_node_fault(node).kind:
+            return ""
+        timeout = format_duration(monitor.get_timeout(node))
+        return _FAILURE_HINTS.get(self._clock.mode, "").format(name=name, timeout=timeout)
+
+    def list_live_nodes(self) -> list[str]:
+        """Return the names of the nodes whose external kubelets count as alive. Only a ticking clock has any."""
+        return [get_name(node) for node in self._iter_tracked_nodes() if self.is_alive(node)]
+
+    def get_unproven_expiry(self, since: float) -> float:
+        """Return the earliest Unix time that the clock cannot skip past without evidence, or infinity.
+
+        That is the first expiry among the kubelets that count as alive, but have sent no heartbeat after `since` on the
+        monotonic real clock.
+        """
+        if self._monitor is None:
+            return inf
+        unproven = (
+            node
+            for node in self._iter_tracked_nodes()
+            if self._last_heartbeats[get_name(node)] <= since and self._get_real_time_left(node) > 0
+        )
+        return min(map(self._monitor.get_expiry, unproven), default=inf)
+
+    def _iter_tracked_nodes(self) -> Iterator[JsonObject]:
+        """Yield the nodes that have sent a heartbeat, and forget those that are gone or now have a local kubelet."""
+        for name in tuple(self._last_heartbeats):
+            stored = self._store.get(NODES, name)
+            if stored is None or self._monitor is None or self._monitor.has_local_kubelet(name):
+                del self._last_heartbeats[name]
+                self._jump_ends.pop(name, None)
+            else:
+                yield stored.get_object()
+
+    async def advance(self, seconds: float, warn: Callable[[Sequence[str]], None] | None = None) -> float:
+        """Advance the clock like `Clock.advance`, but first wait for evidence if an external node's timeout would pass.
+
+        The clock is paused during that wait. A heartbeat that arrives before the jump ends counts as made at its end.
+        Each external node that fails during the jump is reported to `warn`, and logged.
+
+        Raises:
+            RuntimeError: The cluster was stopped during the wait.
+        """
+        async with self._jump_lock:
+            self._seen_in_jump = set()
+            try:
+                if seconds > 0 and isinstance(self._clock, TickingClock):
+                    await self._wait_for_evidence(self._clock, seconds)
+                return await self._clock.advance(seconds)
+            finally:
+                self._end_jump(warn)
+
+    async def _wait_for_evidence(self, clock: TickingClock, seconds: float) -> None:
+        since = self._real.monotonic()
+        if self.get_unproven_expiry(since) <= clock.now() + seconds:
+            clock.set_ceiling(self, clock.now())
+            await clock.settle()  # This also starts the kubelets of nodes that have just been imported.
+            while self.get_unproven_expiry(since) <= clock.now() + seconds:
+                await self._real.step(self._real.now() + IDLE_POLL_SECONDS)
+                if self._is_stopped:
+                    raise RuntimeError("the cluster was stopped while an advance waited for a node's heartbeat")
+        # The jump could overtake the real timer of a kubelet that has just been found dead.
+        self._notify_listeners()
+
+    def _end_jump(self, warn: Callable[[Sequence[str]], None] | None) -> None:
+        if isinstance(self._clock, TickingClock):
+            self._jump_ends.update(dict.fromkeys(self._seen_in_jump or (), self._clock.now()))
+            self._clock.set_ceiling(self, inf)
+        self._seen_in_jump = None
+        self._notify_listeners()
+        hints = self._failures_in_jump
+        self._failures_in_jump = []
+        for hint in hints:
+            log.warning("%s", hint)
+        if hints and warn is not None:
+            warn(hints)
+
+    def _notify_listeners(self) -> None:
+        for listener in tuple(self._listeners):
+            listener()

@@ -1,0 +1,355 @@
+"""Test that skipping time neither fails a program that works nor excuses one that has stopped.
+
+A kubelet that must stay alive has a long timeout, which costs nothing because a jump waits only for its next renewal.
+A kubelet that must fail has a short one.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import subprocess
+import sys
+import threading
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import asynccontextmanager, contextmanager
+from typing import Any
+
+import aiohttp
+import pytest
+
+from kube32_sim.apimachinery.meta import find_condition
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import EPOCH, RealClock, cancel_and_wait, format_rfc3339_micro, parse_time
+from kube32_sim.apis.sim.annotations import FAULT
+from kube32_sim.client import DEPLOYMENTS, EVENTS, JOBS, LEASES, NODES, PODS
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.sync import pacing
+from kube32_sim.testing import Kube32
+from tests.support import kubelet_script
+from tests.support.objects import deployment, job, node, pod, pod_template, with_kind
+from tests.support.waiting import NEVER, Stopwatch, eventually
+
+PROFILES = ("kube32", "kubernetes")
+CRAWL = 1e-9  # a speed at which the clock does not noticeably move by itself
+LEASE_NAMESPACE = "kube-node-lease"
+ADVANCE_PATH = "/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance"
+REAL_CLOCK = RealClock()
+LONG = 100  # seconds; the timeout of a kubelet that must not fail on a slow machine
+
+
+def build_cluster(timeout: int, **options: Any) -> Cluster:
+    """Build a cluster whose clock stands still unless it is advanced, although it is ticking."""
+    defaults = {"clock": "ticking", "nodes": 0, "start_time": "2026-01-01T00:00:00Z"}
+    speed = {"clock_speed": CRAWL} if options.get("clock", "ticking") == "ticking" else {}
+    return Cluster(not_ready_timeout=timeout, eviction_timeout=timeout + 15, **(defaults | speed | options))
+
+
+async def register(cluster: Cluster, name: str = "desk", **lease: Any) -> None:
+    await cluster.client.create(NODES, "", node(name))
+    spec = {"renewTime": format_rfc3339_micro(cluster.clock.now()), **lease}
+    await cluster.client.create(LEASES, LEASE_NAMESPACE, {"metadata": {"name": name}, "spec": spec})
+
+
+async def renew(cluster: Cluster, name: str = "desk", now: Callable[[], float] = REAL_CLOCK.now) -> None:
+    await cluster.client.patch(LEASES, LEASE_NAMESPACE, name, {"spec": {"renewTime": format_rfc3339_micro(now())}})
+
+
+@asynccontextmanager
+async def repeat(action: Callable[[], Any]) -> AsyncIterator[None]:
+    async def run() -> None:
+        while True:
+            await action()
+            await asyncio.sleep(0.02)
+
+    task = asyncio.create_task(run())
+    try:
+        yield
+        assert not task.done()
+    finally:
+        await cancel_and_wait(task)
+
+
+def record_failures(cluster: Any) -> dict[str, float]:
+    """Return a dict that receives the time at which each node first becomes Unknown."""
+    failures: dict[str, float] = {}
+
+    def on_event(event: Any) -> None:
+        if find_condition(event.stored.get_object(), "Ready").get("status") == "Unknown":
+            failures.setdefault(event.stored.name, event.time)
+
+    cluster.store.subscribe(on_event, [NODES.group_resource])
+    return failures
+
+
+@contextmanager
+def run_in_thread(kube32: Kube32, lease_seconds: int, renews: bool) -> Iterator[None]:
+    stop = threading.Event()
+    thread = threading.Thread(target=kubelet_script.run, args=(kube32.port, lease_seconds, renews, stop))
+    thread.start()
+    try:
+        yield
+    finally:
+        stop.set()
+        thread.join()
+
+
+@contextmanager
+def run_in_process(kube32: Kube32, lease_seconds: int, renews: bool) -> Iterator[None]:
+    arguments = [str(kube32.port), str(lease_seconds), "renew" if renews else "idle"]
+    with subprocess.Popen([sys.executable, "-I", kubelet_script.__file__, *arguments]) as process:
+        try:
+            yield
+        finally:
+            process.kill()
+
+
+@pytest.mark.parametrize("renews", [True, False])
+@pytest.mark.parametrize("run", [run_in_thread, run_in_process])
+def test_background_script_keeps_its_node_only_if_it_renews(
+    run: Any, renews: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(pacing, "RECENT_SECONDS", NEVER)  # A slow machine may take long to start the script.
+    with Cluster(clock="ticking", nodes=0) as kube32, run(kube32, LONG if renews else 1, renews):
+        failures = record_failures(kube32.cluster)
+        kube32.wait_for("lease/desk", "create", LEASE_NAMESPACE)
+        for duration in ("1h", "720h", "90s", "90s"):
+            kube32.advance(duration)
+        assert bool(failures) != renews
+
+
+@pytest.mark.parametrize("renews", [True, False])
+@pytest.mark.parametrize("clock", ["ticking", "virtual"])
+def test_script_that_the_test_drives_keeps_its_node_only_if_it_renews(
+    clock: str, renews: bool, caplog: pytest.LogCaptureFixture
+) -> None:
+    lease_seconds = LONG if renews else 1
+    with build_cluster(15, clock=clock) as kube32:
+        failures = record_failures(kube32.cluster)
+        script = kubelet_script.Script(kube32.port, lease_seconds)
+        script.register()
+        for _ in range(6):
+            kube32.advance(lease_seconds * 0.6)
+            if renews:
+                script.renew()
+        assert bool(failures) != renews
+    assert ("has to renew its Lease between advances" in caplog.text) != renews
+
+
+async def describe_after_failure(profile: str, clock: str) -> list[JsonObject]:
+    async with build_cluster(1, profile=profile, clock=clock, nodes=1, lease_interval="500ms") as cluster:
+        await cluster.settle()
+        await register(cluster)
+        await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
+        await cluster.settle()
+        await cluster.advance("10m")
+        return [item for resource in (NODES, PODS, EVENTS) for item in (await cluster.client.list(resource)).items]
+
+
+@pytest.mark.parametrize("profile", PROFILES)
+async def test_dead_script_leaves_the_same_objects_as_on_a_virtual_clock(profile: str) -> None:
+    objects = await describe_after_failure(profile, "ticking")
+    assert objects == await describe_after_failure(profile, "virtual")
+    assert {"Evicted", "TaintManagerEviction"} & {item.get("reason") for item in objects}
+
+
+async def test_jump_waits_once_and_fails_only_the_dead_nodes() -> None:
+    async with build_cluster(LONG) as cluster:
+        failures = record_failures(cluster)
+        await register(cluster, "alive")
+        for name in ("dead-1", "dead-2"):
+            await register(cluster, name, leaseDurationSeconds=1)
+        async with repeat(lambda: renew(cluster, "alive")):
+            await cluster.advance("1h")
+        assert failures == {"dead-1": EPOCH + 1, "dead-2": EPOCH + 1}
+        assert cluster.clock.now() == EPOCH + 3600
+
+
+@pytest.mark.parametrize("profile", PROFILES)
+async def test_clock_is_paused_until_a_renewal_which_counts_as_made_at_the_end_of_the_jump(profile: str) -> None:
+    async with build_cluster(NEVER, profile=profile, clock_speed=1) as cluster, aiohttp.ClientSession() as http:
+        failures = record_failures(cluster)
+        await register(cluster)
+        advance = asyncio.create_task(cluster.advance("1h"))
+        await asyncio.sleep(0)
+        paused_at = cluster.clock.now()
+        for _ in range(3):
+            async with http.get(f"{cluster.url}/api/v1/nodes/desk") as response:
+                assert response.status == 200
+        assert (cluster.clock.now(), advance.done()) == (paused_at, False)
+
+        await renew(cluster, now=cluster.clock.now)
+        await advance
+        await cluster.client.patch(NODES, "", "desk", {"metadata": {"annotations": {FAULT: "stopped"}}})
+        await cluster.advance("1h")
+        assert failures["desk"] == pytest.approx(paused_at + 3600 + NEVER + 0.25, abs=0.3, rel=0)
+
+
+async def test_renewal_that_repeats_the_time_of_the_paused_clock_counts() -> None:
+    async with build_cluster(LONG) as cluster:
+        failures = record_failures(cluster)
+        await register(cluster)
+        async with repeat(lambda: renew(cluster, now=cluster.clock.now)):
+            await asyncio.gather(cluster.advance("1h"), cluster.advance("1h"))
+        assert (failures, cluster.clock.now()) == ({}, EPOCH + 7200)
+
+
+async def test_write_that_repeats_an_old_renew_time_is_no_heartbeat() -> None:
+    async with build_cluster(1) as cluster:
+        failures = record_failures(cluster)
+        await register(cluster, renewTime="2020-01-01T00:00:00.000000Z")
+        async with repeat(lambda: renew(cluster, now=lambda: parse_time("2020-01-01T00:00:00Z"))):
+            await cluster.advance("1h")
+        assert failures == {"desk": EPOCH + 1}
+
+
+@pytest.mark.parametrize(("profile", "timeout", "fails"), [("kubernetes", LONG, False), ("kube32", 1, True)])
+async def test_status_reports_count_only_in_the_kubernetes_profile(profile: str, timeout: int, fails: bool) -> None:
+    async with build_cluster(timeout, profile=profile) as cluster:
+        failures = record_failures(cluster)
+        await cluster.client.create(NODES, "", node("desk"))
+
+        async def report() -> None:
+            ready = {"type": "Ready", "status": "True", "lastHeartbeatTime": cluster.clock.now_rfc3339()}
+            await cluster.client.patch(NODES, "", "desk", {"status": {"conditions": [ready]}}, subresource="status")
+
+        async with repeat(report):
+            await cluster.advance("2m")
+        assert bool(failures) == fails
+
+
+async def test_jump_does_not_wait_for_a_node_that_cannot_renew() -> None:
+    async with build_cluster(NEVER) as cluster:
+        failures = record_failures(cluster)
+        for name in ("stopped", "deleted"):
+            await register(cluster, name)
+        await cluster.client.patch(NODES, "", "stopped", {"metadata": {"annotations": {FAULT: "stopped"}}})
+        advance = asyncio.create_task(cluster.advance("1h"))
+        await asyncio.sleep(0)
+        await cluster.client.delete(NODES, "", "deleted")
+        await advance
+        assert failures == {"stopped": EPOCH + NEVER}
+
+        # Its real timeout has not passed, but healing a node is not a heartbeat.
+        await cluster.client.patch(NODES, "", "stopped", {"metadata": {"annotations": {FAULT: None}}})
+        await cluster.advance("1h")
+        assert (await cluster.client.get(NODES, "", "stopped"))["spec"]["taints"]
+
+
+async def test_cancelled_advance_lets_the_clock_run_and_shutdown_ends_the_wait() -> None:
+    async with build_cluster(NEVER, clock_speed=1) as cluster:
+        await register(cluster)
+        advance = asyncio.create_task(cluster.advance("1h"))
+        await asyncio.sleep(0)
+        paused_at = cluster.clock.now()
+        await cancel_and_wait(advance)
+        await eventually(lambda: paused_at < cluster.clock.now() < paused_at + 3600, "the clock ticks again")
+        advance = asyncio.create_task(cluster.advance("1h"))
+        await asyncio.sleep(0)
+    with pytest.raises(RuntimeError, match="stopped while an advance waited"):
+        await advance
+
+
+async def test_advance_over_http_waits_and_warns_about_a_failed_node() -> None:
+    async with build_cluster(1) as cluster, aiohttp.ClientSession(cluster.url) as http:
+        failures = record_failures(cluster)
+        await register(cluster)
+        async with http.post(ADVANCE_PATH, json={"spec": {"duration": "1h"}}) as response:
+            assert "node desk failed because its kubelet sent no heartbeat for 1s" in response.headers["Warning"]
+        assert failures == {"desk": EPOCH + 1}
+
+
+async def test_fork_keeps_the_node_of_a_live_script_and_does_not_wait() -> None:
+    async with build_cluster(LONG) as cluster:
+        await register(cluster, leaseDurationSeconds=LONG)
+        async with repeat(lambda: renew(cluster, now=cluster.clock.now)):
+            await cluster.advance("1h")
+        async with cluster.fork() as fork:
+            failures = record_failures(fork)
+            await fork.advance("10m")
+        assert not failures
+
+
+@pytest.mark.parametrize("profile", PROFILES)
+async def test_live_node_stays_ready_at_a_high_speed(profile: str) -> None:
+    async with build_cluster(LONG, profile=profile, clock_speed=100_000) as cluster:
+        failures = record_failures(cluster)
+        await register(cluster)
+        end = cluster.clock.now() + 10 * LONG
+        await eventually(lambda: cluster.clock.now() > end, "ten timeouts pass")
+        assert not failures
+
+
+async def test_dead_node_fails_at_a_high_speed() -> None:
+    async with build_cluster(1, clock_speed=1000) as cluster:
+        failures = record_failures(cluster)
+        await register(cluster)
+        await eventually(lambda: failures, "the node fails")
+
+
+@pytest.mark.parametrize("profile", PROFILES)
+async def test_wait_sees_a_dead_node_fail_when_its_timeout_passes(profile: str) -> None:
+    async with build_cluster(1, profile=profile) as cluster:
+        failures = record_failures(cluster)
+        await register(cluster)
+        await cluster.wait_for("node/desk", "condition=Ready=Unknown", timeout="1m")
+        assert failures == {"desk": EPOCH + 1}
+
+
+async def test_live_node_stays_ready_during_a_wait(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(pacing, "MAX_SPEEDUP", 10_000)
+    async with build_cluster(LONG, nodes=1) as cluster:
+        failures = record_failures(cluster)
+        await register(cluster)
+        template = pod_template("j", restartPolicy="Never", nodeName="esp32-node-01")
+        template["metadata"]["annotations"] = {"sim.kube32.io/run-seconds": "500"}
+        await cluster.client.create(JOBS, "default", job("j", template))
+        async with repeat(lambda: renew(cluster)):
+            await cluster.wait_for("job/j", "condition=Complete")
+        assert not failures
+
+
+@pytest.mark.parametrize("speed", [CRAWL, 1, 1000])
+@pytest.mark.parametrize(
+    ("path", "program"),
+    [("/api/v1/pods?watch=1", "a client with an open watch"), ("/version", "a client that had sent a request")],
+)
+async def test_wait_gives_other_programs_real_time_but_no_more_cluster_time(
+    path: str, program: str, speed: float, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(pacing, "MAX_REAL_WAIT", 0.3)
+    monkeypatch.setattr(pacing, "RECENT_SECONDS", NEVER)
+    async with build_cluster(15, clock_speed=speed) as cluster, aiohttp.ClientSession(cluster.url) as http:
+        times = []
+        await cluster.client.create(PODS, "default", pod("p"))
+        async with http.get(path):
+            stopwatch = Stopwatch()
+            with pytest.raises(TimeoutError, match=rf"(?s)s of real time passed\).*real time for {program}"):
+                await cluster.wait_for("pod/p", lambda _: times.append(cluster.clock.now()), timeout="4s")
+            assert stopwatch.reached(0.3)
+        assert times[-1] - times[0] == pytest.approx(4, abs=1e-3)
+
+
+async def test_slow_program_still_has_cluster_time_for_what_it_creates() -> None:
+    async with build_cluster(15, reconcile_interval="100ms") as cluster, aiohttp.ClientSession(cluster.url) as http:
+        cluster.clock.call_periodically(EPOCH + 1, 1, lambda: None, can_skip=lambda: False)  # There is always work.
+        await http.get("/version")
+        wait = asyncio.create_task(cluster.wait_for("deployment/web", "condition=Available", timeout="1m"))
+        await eventually(lambda: cluster.clock.now() >= EPOCH + 49, "the wait skips ahead")
+        await cluster.client.create(DEPLOYMENTS, "default", deployment("web", 0))
+        await wait
+
+
+def test_wait_gives_a_new_thread_time_to_send_its_first_request() -> None:
+    with build_cluster(15) as kube32:
+        kube32.apply(with_kind("Pod", pod("p")))
+        is_waiting = threading.Event()
+        thread = threading.Thread(target=lambda: is_waiting.wait() and threading.Event().wait(0.2))
+        thread.start()
+        kube32.wait_for("pod/p", lambda _: is_waiting.set() or not thread.is_alive())
+
+
+def test_wait_without_other_programs_fails_without_real_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(pacing, "MAX_REAL_WAIT", NEVER)
+    monkeypatch.setattr(pacing, "RECENT_SECONDS", NEVER)
+    with build_cluster(15, nodes=2) as kube32, pytest.raises(TimeoutError, match="did not wait in real time"):
+        kube32.wait_for("pod/p", "create", timeout="720h")
