@@ -18,7 +18,7 @@ from typing import Any, Protocol
 from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apis.core.node_state import reports_free_resources
+from kube32_sim.apis.core.node_state import list_constant_resources, reports_free_resources
 from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES, is_finished, is_pending_or_waiting
 from kube32_sim.kestrel.bindings import Bindings, Pod
 from kube32_sim.kestrel.models import ZONE, Amounts, Node, PodSpec, Taint
@@ -97,15 +97,27 @@ class PodInfo:
 
 @dataclass(slots=True)
 class NodeInfo:
-    """A node as its kubelet last reported it, before the scheduler subtracts the requests of any pod."""
+    """A node as its kubelet last reported it, before the scheduler subtracts the requests of any pod.
+
+    Attributes:
+        constant_indexes: The positions in `Amounts` of the resources from which even a board subtracts no pods.
+    """
 
     node: Node
     revision: int = 0
     reports_free_resources: bool = False
+    constant_indexes: tuple[int, ...] = ()
 
     def accounts_for(self, pod: PodInfo) -> bool:
         """Return whether the pod's usage is already subtracted from the allocatable amounts that the node reported."""
         return self.reports_free_resources and not pod.unsettled and pod.revision <= self.revision
+
+    def get_reported_usage(self, pod: PodInfo) -> Amounts:
+        """Return the amounts that the node has subtracted for a pod that it accounts for."""
+        usage = pod.requirements.usage
+        if not self.constant_indexes:
+            return usage
+        return tuple(0 if index in self.constant_indexes else amount for index, amount in enumerate(usage))
 
 
 @dataclass(frozen=True, slots=True)
@@ -292,7 +304,9 @@ class SchedulerCache:
         self.position += 1
 
     def put_node(self, obj: JsonObject, revision: int) -> None:
-        self.set_node(NodeInfo(self.model.read_node(obj), revision, reports_free_resources(obj)))
+        constant = list_constant_resources(obj)
+        indexes = tuple(index for index, name in enumerate(self.model.resources) if name in constant)
+        self.set_node(NodeInfo(self.model.read_node(obj), revision, reports_free_resources(obj), indexes))
 
     def set_node(self, info: NodeInfo) -> None:
         """Add or replace a node, given its `NodeInfo`."""
@@ -347,7 +361,7 @@ class SchedulerCache:
         self._outdated.discard(node.name)
         for pod in self._assigned.get(node.name, {}).values():
             if info.accounts_for(pod):
-                credits.append(pod.requirements.usage)
+                credits.append(info.get_reported_usage(pod))
             elif info.reports_free_resources and not pod.unsettled:
                 self._outdated.add(node.name)
             if pod.requirements.uncountable_field:
@@ -472,7 +486,7 @@ class SchedulerCache:
             self._rebuild_node_entry(info)
         elif info.accounts_for(pod):
             node = self.table.nodes[info.node.name]
-            usage = pod.requirements.usage
+            usage = info.get_reported_usage(pod)
             if self.model.capacity_is_allocatable:
                 node.capacity = tuple(total + sign * used for total, used in zip(node.capacity, usage, strict=True))
             (self.table.release if sign > 0 else self.table.reserve)(node, usage)

@@ -13,6 +13,8 @@ CONTROL_PLANE_LABEL = "node-role.kubernetes.io/control-plane"
 WORKER_LABEL = "node-role.kubernetes.io/worker"
 _BOARD_LABELS = (BOARD_LABEL, "esp32.io/board")  # Nodes in older stores and snapshots have only the latter label.
 _BOARD_RESOURCES = ("esp32.io/", "esp.io/", "hardware.kube32.io/")
+_MEMORY_FREE_ANNOTATION = "kube32.io/memory-free"
+_MEMORY_RESOURCES = ("memory", "esp32.io/psram", "esp.io/psram")
 _MICROCONTROLLER_MEMORY = range(16 << 10, 33 << 20)
 """Memory sizes in bytes that identify a board. An ESP32 has up to 32Mi of PSRAM and under 1Mi of internal memory."""
 
@@ -68,6 +70,15 @@ def reports_free_resources(node: JsonObject) -> bool:
         return quantity.parse_value(str(resources.get("memory", 0))) in _MICROCONTROLLER_MEMORY
     except quantity.QuantityError:
         return False
+
+
+def list_constant_resources(node: JsonObject) -> tuple[str, ...]:
+    """Return the resources from whose `status.allocatable` a board does not subtract its running pods.
+
+    Newer kube32 firmware reports constant memory and PSRAM, and puts the free memory in an annotation. It still reports
+    only the pins and buses that are free. Keep `constantMemory` in the web page's `objects.js` in sync with this.
+    """
+    return _MEMORY_RESOURCES if _MEMORY_FREE_ANNOTATION in (node["metadata"].get("annotations") or {}) else ()
 
 
 def is_node_ready(node: JsonObject) -> bool:

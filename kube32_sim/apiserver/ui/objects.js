@@ -24,6 +24,7 @@ export function nodeRecord(node) {
     capacity: amounts(status.capacity, status.allocatable),
     reported: amounts(status.allocatable ?? status.capacity),
     reportsFree: reportsFree(labels, status),
+    constantMemory: "kube32.io/memory-free" in (metadata.annotations ?? {}),
   };
 }
 
@@ -134,8 +135,10 @@ export function eventRecord(event) {
 export function freeResources(node, pods) {
   const free = [...node.reported];
   for (const pod of pods) {
-    if (pod.finished || (node.reportsFree && !pod.unsettled && pod.revision <= node.revision)) continue;
+    if (pod.finished) continue;
+    const isReported = node.reportsFree && !pod.unsettled && pod.revision <= node.revision;
     for (let index = 0; index < RESOURCES.length; index++) {
+      if (isReported && !(node.constantMemory && RESOURCES[index].bytes)) continue;
       if (free[index] !== null) free[index] -= (node.reportsFree ? pod.boardRequest : pod.request)[index];
     }
   }

@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.group_resources import LEASES, NODES, PODS
 from kube32_sim.apimachinery.meta import get_conditions, get_nested
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import has_simulated_kubelet, reports_free_resources
+from kube32_sim.apis.core.node_state import has_simulated_kubelet, list_constant_resources, reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
 from kube32_sim.apiserver.endpoints.responses import build_warning_header
@@ -109,8 +109,8 @@ async def _is_status_report(context: RequestContext, node: JsonObject) -> bool:
 
 
 def _get_reported_memory(node: JsonObject) -> str:
-    """Return the allocatable memory of an external board, or "" if the node is not one or has none."""
-    if has_simulated_kubelet(node) or not reports_free_resources(node):
+    """Return the allocatable memory of an external board that must report what is free, or else ""."""
+    if has_simulated_kubelet(node) or not reports_free_resources(node) or list_constant_resources(node):
         return ""
     memory = get_nested(node, "status.allocatable.memory") or get_nested(node, "status.capacity.memory")
     return str(memory) if parse_amount(memory) else ""

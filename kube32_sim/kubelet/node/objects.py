@@ -9,7 +9,7 @@ from functools import lru_cache
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339, format_rfc3339_micro, parse_time
-from kube32_sim.apis.core.node_state import BOARD_LABEL, CONTROL_PLANE_LABEL, WORKER_LABEL
+from kube32_sim.apis.core.node_state import BOARD_LABEL, CONTROL_PLANE_LABEL, WORKER_LABEL, list_constant_resources
 from kube32_sim.apis.core.node_ttl import TTL_ANNOTATION
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION, get_node_fault
 from kube32_sim.kubelet.node import addresses
@@ -174,8 +174,13 @@ def build_heartbeat_patch(
 ) -> JsonObject:
     """Build a strategic merge patch of the node status with allocatable resources and conditions."""
     before = _index_conditions_by_type(node)
+    reported = free
+    if node is not None and (constant := list_constant_resources(node)):
+        # A kubelet that takes over a board with newer firmware must report as it does, or its pods would count twice.
+        totals = node_type.compute_allocatable()
+        reported = {name: totals.get(name, amount) if name in constant else amount for name, amount in free.items()}
     return {
-        "allocatable": _format_resources(node_type, free),
+        "allocatable": _format_resources(node_type, reported),
         "conditions": [
             {
                 "type": kind,

@@ -14,7 +14,7 @@ import orjson
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import get_simulated_node_type, reports_free_resources
+from kube32_sim.apis.core.node_state import get_simulated_node_type, list_constant_resources, reports_free_resources
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.core.pod.state import is_finished, is_pending_or_waiting
 from kube32_sim.apis.sim.annotations import RUNS_AS
@@ -62,7 +62,7 @@ def format_runs_as_annotation(node: JsonObject, pods: Iterable[JsonObject] = ())
         running = (pod for pod in pods if not is_finished(pod) and not is_pending_or_waiting(pod.get("status") or {}))
         reported = parse_runs_as_annotation(orjson.dumps(allocatable).decode(), node)
         for name, used in compute_board_usage(running, reported).items():
-            if name in allocatable and used:
+            if name in allocatable and used and name not in list_constant_resources(node):
                 total = quantity.parse_value(allocatable[name]) + used
                 allocatable[name] = str(min(total, quantity.parse_value(capacity[name])) if name in capacity else total)
     return orjson.dumps(allocatable).decode()

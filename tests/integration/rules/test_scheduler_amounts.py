@@ -131,6 +131,19 @@ async def test_only_unreported_pods_are_subtracted(empty_env: ClusterEnv) -> Non
 
 
 @pytest.mark.rule("S16")
+async def test_all_pods_are_subtracted_from_the_constant_memory_of_newer_firmware(empty_env: ClusterEnv) -> None:
+    await add_node(empty_env, "n")
+    await empty_env.client.patch(NODES, "", "n", {"metadata": {"annotations": {"kube32.io/memory-free": "40Ki"}}})
+    assert await place(empty_env, pod_requesting("p", {"memory": "60Ki", "esp32.io/gpio": "6"})) == "n"
+    await patch_pod_status(empty_env, "p", phase="Running")
+    await report(empty_env, "n", allocatable={"memory": "100Ki", "esp32.io/gpio": "4"})
+    await assert_free(empty_env, "memory", 40, "Ki")
+    await assert_free(empty_env, "esp32.io/gpio", 4)
+    await empty_env.client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 0})
+    await assert_free(empty_env, "memory", 100, "Ki")
+
+
+@pytest.mark.rule("S16")
 async def test_unchanged_node_report_still_counts_as_newer(empty_env: ClusterEnv) -> None:
     await add_node(empty_env, "n")
     assert await place(empty_env, pod_requesting("p", {"memory": "60Ki"})) == "n"

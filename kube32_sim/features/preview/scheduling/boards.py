@@ -8,7 +8,12 @@ from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.meta import parse_revision
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import get_node_type_name, get_simulated_node_type, reports_free_resources
+from kube32_sim.apis.core.node_state import (
+    get_node_type_name,
+    get_simulated_node_type,
+    list_constant_resources,
+    reports_free_resources,
+)
 from kube32_sim.apis.core.pod.state import is_finished, is_pending_or_waiting
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel.policies import KUBE32
@@ -63,7 +68,8 @@ def _copy_node_without_pods(node: JsonObject, pods: Iterable[JsonObject], revisi
 
     freed = compute_board_usage(pods, find_node_type(node))
     before = zip(KUBE32.fitted, read_node(node).free, strict=True)
-    increased = {name: str(free + freed[name]) for name, free in before if freed.get(name)}
+    constant = list_constant_resources(node)
+    increased = {name: str(free + freed[name]) for name, free in before if freed.get(name) and name not in constant}
     status = node["status"]
     allocatable = {**(status.get("allocatable") or status.get("capacity") or {}), **increased}
     for name, amount in increased.items():

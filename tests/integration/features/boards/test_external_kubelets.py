@@ -3,7 +3,8 @@
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.client import EVENTS, EXPLANATIONS
+from kube32_sim.apis.core.node_state import is_node_ready
+from kube32_sim.client import EVENTS, EXPLANATIONS, NODES
 from tests.integration.kube32_api.helpers import set_fault, wasm_pod
 from tests.support import objects
 from tests.support.wire import connected
@@ -91,3 +92,13 @@ async def test_why_explains_a_board_that_renews_its_lease_without_reporting_read
     second_outage = (await explain())["causes"][-1]
     assert second_outage["reason"] == "Tainted"
     assert "because" not in second_outage
+
+
+async def test_newer_firmware_is_not_warned_and_keeps_its_memory_constant_in_a_fork(cluster, api):
+    await api("PATCH", NODE, {"metadata": {"annotations": {"kube32.io/memory-free": "240Ki"}}})
+    for _ in range(2):
+        assert not (await send_kubelet_requests(api, "256Ki"))[-1].header("Warning")
+    async with cluster.fork() as fork:
+        await fork.advance("1m")
+        node = await fork.client.get(NODES, "", "desk")
+    assert (node["status"]["allocatable"]["memory"], is_node_ready(node)) == ("256Ki", True)

@@ -58,6 +58,27 @@ def test_both_profiles_count_existing_pods_once() -> None:
         assert list(map(create_placer(profile, state, candidates), candidates)) == ["b0", ""]
 
 
+def build_newer_board() -> JsonObject:
+    node = board("b0", memory="107Ki", gpio="32")
+    node["metadata"]["annotations"] = {"kube32.io/memory-free": "43Ki"}
+    return node
+
+
+@pytest.mark.parametrize("profile", ["kube32", "kestrel"])
+def test_running_pods_are_subtracted_from_the_constant_memory_of_newer_firmware(profile: str) -> None:
+    state = ClusterState([build_newer_board()], [pod("a", "b0", memory="64Ki", gpio="2")])
+    released = allocatable(release_pods(state, state.pods))
+    assert (released["memory"], released["esp32.io/gpio"]) == ("107Ki", "34")
+    candidates = [CandidatePod(pod("large", memory="48Ki")), CandidatePod(pod("small", memory="43Ki"))]
+    assert list(map(create_placer(profile, state, candidates), candidates)) == ["", "b0"]
+
+
+async def test_simulated_kubelet_keeps_the_memory_of_newer_firmware_constant() -> None:
+    state = ClusterState([build_newer_board()], [pod("a", "b0", memory="48Ki")])
+    pods = [new_pod(name, memory="25Ki") for name in "bcd"]
+    assert [node for node, _ in await simulate_pods(state, *pods)] == ["b0", "b0", ""]
+
+
 def test_release_does_not_change_allocatable_of_ordinary_node() -> None:
     node = {
         "metadata": {"name": "vm", "labels": {}, "resourceVersion": "5"},
