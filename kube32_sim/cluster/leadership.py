@@ -15,7 +15,7 @@ from contextvars import Context, copy_context
 from typing import TypeVar
 
 from kube32_sim.apimachinery.group_resources import NODES
-from kube32_sim.apimachinery.types import Work
+from kube32_sim.apimachinery.types import JsonObject, Work
 from kube32_sim.apimachinery.users import build_node_user
 from kube32_sim.apimachinery.util.clock import Clock, cancel_and_wait
 from kube32_sim.apimachinery.util.ids import IdGenerator
@@ -106,6 +106,11 @@ class LocalKubelets:
         """Return what renews a node's Lease, or None if its kubelet does not run in this process."""
         kubelet = None if self._kubelets is None else self._kubelets.get(node_name)
         return None if kubelet is None else kubelet.lease
+
+    def list_backoffs(self, pod: JsonObject) -> dict[str, float]:
+        """Return when the back-offs of a pod's containers end. This is empty if its kubelet is not in this process."""
+        kubelet = None if self._kubelets is None else self._kubelets.get(pod["spec"].get("nodeName", ""))
+        return {} if kubelet is None else kubelet.list_backoffs(pod)
 
     def _ensure_kubelet_group(self) -> KubeletGroup:
         if self._kubelets is None:

@@ -168,6 +168,16 @@ class Kubelet:
         self._pods.close()
         await self._recorder.stop()
 
+    def list_backoffs(self, pod: JsonObject) -> dict[str, float]:
+        """Return the Unix time at which the back-off of a restart or an image pull ends, by container name."""
+        state = None if self._fault.silences_node else self._pods.find_state(pod)
+        waits = {container.name: container.waiting for container in state.all_containers} if state else {}
+        return {
+            name: wait.until
+            for name, wait in waits.items()
+            if wait and wait.reason.endswith("BackOff") and wait.until is not None and wait.pulling_since is None
+        }
+
     def _spawn(self, coroutine: Coroutine[Any, Any, None], task_name: str) -> None:
         self._tasks.append(self._clock.spawn(coroutine, f"kubelet {self.name}: {task_name}"))
 

@@ -137,6 +137,10 @@ class PodManager:
         """Return the admitted pods that have not ended."""
         return [entry for entry in self._entries.values() if entry.state is not None and not entry.state.is_terminal]
 
+    def find_state(self, pod: JsonObject) -> PodState | None:
+        entry = self._entries.get(_get_pod_key(pod))
+        return None if entry is None else entry.state
+
     def replace_all(self, pods: list[JsonObject]) -> None:
         """Replace the tracked pods with the result of a list request."""
         for key in self._entries.keys() - {_get_pod_key(pod) for pod in pods}:
