@@ -48,6 +48,7 @@ if TYPE_CHECKING:
     from kube32_sim.cluster.sync import BlockingCluster
     from kube32_sim.features.fork.fork import Fork, ForkState
     from kube32_sim.features.request_log import RequestLog
+    from kube32_sim.features.why.upcoming import Forecast
     from kube32_sim.kubelet.runtime.local.rules import LocalRule
 
 
@@ -83,6 +84,7 @@ class Cluster:
         self.candidate: LeaderCandidate | None = None
         self._ready = False
         self._request_log: RequestLog | None = None
+        self._latest_controllers: tuple[ControllerManager, LocalKubelets] | None = None
         self._stop_stack: list[Stoppable] = []
         self._blocking: BlockingCluster | None = None
 
@@ -117,6 +119,7 @@ class Cluster:
             run_exclusive=self._run_exclusive,
             is_ready=lambda: self._ready,
             is_leader=self._is_leader,
+            create_forecast=self.create_forecast,
         )
         self._expose(deps, await build_components(self.options, self.profile, deps, callbacks))
 
@@ -256,6 +259,7 @@ class Cluster:
             external_heartbeats=self.external_kubelets,
         )
         self.external_kubelets.follow(manager.find_controller(NodeMonitorBase))
+        self._latest_controllers = manager, kubelets
         return manager, kubelets
 
     async def _finish_startup(self, server: ApiServer) -> None:
@@ -377,6 +381,15 @@ class Cluster:
     def get_last_request_time(self) -> float:
         """Return when the last HTTP request arrived, on the monotonic real clock, or -inf if none has."""
         return self._components.handler.last_request_time
+
+    def create_forecast(self) -> Forecast | None:
+        """Return what is due next, such as evictions, or None if the controllers run on another replica."""
+        from kube32_sim.features.why.upcoming import Forecast  # It imports the controllers of both profiles.
+
+        if self._latest_controllers is None or self._is_leader() is False:
+            return None
+        manager, kubelets = self._latest_controllers
+        return Forecast(self.store, self.clock.now(), manager, self.external_kubelets, kubelets.list_backoffs)
 
     def log_requests(self) -> RequestLog:
         """Return the log of clients' requests. Logging begins with the first call."""

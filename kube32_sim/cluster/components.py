@@ -40,6 +40,7 @@ from kube32_sim.storage.interface import Store
 
 if TYPE_CHECKING:
     from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlane, ControlPlaneSpec
+    from kube32_sim.features.why.upcoming import Forecast
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -50,6 +51,7 @@ class ClusterCallbacks:
     run_exclusive: ExclusiveRunner
     is_ready: Callable[[], bool]
     is_leader: Callable[[], bool | None]
+    create_forecast: Callable[[], Forecast | None]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -105,6 +107,7 @@ async def build_components(
             journal=deps.journal,
             runtime=runtime,
             external_kubelets=external_kubelets,
+            create_forecast=callbacks.create_forecast,
         )
     )
     handler, non_resource_handler = build_handlers(

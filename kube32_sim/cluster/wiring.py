@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneFactory
     from kube32_sim.features.preview.resource import PreviewResource
     from kube32_sim.features.snapshot.importer.resource import SnapshotResource
+    from kube32_sim.features.why.upcoming import Forecast
 
 T = TypeVar("T")
 ForkFactory = Callable[[int], Awaitable["Fork[Any]"]]  # takes the port; raises OSError or ApiError
@@ -73,6 +74,7 @@ class SimApiDependencies:
     control_plane_factory: ControlPlaneFactory
     runtime: ContainerRuntime
     external_kubelets: ExternalKubelets
+    create_forecast: Callable[[], Forecast | None]
 
 
 def build_admission_config(options: ServeOptions) -> AdmissionConfig:
@@ -268,6 +270,7 @@ class _LazyExplanationResource:
             scheduler=deps.scheduler,
             runtime=deps.runtime,
             profile=deps.options.profile,
+            forecast=deps.create_forecast(),
         )
         return explanations.explain(request, obj)
 

@@ -106,13 +106,14 @@ class ExternalKubelets(KindHook):
     def is_alive(self, node: JsonObject) -> bool:
         """Return whether a node has an external kubelet that must not fail, whatever the cluster's clock shows."""
         has_renewed_in_jump = get_name(node) in (self._seen_in_jump or ())
-        return self._get_real_time_left(node) > 0 or (has_renewed_in_jump and self._may_be_alive(node))
+        return self.get_real_time_left(node) > 0 or (has_renewed_in_jump and self._may_be_alive(node))
 
     def _may_be_alive(self, node: JsonObject) -> bool:
         # The server rejects the heartbeats of a node that a fault silences, so no evidence can arrive.
         return self._clock.mode == "Ticking" and not get_node_fault(node).silences_node
 
-    def _get_real_time_left(self, node: JsonObject) -> float:
+    def get_real_time_left(self, node: JsonObject) -> float:
+        """Return the real seconds for which a node's external kubelet counts as alive without a heartbeat, or 0."""
         last_heartbeat = self._last_heartbeats.get(get_name(node))
         if self._monitor is None or last_heartbeat is None or not self._may_be_alive(node):
             return 0.0
@@ -126,7 +127,7 @@ class ExternalKubelets(KindHook):
 
     def call_when_in_doubt(self, node: JsonObject, callback: Callback) -> Callback:
         """Call back whenever `is_alive` may have become false, until the returned function is called."""
-        cancel_timer = self._real.call_at(self._real.now() + self._get_real_time_left(node) + 0.001, callback)
+        cancel_timer = self._real.call_at(self._real.now() + self.get_real_time_left(node) + 0.001, callback)
         self._listeners[callback] = None
 
         def cancel() -> None:
@@ -165,7 +166,7 @@ class ExternalKubelets(KindHook):
         unproven = (
             node
             for node in self._iter_tracked_nodes()
-            if self._last_heartbeats[get_name(node)] <= since and self._get_real_time_left(node) > 0
+            if self._last_heartbeats[get_name(node)] <= since and self.get_real_time_left(node) > 0
         )
         return min(map(self._monitor.get_expiry, unproven), default=inf)
 

@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.core.pod.state import is_ready
-from kube32_sim.client import EVENTS, PODS
+from kube32_sim.client import EVENTS, JOBS, NODES, PODS
 from kube32_sim.cluster.sync.wait import (
     RunningCluster,
     describe_skipped_commands,
@@ -66,7 +66,7 @@ Container = tuple[JsonObject, JsonObject]  # a pod, and the spec of one of its c
 
 
 async def describe_cluster(cluster: RunningCluster, first_request: int, failure: str = "") -> list[str]:
-    """Return lines about unready pods, warning Events, rejected requests and container behaviors, if there are any.
+    """Return lines about unready pods, what is due next, warning Events, rejected requests and container behaviors.
 
     `first_request` is the count of the cluster's request log when the test began. A command that is not run is left
     out if the text of the test's `failure` already mentions it.
@@ -96,6 +96,7 @@ async def describe_cluster(cluster: RunningCluster, first_request: int, failure:
     lines += [f"  hint: {hint}" for hint in list_unused_rules(cluster.runtime) if hint not in failure]
     problems = format_pod_problems(cluster.registry, pods)
     lines += [_shorten(line, mentioned) for line in problems]
+    lines += await _describe_upcoming(cluster, pods, failure)
     lines += format_section(
         "warning events", [format_event(event) for event in sorted(events, key=get_event_time)], last=True
     )
@@ -110,6 +111,17 @@ async def describe_cluster(cluster: RunningCluster, first_request: int, failure:
     unmatched = _list_unmatched(cluster, containers)
     lines += format_section("ContainerBehaviors that match no existing container", unmatched)
     return lines
+
+
+async def _describe_upcoming(cluster: RunningCluster, pods: Sequence[JsonObject], failure: str) -> list[str]:
+    """Return a section on what is due next, and the hints about failed nodes that `failure` does not have."""
+    nodes = (await cluster.client.list(NODES)).items
+    jobs = (await cluster.client.list(JOBS)).items
+    forecast = cluster.create_forecast()
+    if forecast is None:
+        return []
+    hints = [f"  hint: {hint}" for hint in forecast.explain_failures(nodes) if hint not in failure]
+    return [*format_section("due next", forecast.describe(nodes=nodes, jobs=jobs, pods=pods)), *hints]
 
 
 def _shorten(line: str, mentioned: Iterable[str]) -> str:

@@ -203,6 +203,10 @@ class NodeMonitorBase(Controller):
         """Return whether a node's kubelet runs in this process."""
         return self._timeouts.find_local_lease(name) is not None
 
+    def has_observed(self, name: str) -> bool:
+        """Return whether the controller has seen a node or its Lease. In a fork, it starts at the first write."""
+        return name in self._nodes or name in self._renewals
+
     def get_timeout(self, node: JsonObject) -> float:
         """Return the seconds without a heartbeat after which a node fails."""
         return self._get_lease_duration(self._renewals.get(get_name(node)))

@@ -20,6 +20,7 @@ from kube32_controllers.common.node_monitor import (
 )
 from kube32_controllers.common.util.taints import NO_EXECUTE, NO_SCHEDULE, UNREACHABLE
 from kube32_controllers.kube32.eviction import build_eviction_actions, compute_eviction_time
+from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time
@@ -144,6 +145,15 @@ def reconcile_node(observed: NodeObservation, eviction_timeout: float, now: floa
 
 class NodeLifecycleController(NodeMonitorBase):
     """Taints the nodes whose Lease has expired, and evicts their pods."""
+
+    def forecast_taint_time(self, node: JsonObject, now: float) -> float:
+        """Return the Unix time at which a node got the NoExecute taint, or gets it if it sends no heartbeat."""
+        if (added := get_taint_time_added(node)) is not None:
+            return added
+        if not is_marked_unknown(node):
+            return max(self.get_expiry(node), now) + self._timeouts.eviction
+        lost_at = parse_optional_time(find_condition(node, "Ready").get("lastTransitionTime"))
+        return (now if lost_at is None else lost_at) + self._timeouts.eviction
 
     def _is_down(self, node: JsonObject) -> bool:
         return is_marked_unknown(node) or has_unreachable_taint(node)

@@ -7,9 +7,11 @@ they are deleted.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from math import inf
 
 from kube32_controllers.common.job.controller import JobController, find_finished_condition, is_managed, reconcile_job
 from kube32_controllers.common.job.pods import COMPONENT, TRACKING_FINALIZER, has_tracking_finalizer
+from kube32_controllers.common.job.policies import compute_backoff_deadlines
 from kube32_controllers.common.util.ownership import MIN_AGE, AdoptingController
 from kube32_controllers.common.util.pod_control import get_workload
 from kube32_sim.apimachinery.meta import get_controller_of
@@ -54,6 +56,14 @@ class UpstreamJobController(JobController, AdoptingController):
         if mismatched:  # These pods are too new to be released yet.
             return ReconcileResult(result.actions, requeue_at=now + MIN_AGE)
         return result
+
+    def get_backoff_end(self, job: JsonObject, pods: Iterable[JsonObject], now: float) -> float:
+        """Return the Unix time at which a running Job's next backoff ends, or infinity if it has none."""
+        failed_pods = self._failed_pods.get(job["metadata"]["uid"])
+        if not failed_pods or job["spec"].get("suspend"):
+            return inf
+        known = {pod["metadata"]["uid"]: pod for pod in pods} | failed_pods
+        return min(compute_backoff_deadlines(job, list(known.values()), now).values(), default=inf)
 
     def build_ownership_patch(self, owner: JsonObject, obj: JsonObject) -> Patch:
         action = super().build_ownership_patch(owner, obj)

@@ -6,7 +6,7 @@ is a separate controller, so it also reacts to conditions and taints that client
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from math import inf
 
@@ -215,6 +215,16 @@ class NodeTaintController(Controller):
         # The last ready node failed or the first one recovered, which changes the taints of all nodes.
         return [other.name for other in lister.select(NODES, "")]
 
+    def forecast_taint_time(self, node: JsonObject, expiry: float, now: float) -> float:
+        """Return the earliest Unix time at which a node whose Lease ends at `expiry` gets the NoExecute taint.
+
+        The rate limit can delay it. The result is infinity if the node already has it, or if too few nodes are ready.
+        """
+        is_tainted = any((taint["key"], taint["effect"]) == (UNREACHABLE, NO_EXECUTE) for taint in _get_taints(node))
+        if is_tainted or not self._zones.would_taint(get_name(node)):
+            return inf
+        return max(now, expiry + self._delay)
+
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         node = lister.get(NODES, "", key)
         if node is None:
@@ -288,10 +298,7 @@ class TaintEvictionController(Controller):
             return ReconcileResult(
                 tuple(_build_eviction_event(pod, "Cancelling deletion of") for pod in pending.values())
             )
-        seen = {
-            taint["key"]: min(now, previous.get(taint["key"]) or _get_node_failure_taint_time(taint) or now)
-            for taint in taints
-        }
+        seen = _compute_taint_times(taints, previous, now)
         self._first_seen[key] = seen
         out_of_service = not is_node_ready(node) and has_out_of_service_taint(node)
         actions: list[Action] = []
@@ -303,13 +310,7 @@ class TaintEvictionController(Controller):
                 if reference := pending.pop(pod["metadata"]["uid"], None):
                     self._pending.setdefault(key, []).append(reference)
                 continue
-            bound_at = min(now, _get_binding_time(pod))
-            deadlines = []
-            for taint in taints:
-                start = max(seen[taint["key"]], bound_at)  # A pod that arrives later still gets its full toleration.
-                tolerated = compute_tolerated_seconds(pod, taint["key"], taint.get("value", ""))
-                deadlines.append((start + tolerated, taint["key"]))
-            due, taint_key = min(deadlines)
+            due, taint_key = min(_iter_eviction_times(pod, taints, seen, now))
             if due < inf:
                 pending.pop(pod["metadata"]["uid"], None)
             if due <= now:
@@ -320,6 +321,30 @@ class TaintEvictionController(Controller):
         # The other pods that awaited eviction are gone, or now tolerate the taints forever.
         actions += (_build_eviction_event(pod, "Cancelling deletion of") for pod in pending.values())
         return ReconcileResult(tuple(actions), None if requeue_at == inf else requeue_at)
+
+    def get_eviction_time(self, pod: JsonObject, node: JsonObject, now: float) -> float:
+        """Return the Unix time at which the node's present taints evict a pod, or infinity."""
+        taints = [taint for taint in _get_taints(node) if taint["effect"] == NO_EXECUTE]
+        seen = _compute_taint_times(taints, self._first_seen.get(get_name(node), {}), now)
+        return min((time for time, _ in _iter_eviction_times(pod, taints, seen, now)), default=inf)
+
+
+def _compute_taint_times(taints: Iterable[JsonObject], known: Mapping[str, float], now: float) -> dict[str, float]:
+    """Return the Unix time from which the tolerations of each taint count, by its key."""
+    return {
+        taint["key"]: min(now, known.get(taint["key"]) or _get_node_failure_taint_time(taint) or now)
+        for taint in taints
+    }
+
+
+def _iter_eviction_times(
+    pod: JsonObject, taints: Iterable[JsonObject], seen: Mapping[str, float], now: float
+) -> Iterator[tuple[float, str]]:
+    """Yield the Unix time at which each taint evicts a pod, with the taint's key."""
+    bound_at = min(now, _get_binding_time(pod))
+    for taint in taints:
+        start = max(seen[taint["key"]], bound_at)  # A pod that arrives later still gets its full toleration.
+        yield start + compute_tolerated_seconds(pod, taint["key"], taint.get("value", "")), taint["key"]
 
 
 def _get_node_failure_taint_time(taint: JsonObject) -> float | None:

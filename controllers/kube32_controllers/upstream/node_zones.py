@@ -42,16 +42,25 @@ class ZoneRateLimiter:
             self._nodes[name] = zone, ready
             self._counts[zone, ready] += 1
 
+    def would_taint(self, name: str) -> bool:
+        """Return whether a node would be tainted NoExecute if it failed, and the other nodes stayed as they are."""
+        zone, is_ready = self._nodes.get(name, ("", False))
+        ready_elsewhere = sum(count for (_, ready), count in self._counts.items() if ready) - is_ready
+        interval = self._compute_interval(self._counts[zone, True] - is_ready, self._counts[zone, False] + is_ready)
+        return ready_elsewhere > 0 and interval < inf
+
+    def _compute_interval(self, ready: int, failed: int) -> float:
+        """Return the seconds between two taints in a zone with these numbers of nodes, or infinity for no taints."""
+        if ready and failed >= UNHEALTHY_MIN_NODES and failed / (ready + failed) >= UNHEALTHY_FRACTION:
+            return inf if ready + failed <= LARGE_ZONE_SIZE else self._interval * LARGE_ZONE_SLOWDOWN
+        return self._interval
+
     def acquire(self, name: str, now: float) -> float | None:
         """Request permission to taint a node NoExecute. Return None if granted, or else the time at which to retry."""
         zone, _ = self._nodes.get(name, ("", False))
-        interval = self._interval
-        ready = self._counts[zone, True]
-        failed = self._counts[zone, False]
-        if ready and failed >= UNHEALTHY_MIN_NODES and failed / (ready + failed) >= UNHEALTHY_FRACTION:
-            if ready + failed <= LARGE_ZONE_SIZE:
-                return now + interval
-            interval *= LARGE_ZONE_SLOWDOWN
+        interval = self._compute_interval(self._counts[zone, True], self._counts[zone, False])
+        if interval == inf:
+            return now + self._interval
         last_node, at = self._last_tainted.get(zone, ("", -inf))
         if last_node != name and at <= now < at + interval:  # The retry of a conflicting write is not delayed.
             # Check again after the normal interval, in case the zone has recovered.

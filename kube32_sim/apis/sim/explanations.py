@@ -76,6 +76,9 @@ def _build_status_schema() -> JsonObject:
             "logs": describe_sim_ref_array(
                 "ExplainedLog", "The end of each failed container's log that the caller may read."
             ),
+            "upcoming": describe_string_array(
+                "What is due next and when: the expiry of a node's Lease, an eviction, or the end of a back-off."
+            ),
             "hints": describe_string_array("Remedies, such as for a pod that is larger than any board."),
             "causes": describe_sim_ref_array("ExplainedCause", "The chain of causes, in chronological order."),
             "nodes": describe_sim_ref_array(

@@ -23,11 +23,12 @@ export function callout(text) {
 /** Return the tab's elements. See `Details` for the fields of the argument. */
 export async function renderWhy({ api, ref, signal }) {
   const status = await explain(api, ref, signal);
-  const { summary, hints = [], problems = [], logs = [], causes = [], containers = [], notes = [] } = status;
+  const { summary, hints = [], problems = [], upcoming = [], logs = [], causes = [], containers = [], notes = [] } = status;
   const history = h("ol", { class: "rows causes" }, ...causes.map((cause) => causeItem(cause, ref)));
   return [
     h("p", {}, summary),
     ...section("Problems", problems),
+    ...section("Due next", upcoming),
     ...logs.flatMap(({ pod, container, lines }) => [
       h("h3", {}, `Last log lines of ${container} in ${pod}`),
       h("pre", { class: "excerpt" }, lines.join("\n")),

@@ -72,6 +72,8 @@ def _render(explanation: JsonObject, output: str) -> str:
     lines = [f"{target.get('kind', 'Pod').lower()}/{target['name']}{location}: {status.get('summary', '')}", ""]
     if problems := status.get("problems"):
         lines += ["Problems:", *(f"     {problem}" for problem in problems), ""]
+    if upcoming := status.get("upcoming"):
+        lines += ["Due next:", *(f"     {line}" for line in upcoming), ""]
     for log in status.get("logs", []):
         lines.append(f"Last log lines of container {log['container']} in pod {log['pod']}:")
         lines += [*(f"     {line}" for line in log["lines"]), ""]

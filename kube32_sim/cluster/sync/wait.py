@@ -18,7 +18,7 @@ from kube32_sim.apimachinery.util.terminal import escape_unprintable
 from kube32_sim.apis.apiextensions.jsonpath import JSONPath, JSONPathError
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.client import CLOCKS, DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, REPLICA_SETS, Resource
+from kube32_sim.client import CLOCKS, DEPLOYMENTS, EVENTS, JOBS, LEASES, NODES, PODS, REPLICA_SETS, Resource
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.client.references import Reference
 from kube32_sim.cluster.sync.outcomes import find_final_outcome
@@ -28,6 +28,7 @@ from kube32_sim.features.external_kubelets import ExternalKubelets
 from kube32_sim.features.faults.resource import FaultScenarioResource
 from kube32_sim.features.request_log import RequestLog
 from kube32_sim.features.why.diagnosis import PodDiagnoser
+from kube32_sim.features.why.objects import list_pods
 from kube32_sim.kubelet.runtime import unsimulated
 from kube32_sim.kubelet.runtime.exec import ContainerExecutor
 from kube32_sim.kubelet.runtime.explain import (
@@ -40,6 +41,7 @@ from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.options import ServeOptions
 
 if TYPE_CHECKING:
+    from kube32_sim.features.why.upcoming import Forecast
     from kube32_sim.kubelet.runtime.local.rules import LocalRule
 
 
@@ -319,6 +321,8 @@ class RunningCluster(Protocol):
 
     def get_last_request_time(self) -> float: ...
 
+    def create_forecast(self) -> Forecast | None: ...
+
 
 def describe_skipped_commands(pods: Iterable[JsonObject], runtime: ContainerRuntime, shown: str) -> Iterable[str]:
     """Yield a section on the commands, probes and hooks that are not run, other than those that `shown` mentions."""
@@ -482,6 +486,7 @@ class ConditionWaiter:
         lines += format_pod_problems(self._cluster.registry, subjects)
         hints = collect_hints(self._cluster.registry.store, subjects, self._cluster.options.profile)
         lines += [f"  hint: {hint}" for hint in hints]
+        lines += self._describe_upcoming(obj, subjects)
         uids = {obj["metadata"]["uid"], *(pod["metadata"]["uid"] for pod in pods)}
         events = await self._client.list(EVENTS, obj["metadata"].get("namespace", ""))
         related = [
@@ -494,6 +499,21 @@ class ConditionWaiter:
         )
         lines += describe_skipped_commands(subjects, self._cluster.runtime, "\n".join(lines))
         return lines
+
+    def _describe_upcoming(self, obj: JsonObject, pods: list[JsonObject]) -> list[str]:
+        """Return a section on what is due next for an object and its pods, and hints about their failed nodes."""
+        forecast = self._cluster.create_forecast()
+        if forecast is None:
+            return []
+        store = self._cluster.registry.store
+        resource = self._target.resource
+        nodes = forecast.list_nodes_of(pods)
+        if resource == NODES and (stored := store.get(NODES.group_resource, obj["metadata"]["name"])):
+            nodes = [obj]
+            pods = list_pods(store, "Node", stored)
+        upcoming = forecast.describe(nodes=nodes, jobs=[obj] if resource == JOBS else [], pods=pods)
+        hints = [f"  hint: {hint}" for hint in forecast.explain_failures(nodes)]
+        return [*format_section("due next", upcoming), *hints]
 
     def _is_event_for(self, event: JsonObject, obj: JsonObject) -> bool:
         """Return whether an event refers to the object by kind and name. Node events do not carry the node's UID."""

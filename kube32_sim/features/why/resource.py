@@ -29,6 +29,7 @@ from kube32_sim.features.why.causal_chain import EVENT, OBJECT, CausalLink, buil
 from kube32_sim.features.why.diagnosis import PodDiagnoser, Problem
 from kube32_sim.features.why.journal import CREATED, Journal
 from kube32_sim.features.why.journal_index import RESOURCE_BY_KIND, JournalIndex
+from kube32_sim.features.why.upcoming import Forecast
 from kube32_sim.kubelet.runtime.explain import explain_containers
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.scheduler.cache import SchedulerCache
@@ -142,7 +143,9 @@ class ExplanationResource:
         scheduler: SchedulingExplainer | None,
         runtime: ContainerRuntime,
         profile: str | None = None,
+        forecast: Forecast | None = None,
     ) -> None:
+        self._forecast = forecast
         self._profile = profile
         self._runtime = runtime
         self._registry = registry
@@ -219,7 +222,9 @@ class ExplanationResource:
             if self._may_list(user, "nodes"):
                 self._add_node_findings(status, pods)
         else:
+            pods = []
             status["notes"].append("the state of the pods requires permission to list pods")
+        self._add_forecast(status, user, target.kind, stored.get_object(), pods)
         status["problems"] += objects.describe_conditions(target.kind, stored.get_object())
         namespace = target.namespace or "default"
         if self._may_list(user, "events", namespace):
@@ -231,6 +236,17 @@ class ExplanationResource:
                 if event.get_field_value("involvedObject.uid") in uids or _is_event_about(event, target.kind, stored)
             ]
             status["problems"] += objects.describe_events(events)
+
+    def _add_forecast(
+        self, status: JsonObject, user: User, kind: str, obj: JsonObject, pods: Sequence[JsonObject]
+    ) -> None:
+        """Add what is due next for an object and its pods. Other nodes count only if the user may list them."""
+        if self._forecast is None:
+            return
+        nodes = [obj] if kind == "Node" else self._forecast.list_nodes_of(pods if self._may_list(user, "nodes") else ())
+        lines = self._forecast.describe(nodes=nodes, jobs=[obj] if kind == "Job" else [], pods=pods)
+        status["upcoming"] = lines[: objects.MAX_PROBLEMS]
+        status["hints"] += self._forecast.explain_failures(nodes)[: objects.MAX_PROBLEMS]
 
     def _add_diagnosis(self, status: JsonObject, user: User, pods: Sequence[JsonObject]) -> list[Problem]:
         """Add the problems of some pods and the logs that go with them, and return the problems."""
@@ -296,6 +312,8 @@ class ExplanationResource:
             status["containers"] = [entry for entry in self._explain_containers(pod) if entry["name"] not in explained]
         if pod is not None and may_list:
             self._add_node_findings(status, [pod])
+        if pod is not None:
+            self._add_forecast(status, request.user, "Pod", pod, [pod])
         return {name: value for name, value in status.items() if value or name == "causes"}
 
     def _explain_containers(self, pod: JsonObject) -> list[JsonObject]:

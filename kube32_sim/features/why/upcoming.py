@@ -1,0 +1,151 @@
+"""Say what is due next for an object, for `why`, pytest's failure report and the timeouts of `wait_for`.
+
+Every time comes from the controller or kubelet that will act on it, so a disabled controller predicts nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from math import ceil, inf
+from typing import Protocol, TypeVar
+
+from kube32_controllers.common.node_monitor import NodeMonitorBase, is_marked_unknown
+from kube32_controllers.common.util.taints import compute_tolerated_seconds
+from kube32_controllers.kube32.eviction import compute_eviction_time
+from kube32_controllers.kube32.node_lifecycle import NodeLifecycleController
+from kube32_controllers.upstream.job import UpstreamJobController
+from kube32_controllers.upstream.node_lifecycle import NodeTaintController, TaintEvictionController
+
+from kube32_sim.apimachinery.group_resources import JOBS, NODES
+from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import MAX_TIME, format_rfc3339
+from kube32_sim.apimachinery.util.durations import format_duration
+from kube32_sim.apimachinery.util.terminal import format_noun_and_names
+from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.apis.sim.annotations import get_node_fault
+from kube32_sim.client.runtime.controller import Controller
+from kube32_sim.features.external_kubelets import ExternalKubelets
+from kube32_sim.features.why.objects import list_pods
+from kube32_sim.storage.interface import Store
+
+C = TypeVar("C", bound=Controller)
+_Entry = tuple[float, str]  # a Unix time, and a line that says what happens then
+
+
+class Controllers(Protocol):
+    """The running controllers. See `ControllerManager`."""
+
+    def find_controller(self, kind: type[C]) -> C | None: ...
+
+
+class Forecast:
+    """The Lease expiries, evictions and ends of back-offs that are ahead at the Unix time `now`.
+
+    Args:
+        list_backoffs: Maps a pod to the Unix time at which the back-off of each of its waiting containers ends.
+    """
+
+    def __init__(
+        self,
+        store: Store,
+        now: float,
+        controllers: Controllers,
+        external_kubelets: ExternalKubelets,
+        list_backoffs: Callable[[JsonObject], dict[str, float]],
+    ) -> None:
+        self._store = store
+        self._now = now
+        self._controllers = controllers
+        self._external_kubelets = external_kubelets
+        self._list_backoffs = list_backoffs
+        self._monitor = controllers.find_controller(NodeMonitorBase)
+
+    def describe(
+        self, *, nodes: Iterable[JsonObject] = (), jobs: Iterable[JsonObject] = (), pods: Sequence[JsonObject] = ()
+    ) -> list[str]:
+        """Return a line for each thing that is due for the objects, earliest first. Only `nodes` cause evictions."""
+        entries = [entry for pod in pods for entry in self._iter_container_backoffs(pod)]
+        entries += (entry for job in jobs for entry in self._iter_job_backoffs(job))
+        pods_by_node: dict[str, list[JsonObject]] = {}
+        for pod in pods:
+            pods_by_node.setdefault(pod["spec"].get("nodeName", ""), []).append(pod)
+        for node in nodes:
+            entries += self._iter_node_entries(node, pods_by_node.get(get_name(node), ()))
+        return [line for _, line in sorted(entries)]
+
+    def list_nodes_of(self, pods: Iterable[JsonObject]) -> list[JsonObject]:
+        """Return the existing nodes to which the pods are bound."""
+        names = sorted({pod["spec"].get("nodeName", "") for pod in pods})
+        return [stored.get_object() for name in names if (stored := self._store.get(NODES, name))]
+
+    def explain_failures(self, nodes: Iterable[JsonObject]) -> list[str]:
+        """Return a hint for each node that has failed because its external kubelet did not keep up with the clock."""
+        failed = (node for node in nodes if is_marked_unknown(node) and self._get_expiry(node) <= self._now)
+        return list(filter(None, map(self._external_kubelets.explain_failure, failed)))
+
+    def _get_expiry(self, node: JsonObject) -> float:
+        """Return when a node's Lease expires or expired, or infinity if a simulated kubelet will keep renewing it."""
+        monitor = self._monitor
+        if monitor is None or not monitor.has_observed(get_name(node)):
+            return inf
+        is_renewed = monitor.has_local_kubelet(get_name(node)) and not get_node_fault(node).silences_node
+        return inf if is_renewed and not is_marked_unknown(node) else monitor.get_expiry(node)
+
+    def _iter_node_entries(self, node: JsonObject, pods: Iterable[JsonObject]) -> Iterator[_Entry]:
+        name = get_name(node)
+        expiry = self._get_expiry(node)
+        is_silenced = get_node_fault(node).silences_node
+        real_seconds = self._external_kubelets.get_real_time_left(node)
+        if self._now < expiry < inf:
+            condition = "" if is_silenced else " unless it is renewed"
+            yield expiry, f"the Lease of node {name} expires {self._format_time(expiry)}{condition}"
+        elif real_seconds > 0:
+            when = f"in {ceil(real_seconds)}s of real time"
+            yield self._now, f"the Lease of node {name} expires {when} unless it is renewed"
+
+        # The pods of a kubelet that may still renew its Lease are not due for eviction.
+        is_failing = is_silenced or (expiry <= self._now and real_seconds == 0)
+        tainted_at = self._forecast_taint_time(node, expiry) if is_failing and expiry < inf else inf
+        names_by_time: dict[float, list[str]] = {}
+        for pod in pods:
+            if (time := self._forecast_eviction_time(pod, node, tainted_at)) <= MAX_TIME:
+                names_by_time.setdefault(time, []).append(get_name(pod))
+        for time, names in names_by_time.items():
+            line = f"{format_noun_and_names('pod', names)} will be evicted from node {name} {self._format_time(time)}"
+            if self._monitor is not None and is_failing and 0 < expiry < time:
+                line += f", {round(time - expiry + self._monitor.get_timeout(node))}s after the node's last heartbeat"
+            yield time, line
+
+    def _forecast_taint_time(self, node: JsonObject, expiry: float) -> float:
+        """Return when a failing node gets or got the NoExecute taint, or infinity if no controller will add it."""
+        if isinstance(self._monitor, NodeLifecycleController):
+            return self._monitor.forecast_taint_time(node, self._now)
+        tainter = self._controllers.find_controller(NodeTaintController)
+        return inf if tainter is None else tainter.forecast_taint_time(node, expiry, self._now)
+
+    def _forecast_eviction_time(self, pod: JsonObject, node: JsonObject, tainted_at: float) -> float:
+        if isinstance(self._monitor, NodeLifecycleController):
+            time = compute_eviction_time(pod, tainted_at)
+            return time if time > self._now else inf
+        evictor = self._controllers.find_controller(TaintEvictionController)
+        if evictor is None or is_terminating(pod):
+            return inf
+        return min(evictor.get_eviction_time(pod, node, self._now), tainted_at + compute_tolerated_seconds(pod))
+
+    def _iter_container_backoffs(self, pod: JsonObject) -> Iterator[_Entry]:
+        for container, time in self._list_backoffs(pod).items():
+            if time > self._now:
+                subject = f"container {container} in pod {get_name(pod)}"
+                yield time, f"the back-off of {subject} ends {self._format_time(time)}"
+
+    def _iter_job_backoffs(self, job: JsonObject) -> Iterator[_Entry]:
+        controller = self._controllers.find_controller(UpstreamJobController)
+        stored = self._store.get(JOBS, f"{job['metadata']['namespace']}/{get_name(job)}")
+        if controller is not None and stored is not None:
+            time = controller.get_backoff_end(job, list_pods(self._store, "Job", stored), self._now)
+            if time < inf:
+                yield time, f"the back-off of job {get_name(job)} ends {self._format_time(time)}"
+
+    def _format_time(self, time: float) -> str:
+        return f"at {format_rfc3339(time)} (in {format_duration(max(0, round(time - self._now)))})"

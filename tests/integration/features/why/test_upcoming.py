@@ -1,0 +1,120 @@
+"""Test that what is said to be due next happens at the stated time."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+from kube32_sim.apimachinery.util.clock import parse_time
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.testing import Kube32
+from kube32_sim.testing.report import describe_cluster
+from tests.support.objects import job, node, pod, pod_template, with_kind
+
+
+@pytest.fixture(params=["kube32", "kubernetes"])
+def cluster(request: pytest.FixtureRequest) -> Iterator[Kube32]:
+    with Cluster(profile=request.param, clock="virtual") as cluster:
+        yield cluster
+
+
+def explain(cluster: Kube32, kind: str, name: str) -> dict[str, Any]:
+    spec = {"object": {"kind": kind, "name": name}}
+    status: dict[str, Any] = cluster.create(
+        {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Explanation", "spec": spec}
+    )["status"]
+    return status
+
+
+def assert_happens_on_time(cluster: Kube32, line: str, reference: str, condition: Any) -> None:
+    (timestamp,) = re.findall(r" at (\S+Z) \(in ", line)
+    cluster.wait_for(reference, condition)
+    assert 0 <= cluster.now.timestamp() - parse_time(timestamp) < 2
+
+
+def start_pod(cluster: Kube32) -> str:
+    cluster.create(with_kind("Pod", pod("p")))
+    name: str = cluster.wait_for("pod/p", "condition=Ready")[0]["spec"]["nodeName"]
+    return name
+
+
+def is_evicted(obj: dict[str, Any]) -> bool:
+    return "DisruptionTarget" in str(obj["status"]) or obj["status"]["phase"] == "Pending"
+
+
+@pytest.mark.parametrize("elapsed", ["0s", "20s", "2m"])
+def test_eviction_from_a_stopped_node_is_forecast(cluster: Kube32, elapsed: str) -> None:
+    name = start_pod(cluster)
+    assert "upcoming" not in explain(cluster, "Node", name)
+    cluster.fault(name, "stopped")
+    cluster.advance(elapsed)
+    *_, line = explain(cluster, "Pod", "p")["upcoming"]
+    total = 330 if cluster.options.profile == "kube32" else 350
+    assert re.fullmatch(
+        rf"pod p will be evicted from node {name} at .*, {total}s after the node's last heartbeat", line
+    )
+    assert line in explain(cluster, "Node", name)["upcoming"]
+    assert f"    {line}" in cluster.run(describe_cluster(cluster.cluster, 0))
+    with pytest.raises(TimeoutError, match=f"(?s)due next:.*{re.escape(line)}"):
+        cluster.wait_for("pod/p", "delete", timeout=0)
+    assert_happens_on_time(cluster, line, "pod/p", is_evicted)
+
+
+def test_lease_expiry_of_an_external_node_is_forecast_and_its_failure_is_explained(cluster: Kube32) -> None:
+    cluster.create(with_kind("Node", node("desk")))
+    cluster.advance("1s")
+    (line,) = explain(cluster, "Node", "desk")["upcoming"]
+    assert re.fullmatch("the Lease of node desk expires at .* unless it is renewed", line)
+    assert_happens_on_time(cluster, line, "node/desk", "condition=Ready=Unknown")
+
+    hint = "on a virtual clock, a script has to renew its Lease between advances"
+    assert hint in explain(cluster, "Node", "desk")["hints"][0]
+    assert hint in "\n".join(cluster.run(describe_cluster(cluster.cluster, 0)))
+    with pytest.raises(TimeoutError, match=hint):
+        cluster.wait_for("node/desk", "condition=Ready", timeout=0)
+
+
+def test_end_of_a_crash_loop_back_off_is_forecast(cluster: Kube32) -> None:
+    cluster.set_behavior(duration="1s", exit_code=1)
+    cluster.create(with_kind("Pod", pod("p")))
+    cluster.advance("50s")
+    (line,) = explain(cluster, "Pod", "p")["upcoming"]
+    assert line.startswith("the back-off of container c in pod p ends at ")
+    assert_happens_on_time(cluster, line, "pod/p", "jsonpath={.status.containerStatuses[0].state.running}")
+
+
+@pytest.mark.parametrize("cluster", ["kubernetes"], indirect=True)
+def test_ends_of_image_and_job_back_offs_are_forecast(cluster: Kube32) -> None:
+    cluster.set_behavior(labels="app=j", duration="1s", exit_code=1)
+    cluster.set_behavior(labels="app=p", pull_error="not found")
+    cluster.create(with_kind("Job", job("j", pod_template("j", restartPolicy="Never"))))
+    cluster.create(with_kind("Pod", pod("p", labels={"app": "p"})))
+    cluster.advance("20s")
+    (line,) = explain(cluster, "Pod", "p")["upcoming"]
+    (job_line,) = explain(cluster, "Job", "j")["upcoming"]
+    reason = "jsonpath={.status.containerStatuses[0].state.waiting.reason}=ErrImagePull"
+    assert_happens_on_time(cluster, job_line, "job/j", "jsonpath={.status.active}=1")
+    assert_happens_on_time(cluster, line, "pod/p", reason)
+
+
+@pytest.mark.parametrize("cluster", ["kubernetes"], indirect=True)
+def test_no_eviction_is_forecast_if_no_node_stays_ready(cluster: Kube32) -> None:
+    start_pod(cluster)
+    for name in ("linux-0", "linux-1"):
+        cluster.fault(name, "stopped")
+    cluster.advance("2m")
+    assert "upcoming" not in explain(cluster, "Pod", "p")
+
+
+@pytest.mark.parametrize("cluster", ["kubernetes"], indirect=True)
+def test_eviction_by_another_taint_is_forecast(cluster: Kube32) -> None:
+    toleration = {"key": "maintenance", "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 90}
+    cluster.create(with_kind("Pod", pod("p", spec={"nodeName": "linux-0", "tolerations": [toleration]})))
+    cluster.patch("node/linux-0", {"spec": {"taints": [{"key": "maintenance", "effect": "NoExecute"}]}})
+    cluster.advance("30s")
+    (line,) = explain(cluster, "Pod", "p")["upcoming"]
+    assert line.endswith("(in 1m0s)")
+    assert_happens_on_time(cluster, line, "pod/p", is_evicted)
