@@ -16,6 +16,7 @@ from typing import Any, BinaryIO
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.usage_errors import UsageTypeError, UsageValueError
 from kube32_sim.client.documents import parse_documents
 from kube32_sim.client.models import Model, convert_models, infer_type_meta, is_model
 from kube32_sim.options import CommandError
@@ -274,7 +275,7 @@ def load_objects(source: Manifests, resource_types: Iterable[ResourceType]) -> I
         for item in source:
             yield from load_objects(item, resource_types)
     else:
-        raise TypeError(
+        raise UsageTypeError(
             "a manifest must be a dictionary, a model of the official client, YAML or JSON text, or a path, "
             f"not {type(source).__name__}"
         )
@@ -286,12 +287,12 @@ def _is_inline(source: str | Path) -> bool:
 
 def _flatten(obj: JsonObject) -> Iterator[JsonObject]:
     if "api_version" in obj and "apiVersion" not in obj:
-        raise ValueError(
+        raise UsageValueError(
             "the manifest has Python's field names, such as api_version; pass the model, not its to_dict()"
         )
     for name in ("kind",) if obj.get("kind") == "List" else ("apiVersion", "kind"):
         if not isinstance(obj.get(name), str):
-            raise ValueError(f"the manifest has no {name}: {obj!r:.200}")
+            raise UsageValueError(f"the manifest has no {name}: {obj!r:.200}")
     # A custom resource such as an AllowList may have `items` too, but a typed list has no name.
     if obj["kind"] == "List" or (_is_list(obj) and not get_nested(obj, "metadata.name")):
         for item in obj.get("items") or ():
@@ -304,18 +305,18 @@ def _load_text(text: str | Path) -> Iterator[JsonObject]:
     # Text in source code is often indented, but YAML recognizes `---` only at the start of a line.
     for number, document in enumerate(parse_documents(dedent(str(text)).encode()), 1):
         if document.error_message:
-            raise ValueError(f"document {number}: {document.error_message}")
+            raise UsageValueError(f"document {number}: {document.error_message}")
         if not isinstance(document.value, dict):
-            raise ValueError(f"document {number} is not an object")
+            raise UsageValueError(f"document {number} is not an object")
         yield from _flatten(document.value)
 
 
 def _load_path(path: str | Path) -> Iterator[JsonObject]:
     if str(path) == "-":
-        raise ValueError("standard input is not supported; pass the manifest text or a path")
+        raise UsageValueError("standard input is not supported; pass the manifest text or a path")
     try:
         manifests = read_manifests([str(path)])
     except ManifestError as error:
-        raise ValueError(str(error)) from None
+        raise UsageValueError(str(error)) from None
     for manifest in manifests:
         yield manifest.obj

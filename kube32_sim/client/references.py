@@ -6,6 +6,7 @@ from difflib import get_close_matches
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
+from kube32_sim.apimachinery.util.usage_errors import UsageTypeError, UsageValueError
 from kube32_sim.client import Resource
 
 DEFAULT_NAMESPACE = "default"
@@ -41,7 +42,7 @@ def find_type(table: ResourceTable, text: str) -> ResourceType:
     order is returned. Raises ValueError if no type matches.
     """
     if not isinstance(text, str):
-        raise TypeError(f'a resource type must be a string such as "pods", not {text!r}')
+        raise UsageTypeError(f'a resource type must be a string such as "pods", not {text!r}')
     query = text.lower()
     resource_types = [resource_type for resource_type in table if resource_type.is_stored or resource_type.verbs]
     for resource_type in resource_types:
@@ -55,22 +56,22 @@ def find_type(table: ResourceTable, text: str) -> ResourceType:
     names = {name for resource_type in resource_types for name in (resource_type.plural, resource_type.singular)}
     suggestions = get_close_matches(query, sorted(names), n=1)
     hint = f"; did you mean {suggestions[0]!r}?" if suggestions else ""
-    raise ValueError(f"unknown resource type {text!r}{hint}")
+    raise UsageValueError(f"unknown resource type {text!r}{hint}")
 
 
 def parse_reference(table: ResourceTable, text: str, namespace: str = DEFAULT_NAMESPACE) -> Reference:
     """Parse `TYPE/NAME`, or `TYPE` for all objects of a type. Raise ValueError for bad syntax or an unknown type."""
     if not isinstance(text, str):
-        raise TypeError(f'a reference must be a string such as "pod/web", not {type(text).__name__}')
+        raise UsageTypeError(f'a reference must be a string such as "pod/web", not {type(text).__name__}')
     if not isinstance(namespace, str | None):
-        raise TypeError(f"namespace must be a string, not {namespace!r}")
+        raise UsageTypeError(f"namespace must be a string, not {namespace!r}")
     kind, slash, name = text.partition("/")
     if not kind or (slash and not name) or "/" in name:
-        raise ValueError(f"{text!r} is not a valid reference: use TYPE/NAME, or TYPE for all objects")
+        raise UsageValueError(f"{text!r} is not a valid reference: use TYPE/NAME, or TYPE for all objects")
     try:
         resource_type = find_type(table, kind)
     except ValueError as error:
-        raise ValueError(str(error) if slash else f"{error} (to name an object, use TYPE/NAME)") from None
+        raise UsageValueError(str(error) if slash else f"{error} (to name an object, use TYPE/NAME)") from None
     return Reference(resource_type, namespace if resource_type.namespaced else "", name)
 
 
@@ -78,5 +79,5 @@ def parse_object_reference(table: ResourceTable, text: str, namespace: str = DEF
     """Parse `TYPE/NAME`, raising ValueError if the name is missing."""
     reference = parse_reference(table, text, namespace)
     if not reference.name:
-        raise ValueError(f"{text!r} does not name an object: use {reference.resource_type.singular}/NAME")
+        raise UsageValueError(f"{text!r} does not name an object: use {reference.resource_type.singular}/NAME")
     return reference

@@ -15,6 +15,7 @@ from kube32_sim.apimachinery.group_resources import CLUSTER_ROLES
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.durations import to_seconds
 from kube32_sim.apimachinery.util.hosts import format_url_host, get_client_host
+from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 from kube32_sim.apiserver.bootstrap import (
     API_SERVER_MANAGER,
     bootstrap,
@@ -416,7 +417,7 @@ class Cluster:
         """
         if quiet is None:
             if timeout is not None:
-                raise ValueError("timeout limits the wait for external clients, so it requires quiet")
+                raise UsageValueError("timeout limits the wait for external clients, so it requires quiet")
             await self.clock.settle()
             return
         quiet_seconds = to_seconds(quiet)

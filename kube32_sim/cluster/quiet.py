@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.util.clock import IDLE_POLL_SECONDS, RealClock
 from kube32_sim.apimachinery.util.durations import format_duration
+from kube32_sim.apimachinery.util.usage_errors import UsageTimeoutError
 
 if TYPE_CHECKING:
     from kube32_sim.features.request_log import RequestLog
@@ -41,7 +42,7 @@ async def wait_until_quiet(
             return
         if real.monotonic() >= deadline:
             cause = "a client is not reading its watch" if is_slow_reader else _describe_activity(requests)
-            raise TimeoutError(
+            raise UsageTimeoutError(
                 f"clients were not quiet for {format_duration(quiet)} within {format_duration(timeout)}: {cause}"
             )
         await real.step(real.now() + IDLE_POLL_SECONDS)

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from kube32_sim.apimachinery.util.usage_errors import UsageValueError
+
 
 class CommandError(Exception):
     """A command failed. The message is shown to the user and may have several lines."""
 
 
-class OptionError(ValueError):
+class OptionError(UsageValueError):
     """An option has an invalid value or conflicts with another option."""
 
 

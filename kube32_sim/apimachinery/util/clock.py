@@ -23,6 +23,7 @@ from typing import Any
 
 from kube32_sim.apimachinery.util.crashes import CrashMonitor
 from kube32_sim.apimachinery.util.timers import Callback, PeriodicTimerQueue, RoutineWork, TimerQueue, do_nothing
+from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 
 EPOCH = 1_767_225_600.0  # 2026-01-01T00:00:00Z, the default start of a virtual clock
 MAX_TIME = 253_402_300_799.0  # 9999-12-31T23:59:59Z, the latest time that RFC 3339 can represent
@@ -531,13 +532,13 @@ class VirtualClock(Clock):
 
     async def advance(self, seconds: float) -> float:
         if not 0 <= seconds < math.inf:
-            raise ValueError(
+            raise UsageValueError(
                 f"cannot advance the clock by {seconds} seconds: the duration must be finite and non-negative"
             )
         async with self._take_control():
             until = round_to_micros(self._now + seconds)
             if until > MAX_TIME:
-                raise ValueError(f"cannot advance the clock beyond {format_rfc3339(MAX_TIME)}")
+                raise UsageValueError(f"cannot advance the clock beyond {format_rfc3339(MAX_TIME)}")
             await self.task_counter.wait_until_settled()
             with self._move_to(until):
                 while self._fire_next_timers(until):

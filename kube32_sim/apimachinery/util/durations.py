@@ -8,6 +8,8 @@ import sys
 from datetime import timedelta
 from numbers import Real
 
+from kube32_sim.apimachinery.util.usage_errors import UsageValueError
+
 UNITS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "μs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
 
 _NUMBER = r"(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)"
@@ -25,11 +27,13 @@ def parse_duration(text: str) -> float:
     elif _DURATION.fullmatch(text):
         seconds = sum(float(number) * UNITS[unit] for number, unit in _PART.findall(text))
     elif days := _DAYS.fullmatch(text):
-        raise ValueError(f"invalid duration {text!r}: the largest unit is the hour, so use {int(days[1]) * 24}h")
+        raise UsageValueError(f"invalid duration {text!r}: the largest unit is the hour, so use {int(days[1]) * 24}h")
     else:
-        raise ValueError(f"invalid duration {text!r}: use a value such as 500ms, 15s or 1m30s, or a number of seconds")
+        raise UsageValueError(
+            f"invalid duration {text!r}: use a value such as 500ms, 15s or 1m30s, or a number of seconds"
+        )
     if not math.isfinite(seconds):
-        raise ValueError(f"invalid duration {text!r}: the value is too large")
+        raise UsageValueError(f"invalid duration {text!r}: the value is too large")
     return seconds
 
 
@@ -70,11 +74,11 @@ def to_seconds(duration: str | float | timedelta) -> float:
     if isinstance(duration, timedelta):
         seconds = duration.total_seconds()
     elif isinstance(duration, bool) or not isinstance(duration, Real):
-        raise ValueError(
+        raise UsageValueError(
             f"invalid duration {duration!r}: use a string such as '15s', a number of seconds or a timedelta"
         )
     else:
         seconds = duration
     if not 0 <= seconds <= sys.float_info.max:  # also false for NaN
-        raise ValueError(f"invalid duration {duration!r}: must be finite and non-negative")
+        raise UsageValueError(f"invalid duration {duration!r}: must be finite and non-negative")
     return float(seconds)

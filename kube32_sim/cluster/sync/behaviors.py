@@ -9,6 +9,7 @@ from typing import Any, TypedDict, get_args, get_origin, get_type_hints, is_type
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import suggest
+from kube32_sim.apimachinery.util.usage_errors import UsageTypeError, UsageValueError
 from kube32_sim.apis.sim import API_VERSION
 from kube32_sim.apis.sim.container_behaviors import GENERATED_NAME, MATCH_ARGUMENTS
 
@@ -83,7 +84,7 @@ def build_behavior(name: str, fields: BehaviorFields) -> JsonObject:
         ValueError: `runs` is combined with the fields of a single run.
     """
     if problems := list(_check_keys(fields, BehaviorFields, "")):
-        raise TypeError("\n".join(problems))
+        raise UsageTypeError("\n".join(problems))
     spec: JsonObject = {}
     run: JsonObject = {}
     for spelling, value in fields.items():
@@ -97,7 +98,7 @@ def build_behavior(name: str, fields: BehaviorFields) -> JsonObject:
         else:
             spec[key] = value
     if run and "runs" in spec:
-        raise ValueError(f"runs cannot be combined with {', '.join(run)}; set these in each entry of runs")
+        raise UsageValueError(f"runs cannot be combined with {', '.join(run)}; set these in each entry of runs")
     if run:
         spec["runs"] = [run]
     return {"apiVersion": API_VERSION, "kind": "ContainerBehavior", "metadata": {"name": name}, "spec": _to_json(spec)}

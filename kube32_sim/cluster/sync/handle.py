@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, ParamSpec, TypeVar
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.clock import to_datetime
 from kube32_sim.apimachinery.util.terminal import suggest
+from kube32_sim.apimachinery.util.usage_errors import UsageError, UsageTypeError
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.client.kubeconfig import to_absolute_path, write_kubeconfig
 from kube32_sim.client.models import convert_models
@@ -31,7 +32,7 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 # These are raised again without the internal traceback.
-EXPECTED_ERRORS = (AssertionError, TimeoutError, ApiError, ValueError, TypeError)
+EXPECTED_ERRORS = (UsageError, ApiError)
 
 
 def _call_operation(
@@ -45,7 +46,7 @@ def _call_operation(
         problem = str(error).removeprefix(f"{ClusterOperations.__name__}.")
         if len(unknown := [key for key in kwargs if key not in valid]) > 1 and "unexpected keyword" in problem:
             problem = f"{name}() got unexpected keyword arguments {', '.join(map(repr, unknown))}"
-        raise TypeError(f"{problem}; valid arguments: {', '.join(valid) or 'none'}") from None
+        raise UsageTypeError(f"{problem}; valid arguments: {', '.join(valid) or 'none'}") from None
     return coroutine
 
 
@@ -54,6 +55,10 @@ def _prepare_error(error: Exception, operations: ClusterOperations, method: str 
         hint += format_examples(EXAMPLES.get(method, ()))
     if len(error.args) == 1 and isinstance(error.args[0], str):
         error.args = (operations.reword_hints(error.args[0]) + hint,)
+    if type(error).__module__ == UsageError.__module__:
+        # Raise the built-in base class, because pytest would print the name of ours with its whole module path.
+        _, builtin = type(error).__bases__
+        error = builtin(*error.args)
     return error.with_traceback(None)
 
 
@@ -246,7 +251,7 @@ class BlockingCluster:
         """Run a coroutine in the cluster's event loop, as in `kube32.run(kube32.cluster.settle())`."""
         __tracebackhide__ = True
         if not asyncio.iscoroutine(coroutine):
-            raise TypeError("run() takes a coroutine that uses kube32.cluster; call your own code directly")
+            raise UsageTypeError("run() takes a coroutine that uses kube32.cluster; call your own code directly")
         if self._closed:
             coroutine.close()
             raise RuntimeError("this cluster is closed")

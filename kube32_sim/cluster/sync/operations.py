@@ -21,6 +21,12 @@ from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.serializer import field_validation
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import to_seconds
+from kube32_sim.apimachinery.util.usage_errors import (
+    UsageAssertionError,
+    UsageTimeoutError,
+    UsageTypeError,
+    UsageValueError,
+)
 from kube32_sim.apis import sim
 from kube32_sim.apis.core.pod.state import get_default_container
 from kube32_sim.apiserver.endpoints import bodies
@@ -162,7 +168,7 @@ class ClusterOperations:
         """Create a dict or a model such as `V1Pod`, and return the stored object. Unknown fields are rejected."""
         manifests = tuple(load_objects(obj, self.cluster.registry.table))
         if len(manifests) != 1:
-            raise ValueError(f"create() takes one object, not {len(manifests)}; call it for each, or use apply()")
+            raise UsageValueError(f"create() takes one object, not {len(manifests)}; call it for each, or use apply()")
         manifest = manifests[0]
         resource_type = self._resolve_resource_type(manifest)
         target_namespace = self._resolve_namespace(manifest, namespace)
@@ -191,7 +197,7 @@ class ClusterOperations:
         resource_type = self._resolve_resource_type(obj)
         name = (obj.get("metadata") or {}).get("name")
         if not isinstance(name, str):
-            raise ValueError(
+            raise UsageValueError(
                 f"{resource_type.kind}: metadata.name must be a string; to use generateName, call create()"
             )
         target_namespace = self._resolve_namespace(obj, namespace) if resource_type.namespaced else ""
@@ -220,13 +226,13 @@ class ClusterOperations:
             await self._wait_until_idle()
             return await self._client.update(target.resource, target.namespace, obj)
         remedy = "call create() instead" if "create" in resource_type.verbs else "it is read-only"
-        raise ValueError(f"a {resource_type.kind} cannot be applied; {remedy}")
+        raise UsageValueError(f"a {resource_type.kind} cannot be applied; {remedy}")
 
     def _resolve_resource_type(self, obj: Mapping[str, Any]) -> ResourceType:
         group, _, version = obj["apiVersion"].rpartition("/")
         resource_type = self.cluster.registry.table.get_by_kind(group, version, obj["kind"])
         if resource_type is None:
-            raise ValueError(
+            raise UsageValueError(
                 f"unknown kind {obj['kind']} in version {obj['apiVersion']}; "
                 "if it is a custom resource, apply its CustomResourceDefinition first"
             )
@@ -250,12 +256,12 @@ class ClusterOperations:
         """
         body = convert_models(patch)
         if not isinstance(body, dict):
-            raise TypeError(f"patch must be a mapping (a JSON merge patch), not {type(patch).__name__}")
+            raise UsageTypeError(f"patch must be a mapping (a JSON merge patch), not {type(patch).__name__}")
         target = self._parse_reference(reference, namespace)
         patchable = [item.name for item in target.resource_type.subresources if "patch" in item.verbs]
         if subresource and subresource not in patchable:
             choices = f"must be one of {', '.join(patchable)}" if patchable else "none can be patched"
-            raise ValueError(f"invalid subresource {subresource!r} of {target.resource_type.plural}: {choices}")
+            raise UsageValueError(f"invalid subresource {subresource!r} of {target.resource_type.plural}: {choices}")
         await self._wait_until_idle()
         self._check_strict("patch", target.resource_type, body, subresource)
         return await self._client.patch(
@@ -314,7 +320,7 @@ class ClusterOperations:
             RuntimeError: The log overflowed and lost matching requests.
         """
         if verb and verb not in VERBS:
-            raise ValueError(f"invalid verb {verb!r}: must be one of {', '.join(VERBS)}")
+            raise UsageValueError(f"invalid verb {verb!r}: must be one of {', '.join(VERBS)}")
         target = parse_reference(self.cluster.registry.table, reference) if reference else None
 
         def is_selected(request_verb: str, group: str, plural: str) -> bool:
@@ -354,9 +360,11 @@ class ClusterOperations:
             ValueError: The fault is invalid or does not apply, such as `oom` for a pod that is not running.
         """
         if not isinstance(fault, str):
-            raise ValueError(f"invalid fault {fault!r}: must be one of the fault names, such as 'stopped' or 'oom'")
+            raise UsageValueError(
+                f"invalid fault {fault!r}: must be one of the fault names, such as 'stopped' or 'oom'"
+            )
         if "/" in fault:
-            raise ValueError(f"invalid fault {fault!r}: the target comes first, and the fault second")
+            raise UsageValueError(f"invalid fault {fault!r}: the target comes first, and the fault second")
         await self._set_fault(target, fault, container, namespace)
 
     async def heal(self, node: str) -> None:
@@ -367,7 +375,9 @@ class ClusterOperations:
         self, target: str, fault: str | None, container: str = "", namespace: str = DEFAULT_NAMESPACE
     ) -> None:
         if not isinstance(target, str):
-            raise TypeError(f'node must be the name of a node, such as "esp32-node-02", not {type(target).__name__}')
+            raise UsageTypeError(
+                f'node must be the name of a node, such as "esp32-node-02", not {type(target).__name__}'
+            )
         await self._wait_until_idle()
         # The client is not strict, so that a full store accepts faults.
         client = self.cluster.client.with_identity(FIELD_MANAGER, warn=self._warn)
@@ -378,9 +388,11 @@ class ClusterOperations:
         elif kind == "Node" and not container:
             await inject_node_fault(client, [reference.name], fault)
         elif fault is None:
-            raise ValueError(f"cannot heal {target}: only the faults of nodes last")
+            raise UsageValueError(f"cannot heal {target}: only the faults of nodes last")
         else:
-            raise ValueError(f"cannot inject {fault} into {target}: name a node, or a pod and optionally its container")
+            raise UsageValueError(
+                f"cannot inject {fault} into {target}: name a node, or a pod and optionally its container"
+            )
 
     async def api_fault(
         self,
@@ -412,7 +424,7 @@ class ClusterOperations:
         """
         for argument, value in (("verb", verb), ("resource", resource), ("name", name)):
             if not isinstance(value, str):
-                raise TypeError(f"{argument} must be a string, not {type(value).__name__}")
+                raise UsageTypeError(f"{argument} must be a string, not {type(value).__name__}")
         self.cluster.faults.add_rule(build_rule(verb, resource, str(fault), name=name, nth=nth, times=times))
 
     async def clear_api_faults(self) -> None:
@@ -474,7 +486,10 @@ class ClusterOperations:
         from kube32_sim.kubelet.runtime.local.rules import parse_rule  # Most clusters have no rules.
 
         match = {"image": image, "container": container, "namespace": namespace, "labelSelector": labels}
-        rule = parse_rule({"match": match, "command": command, "workingDir": working_dir, "env": env})
+        try:
+            rule = parse_rule({"match": match, "command": command, "workingDir": working_dir, "env": env})
+        except ValueError as error:
+            raise UsageValueError(str(error)) from None
         await self._wait_until_idle()
         self.cluster.add_local_rules([rule])
 
@@ -486,7 +501,7 @@ class ClusterOperations:
         block or call this cluster. If it raises an exception, the command exits with 1 and the test fails at teardown.
         """
         if not callable(function):
-            raise TypeError(f"on_exec takes a function, not {type(function).__name__}")
+            raise UsageTypeError(f"on_exec takes a function, not {type(function).__name__}")
         self.cluster.executor.functions.append(function)
         return function
 
@@ -523,11 +538,11 @@ class ClusterOperations:
             return obj
         selector = (obj.get("spec") or {}).get("selector")
         if not selector or "template" not in obj["spec"]:
-            raise ValueError(f"{reference} has no logs; name a pod or a workload such as a Job or a Deployment")
+            raise UsageValueError(f"{reference} has no logs; name a pod or a workload such as a Job or a Deployment")
         labels = compile_label_selector(selector).text
         pods = await self.list("pods", namespace, labels=labels)
         if not pods:
-            raise ValueError(f"{reference} has no pods")
+            raise UsageValueError(f"{reference} has no pods")
         return max(pods, key=lambda pod: pod["metadata"]["creationTimestamp"])
 
     async def wait_for(
@@ -574,7 +589,9 @@ class ClusterOperations:
         objects = tuple(load_objects(reference, table))
         name = (objects[0].get("metadata") or {}).get("name") if len(objects) == 1 else None
         if not name:
-            raise ValueError("wait_for() takes one object that has a name, or a type and labels to wait for several")
+            raise UsageValueError(
+                "wait_for() takes one object that has a name, or a type and labels to wait for several"
+            )
         resource_type = self._resolve_resource_type(objects[0])
         target_namespace = self._resolve_namespace(objects[0], namespace) if resource_type.namespaced else ""
         return Reference(resource_type, target_namespace, name)
@@ -596,7 +613,7 @@ class ClusterOperations:
         if not await poll_real_time(lambda: self.cluster.watchers(group_resource), seconds):
             message = f"timed out after {seconds:g}s waiting for an external client to watch {kind}"
             hints = [f"  hint: {hint}" for hint in list_local_program_hints(self.cluster.runtime)]
-            raise TimeoutError("\n".join([message, *hints]))
+            raise UsageTimeoutError("\n".join([message, *hints]))
 
     async def assert_object(self, reference: str, expected: Any, namespace: str = DEFAULT_NAMESPACE) -> JsonObject:
         """Assert that an object matches a partial expectation (see `matching`), and return the object.
@@ -610,7 +627,7 @@ class ClusterOperations:
         except ApiError as error:
             if error.code != 404:
                 raise
-            raise AssertionError(f"{target.display_name} does not exist; expected {expected!r}") from None
+            raise UsageAssertionError(f"{target.display_name} does not exist; expected {expected!r}") from None
         differences = [*find_differences(expected, obj)]
         if differences:
             lines = [
@@ -619,11 +636,11 @@ class ClusterOperations:
             ]
             events = await self._list_events(target.namespace, target)
             lines += format_section("events", [format_event(event) for event in events], last=True)
-            raise AssertionError("\n".join(lines))
+            raise UsageAssertionError("\n".join(lines))
         return obj
 
 
 def _check_selectors(**selectors: object) -> None:
     for name, value in selectors.items():
         if not isinstance(value, str):
-            raise TypeError(f'{name} must be a selector such as "key=value", not {type(value).__name__}')
+            raise UsageTypeError(f'{name} must be a selector such as "key=value", not {type(value).__name__}')

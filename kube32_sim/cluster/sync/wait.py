@@ -15,6 +15,7 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import IDLE_POLL_SECONDS, Clock, RealClock, VirtualClock, format_rfc3339
 from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
 from kube32_sim.apimachinery.util.terminal import escape_unprintable
+from kube32_sim.apimachinery.util.usage_errors import UsageTimeoutError, UsageTypeError, UsageValueError
 from kube32_sim.apis.apiextensions.jsonpath import JSONPath, JSONPathError
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.registry import Registry
@@ -188,7 +189,7 @@ def parse_condition(condition: str | Callable[[JsonObject], object]) -> WaitCond
     if callable(condition):
         return _PredicateCondition(condition)
     if not isinstance(condition, str):
-        raise TypeError(f"invalid wait condition {condition!r}: must be a function, or {SYNTAX_HINT}")
+        raise UsageTypeError(f"invalid wait condition {condition!r}: must be a function, or {SYNTAX_HINT}")
     kind, _, rest = condition.partition("=")
     if kind in ("delete", "create") and not rest:
         return _DeleteCondition() if kind == "delete" else _CreateCondition()
@@ -200,10 +201,10 @@ def parse_condition(condition: str | Callable[[JsonObject], object]) -> WaitCond
         try:
             return _JsonPathCondition(condition, match[1], None if match[2] is None else _unquote(match[2]))
         except JSONPathError as error:
-            raise ValueError(f"{condition!r}: {error}") from None
+            raise UsageValueError(f"{condition!r}: {error}") from None
     replacement = _find_replacement(condition)
     advice = f'; use "{replacement}"' if replacement else ""
-    raise ValueError(f"invalid wait condition {condition!r}: must be {SYNTAX_HINT}{advice}")
+    raise UsageValueError(f"invalid wait condition {condition!r}: must be {SYNTAX_HINT}{advice}")
 
 
 def _find_replacement(condition: str) -> str:
@@ -397,13 +398,13 @@ class ConditionWaiter:
                 if not has_time_left:
                     message = await self._format_timeout_message(objects, seconds, driver)
                     hint = '\n  hint: that is the default timeout; to wait longer, pass one such as timeout="2h"'
-                    raise TimeoutError(message + hint if timeout is None else message)
+                    raise UsageTimeoutError(message + hint if timeout is None else message)
                 if (outcome := self._describe_final_outcome(objects)) and not may_others_act():
                     message = await self._format_failure(objects, f"can no longer be met, because {outcome}")
                     elapsed = f"{format_duration(round(driver.elapsed))} on the cluster's clock"
-                    raise TimeoutError(f"{message}\n  waited: {elapsed}; {_format_real_time(driver)}")
+                    raise UsageTimeoutError(f"{message}\n  waited: {elapsed}; {_format_real_time(driver)}")
                 if timeout is None and driver.held_seconds >= LOCAL_TIMEOUT:
-                    raise TimeoutError(await self._format_timeout_message(objects, round(driver.elapsed), driver))
+                    raise UsageTimeoutError(await self._format_timeout_message(objects, round(driver.elapsed), driver))
                 has_time_left = await driver.step()
 
     async def _fetch(self) -> list[JsonObject]:

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 from kube32_sim.apis.core.node_state import find_fault_obstacle, has_simulated_kubelet, reports_free_resources
 from kube32_sim.apis.core.pod.state import get_default_container, is_critical, is_finished, list_running_containers
 from kube32_sim.apis.sim.annotations import (
@@ -22,7 +23,7 @@ from kube32_sim.client import NODES, PODS, Client
 MAX_CONFLICTS = 10
 
 
-class FaultError(ValueError):
+class FaultError(UsageValueError):
     """A fault is invalid or does not apply to its target. Nothing was changed."""
 
 

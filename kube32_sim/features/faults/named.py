@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 
 SYNTAX = (
     "an HTTP status such as 500, conflict, reset[:AFTER], lost-response, slow[:DELAY], "
@@ -35,7 +36,7 @@ def build_effect(fault: str) -> JsonObject:
             return {"watch": {"delay": delay[0] if delay else "1s"}}
         case ["expire", *silence]:
             return {"watch": {"silence": silence[0] if silence else "1s", "ending": "Expired"}}
-    raise ValueError(f"invalid fault {fault!r}: must be {SYNTAX}")
+    raise UsageValueError(f"invalid fault {fault!r}: must be {SYNTAX}")
 
 
 def build_rule(
@@ -43,7 +44,7 @@ def build_rule(
 ) -> JsonObject:
     """Return a rule without a name. The arguments are those of `api_fault`."""
     if nth is not None and times != 1:
-        raise ValueError("nth selects a single request, so it cannot be combined with times")
+        raise UsageValueError("nth selects a single request, so it cannot be combined with times")
     match = {"verbs": [verb], "resources": [resource]}
     if name:
         match["names"] = [name]

@@ -247,6 +247,7 @@ def test_nothing_is_imported():
         "kube32_sim.apimachinery.util",
         "kube32_sim.apimachinery.util.durations",
         "kube32_sim.apimachinery.util.hosts",
+        "kube32_sim.apimachinery.util.usage_errors",
         "kube32_sim.testing",
         "kube32_sim.testing.clients",
         "kube32_sim.testing.options",

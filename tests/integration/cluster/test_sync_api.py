@@ -8,6 +8,7 @@ import socket
 import subprocess
 import sys
 import threading
+import traceback
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -381,3 +382,50 @@ def test_forked_process_starts_its_own_loop_thread(cluster: BlockingCluster) -> 
             os._exit(code)
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 0
     assert len(cluster.list("nodes")) == 2
+
+
+def list_frames(error: BaseException) -> list[str]:
+    return [frame.name for frame in traceback.extract_tb(error.__traceback__)]
+
+
+@pytest.mark.parametrize("kind", [ValueError, AssertionError])
+def test_error_in_a_predicate_keeps_its_traceback(cluster: BlockingCluster, kind: type[Exception]) -> None:
+    def is_broken(_: object) -> bool:
+        raise kind("oops")
+
+    with pytest.raises(kind, match=r"^oops$") as caught:
+        cluster.wait_for("namespace/default", is_broken)
+    assert list_frames(caught.value)[-1] == "is_broken"
+
+
+def test_bug_in_the_store_keeps_its_traceback(cluster: BlockingCluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    def get_with_bug(*_: object) -> None:
+        raise TypeError("oops")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(type(cluster.cluster.registry.store), "get", get_with_bug)
+        with pytest.raises(TypeError, match=r"^oops$") as caught:
+            asyncio.run(cluster.aio.get("namespace/default"))
+    assert list_frames(caught.value)[-1] == "get_with_bug"
+
+
+@pytest.mark.parametrize(
+    ("method", "arguments", "kind"),
+    [
+        ("get", ["podz/p"], ValueError),
+        ("get", [], TypeError),
+        ("advance", ["1 day"], ValueError),
+        ("advance", [1e18], ValueError),
+        ("apply", ["kind: Pod\nx: ["], ValueError),
+        ("api_fault", ["get", "pods", "lost"], ValueError),
+        ("assert_object", ["pod/missing", {}], AssertionError),
+        ("wait_for", ["pod/missing", "create"], TimeoutError),
+    ],
+)
+def test_usage_error_has_no_internal_traceback(
+    cluster: BlockingCluster, method: str, arguments: list[object], kind: type[Exception]
+) -> None:
+    with pytest.raises(kind) as caught:
+        getattr(cluster, method)(*arguments)
+    assert type(caught.value) is kind
+    assert list_frames(caught.value)[1:] == ["method"]
