@@ -128,7 +128,7 @@ def test_readme_pytest_example_passes(tmp_path: Path) -> None:
     source = blocks(Page("README.md").text, "python")[0]
     (tmp_path / "test_example.py").write_text(source, encoding="utf-8")
     environment = user_environment(tmp_path, tmp_path / "none")
-    assert "1 passed" in run("cd && python -m pytest -q --basetemp=temp test_example.py", environment)
+    assert "2 passed" in run("cd && python -m pytest -q --basetemp=temp test_example.py", environment)
 
 
 @pytest.mark.parametrize("name", ["flaky-api.yaml", "busy-api.yaml"])

@@ -54,6 +54,12 @@ def test_kubelet_that_only_renews_its_lease(kube32):
         lease = {"metadata": {"name": "desk"}, "spec": {"leaseDurationSeconds": 15}}
         client.CoordinationV1Api(api).replace_namespaced_lease("desk", "kube-node-lease", lease)
         kube32.advance(pause)
+
+@pytest.mark.kube32(nodes=0, clock="virtual")
+def test_advance_outlasts_a_lease(kube32):
+    kube32.create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "desk"}})
+    kube32.advance("1m")
+    kube32.wait_for("node/desk", "condition=Ready")
 """
 
 

@@ -33,7 +33,7 @@ def test_guide_code_blocks_pass(suite: Suite) -> None:
 
 def test_example_suites_pass(suite: Suite) -> None:
     result = suite.run("--asyncio-mode=strict", f"--rootdir={suite.home}", "-c", "pytest.ini", str(EXAMPLES))
-    result.assert_outcomes(passed=15)
+    result.assert_outcomes(passed=16)
 
 
 def test_exception_in_exec_function_fails_the_test_at_teardown(suite: Suite) -> None:
