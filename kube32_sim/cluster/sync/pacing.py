@@ -20,6 +20,7 @@ from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 
 MAX_SPEEDUP = 20.0  # simulated seconds per real second while other programs follow; they react in about 50 ms
 MAX_REAL_WAIT = 60.0  # real seconds for which a wait on a ticking clock gives other programs time to act
+SHORT_REAL_WAIT = 5.0  # replaces it if the caller repeats a wait for as long as it may still succeed
 RECENT_SECONDS = 10.0  # real time for which a client counts as running after a request, or before its first one
 RESERVED_SHARE = 1 / 6  # simulated seconds that are kept back for each real second that other programs have left
 UNHURRIED_SECONDS = 5.0  # the end of a wait on a virtual clock, which passes in real time while local programs run
@@ -88,18 +89,22 @@ class ClockDriver:
     Args:
         timeout: Seconds on the cluster's clock.
         skip_idle: The wait cannot depend on heartbeats or other routine work.
+        is_repeated: Returns whether the caller would repeat the wait after a timeout, and so gives real time itself.
 
     Attributes:
         held_seconds: For how long local programs have held the clock to real time.
         waited_for: Describes the last program that was given real time, or is "".
     """
 
-    def __init__(self, clock: Clock, programs: OtherPrograms, timeout: float, *, skip_idle: bool = False) -> None:
+    def __init__(
+        self, clock: Clock, programs: OtherPrograms, timeout: float, *, skip_idle: bool, is_repeated: Callable[[], bool]
+    ) -> None:
         self.held_seconds = 0.0
         self.waited_for = ""
         self._clock = clock
         self._programs = programs
         self._skip_idle = skip_idle
+        self._is_repeated = is_repeated
         self._real = RealClock()
         if isinstance(clock, TickingClock):
             clock.set_ceiling(self, clock.now())  # A fast clock could pass the timeout before the first step.
@@ -171,6 +176,8 @@ class ClockDriver:
 
     def _get_real_time_left(self) -> float:
         """Return the real seconds for which the wait must go on, because another program could still act."""
+        if self._is_repeated():
+            self._real_until = min(self._real_until, self._real.monotonic() + SHORT_REAL_WAIT)
         seconds = self._real_until - self._real.monotonic()
         program = self._programs.describe() if seconds > 0 else ""
         self.waited_for = program or self.waited_for

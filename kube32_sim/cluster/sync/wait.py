@@ -369,12 +369,14 @@ class ConditionWaiter:
     async def wait(
         self,
         timeout: str | float | timedelta | None,
+        *,
         may_others_act: Callable[[], bool],
         has_new_code: Callable[[], bool],
+        is_repeated: Callable[[], bool],
     ) -> list[JsonObject]:
         """Return the objects once they meet the condition.
 
-        A futile wait ends early unless `may_others_act`. `OtherPrograms` describes `has_new_code`.
+        A futile wait ends early unless `may_others_act`. `OtherPrograms` and `ClockDriver` describe the other two.
         """
         cluster = self._cluster
         default = VIRTUAL_TIMEOUT if isinstance(cluster.clock, VirtualClock) else REAL_TIMEOUT
@@ -388,7 +390,8 @@ class ConditionWaiter:
         )
         # The condition can depend on a heartbeat or a futile retry only if it is about one of these resources.
         skip_idle = self._target.resource not in (NODES, LEASES, EVENTS, CLOCKS)
-        with closing(ClockDriver(cluster.clock, programs, seconds, skip_idle=skip_idle)) as driver:
+        driver = ClockDriver(cluster.clock, programs, seconds, skip_idle=skip_idle, is_repeated=is_repeated)
+        with closing(driver):
             await cluster.settle()
             has_time_left = True
             while True:

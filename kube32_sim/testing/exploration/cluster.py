@@ -160,6 +160,10 @@ class PatientOperations(ClusterOperations):
             cluster.current_wait = ""
             cluster.last_wait_ended_at = cluster.pacer.elapsed
 
+    def _repeats_waits(self) -> bool:
+        # A full minute of real time would outlast the run's limit, so code that has given up would seem to hang.
+        return self.cluster.outcome.fault_step is not None
+
     def _may_succeed_later(self) -> bool:
         cluster = self.cluster
         fault = cluster.plan.fault
