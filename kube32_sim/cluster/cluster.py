@@ -259,7 +259,7 @@ class Cluster:
             find_local_lease=kubelets.find_lease,
             external_heartbeats=self.external_kubelets,
         )
-        self.external_kubelets.follow(manager.find_controller(NodeMonitorBase))
+        self.external_kubelets.follow(manager.find_controller(NodeMonitorBase))  # type: ignore[type-abstract]
         self._latest_controllers = manager, kubelets
         return manager, kubelets
 

@@ -26,6 +26,7 @@ from kube32_sim.apis.sim.annotations import get_node_fault
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.storage.interface import Store
 
+MAX_HINTS = 3  # about failed nodes in one response or report, because thousands of nodes can fail together
 _FAILURE_HINTS = {
     "Ticking": (
         "node {name} failed because its kubelet sent no heartbeat for {timeout}; a script that does not run in the "
@@ -184,7 +185,7 @@ class ExternalKubelets(KindHook):
         """Advance the clock like `Clock.advance`, but first wait for evidence if an external node's timeout would pass.
 
         The clock is paused during that wait. A heartbeat that arrives before the jump ends counts as made at its end.
-        Each external node that fails during the jump is reported to `warn`, and logged.
+        The first external nodes that fail during the jump are reported to `warn`, and logged.
 
         Raises:
             RuntimeError: The cluster was stopped during the wait.
@@ -216,7 +217,7 @@ class ExternalKubelets(KindHook):
             self._clock.set_ceiling(self, inf)
         self._seen_in_jump = None
         self._notify_listeners()
-        hints = self._failures_in_jump
+        hints = self._failures_in_jump[:MAX_HINTS]
         self._failures_in_jump = []
         for hint in hints:
             log.warning("%s", hint)

@@ -25,7 +25,7 @@ from kube32_sim.apimachinery.util.terminal import format_noun_and_names
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.sim.annotations import get_node_fault
 from kube32_sim.client.runtime.controller import Controller
-from kube32_sim.features.external_kubelets import ExternalKubelets
+from kube32_sim.features.external_kubelets import MAX_HINTS, ExternalKubelets
 from kube32_sim.features.why.objects import list_pods
 from kube32_sim.storage.interface import Store
 
@@ -59,7 +59,7 @@ class Forecast:
         self._controllers = controllers
         self._external_kubelets = external_kubelets
         self._list_backoffs = list_backoffs
-        self._monitor = controllers.find_controller(NodeMonitorBase)
+        self._monitor = controllers.find_controller(NodeMonitorBase)  # type: ignore[type-abstract]
 
     def describe(
         self, *, nodes: Iterable[JsonObject] = (), jobs: Iterable[JsonObject] = (), pods: Sequence[JsonObject] = ()
@@ -80,9 +80,9 @@ class Forecast:
         return [stored.get_object() for name in names if (stored := self._store.get(NODES, name))]
 
     def explain_failures(self, nodes: Iterable[JsonObject]) -> list[str]:
-        """Return a hint for each node that has failed because its external kubelet did not keep up with the clock."""
+        """Return hints for the first nodes that have failed because their external kubelets sent no heartbeat."""
         failed = (node for node in nodes if is_marked_unknown(node) and self._get_expiry(node) <= self._now)
-        return list(filter(None, map(self._external_kubelets.explain_failure, failed)))
+        return list(filter(None, map(self._external_kubelets.explain_failure, failed)))[:MAX_HINTS]
 
     def _get_expiry(self, node: JsonObject) -> float:
         """Return when a node's Lease expires or expired, or infinity if a simulated kubelet will keep renewing it."""
