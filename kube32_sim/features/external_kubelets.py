@@ -58,7 +58,7 @@ class ExternalKubelets(KindHook):
         self._seen_in_jump: set[str] | None = None  # None unless a jump is in progress
         self._failures_in_jump: list[str] = []
         self._jump_lock = asyncio.Lock()
-        self._listeners: dict[Callback, None] = {}
+        self._listeners: dict[Callback, JsonObject] = {}  # with the node of each
         self._is_stopped = False
 
     def follow(self, monitor: NodeMonitorBase | None) -> None:
@@ -129,13 +129,19 @@ class ExternalKubelets(KindHook):
     def call_when_in_doubt(self, node: JsonObject, callback: Callback) -> Callback:
         """Call back whenever `is_alive` may have become false, until the returned function is called."""
         cancel_timer = self._real.call_at(self._real.now() + self.get_real_time_left(node) + 0.001, callback)
-        self._listeners[callback] = None
+        self._listeners[callback] = node
 
         def cancel() -> None:
             cancel_timer()
             del self._listeners[callback]
 
         return cancel
+
+    def report_dead_kubelets(self) -> None:
+        """Tell the node controller now which real timeouts have passed, so that a skip cannot overtake their timers."""
+        for listener, node in tuple(self._listeners.items()):
+            if not self.is_alive(node):
+                listener()
 
     def note_failure(self, node: JsonObject) -> None:
         """Record that a node's timeout has passed, so that only a new heartbeat makes its kubelet count as alive."""
@@ -208,22 +214,18 @@ class ExternalKubelets(KindHook):
                 await self._real.step(self._real.now() + IDLE_POLL_SECONDS)
                 if self._is_stopped:
                     raise RuntimeError("the cluster was stopped while an advance waited for a node's heartbeat")
-        # The jump could overtake the real timer of a kubelet that has just been found dead.
-        self._notify_listeners()
+        self.report_dead_kubelets()
 
     def _end_jump(self, warn: Callable[[Sequence[str]], None] | None) -> None:
         if isinstance(self._clock, TickingClock):
             self._jump_ends.update(dict.fromkeys(self._seen_in_jump or (), self._clock.now()))
             self._clock.set_ceiling(self, inf)
         self._seen_in_jump = None
-        self._notify_listeners()
+        for listener in tuple(self._listeners):  # The timeouts of the surviving nodes now count from the jump's end.
+            listener()
         hints = self._failures_in_jump[:MAX_HINTS]
         self._failures_in_jump = []
         for hint in hints:
             log.warning("%s", hint)
         if hints and warn is not None:
             warn(hints)
-
-    def _notify_listeners(self) -> None:
-        for listener in tuple(self._listeners):
-            listener()

@@ -156,6 +156,7 @@ class ClockDriver:
         real_time_left = self._get_real_time_left()
         now = clock.now()
         expiry = self._programs.kubelets.get_unproven_expiry(self._real_start)
+        self._programs.kubelets.report_dead_kubelets()
         limit = round_to_micros(min(self._until - real_time_left * RESERVED_SHARE, expiry - EXPIRY_MARGIN))
         has_work = not self._skip_idle or clock.has_work_due(limit)
         if now < limit and (has_work or not real_time_left):

@@ -295,6 +295,20 @@ async def test_wait_sees_a_dead_node_fail_when_its_timeout_passes(profile: str) 
         assert failures == {"desk": EPOCH + 1}
 
 
+@pytest.mark.parametrize("skip", ["advance", "wait"])
+async def test_skip_does_not_overtake_the_real_timeout_of_a_node(skip: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(RealClock, "call_at", lambda *_: lambda: None)  # Real timers can fire late.
+    async with build_cluster(1) as cluster:
+        failures = record_failures(cluster)
+        await register(cluster)
+        await cluster.clock.advance(10)  # As at a high speed, the timeout passes on the cluster's clock first.
+        if skip == "advance":
+            await cluster.advance("1h")
+        else:
+            await cluster.wait_for("node/desk", "condition=Ready=Unknown")
+        assert failures["desk"] <= EPOCH + 11
+
+
 async def test_live_node_stays_ready_during_a_wait(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pacing, "MAX_SPEEDUP", 10_000)
     async with build_cluster(LONG, nodes=1) as cluster:
