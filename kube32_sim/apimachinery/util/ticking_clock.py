@@ -157,9 +157,9 @@ class TickingClock(VirtualClock):
                 await self._wait_for_work()
                 batch_ends = self._real.monotonic() + MAX_BATCH_SECONDS
                 with self._move_to(until):
-                    while (self._burst_waiters or self._real.monotonic() < batch_ends) and self._fire_next_timers(
-                        until
-                    ):
+                    while self._burst_waiters or self._real.monotonic() < batch_ends:
+                        if not self._fire_next_timers(min(until, self._ceiling)):  # A ceiling may be new.
+                            break
                         await self._wait_for_work()
             finally:
                 self._release()

@@ -246,7 +246,7 @@ class ExplanationResource:
         nodes = [obj] if kind == "Node" else self._forecast.list_nodes_of(pods if self._may_list(user, "nodes") else ())
         lines = self._forecast.describe(nodes=nodes, jobs=[obj] if kind == "Job" else [], pods=pods)
         status["upcoming"] = lines[: objects.MAX_PROBLEMS]
-        status["hints"] += self._forecast.explain_failures(nodes)
+        status["notes"] += self._forecast.explain_failures(nodes)
 
     def _add_diagnosis(self, status: JsonObject, user: User, pods: Sequence[JsonObject]) -> list[Problem]:
         """Add the problems of some pods and the logs that go with them, and return the problems."""

@@ -71,7 +71,7 @@ def test_lease_expiry_of_an_external_node_is_forecast_and_its_failure_is_explain
     assert_happens_on_time(cluster, line, "node/desk", "condition=Ready=Unknown")
 
     hint = "on a virtual clock, a script has to renew its Lease between advances"
-    assert hint in explain(cluster, "Node", "desk")["hints"][0]
+    assert hint in explain(cluster, "Node", "desk")["notes"][-1]
     assert hint in "\n".join(cluster.run(describe_cluster(cluster.cluster, 0)))
     with pytest.raises(TimeoutError, match=hint):
         cluster.wait_for("node/desk", "condition=Ready", timeout=0)
