@@ -16,6 +16,11 @@ import pytest_asyncio
 from hypothesis import HealthCheck, given, settings, strategies
 
 from kube32_sim.storage import gc_pause
+from tests.support.cpu_times import (  # noqa: F401 - hooks
+    pytest_runtest_setup,
+    pytest_runtest_teardown,
+    pytest_terminal_summary,
+)
 from tests.support.etcd import Etcd, running_etcd
 from tests.support.servers import ADMIN_TOKEN, Server, admin_token_file, running_server
 from tests.support.suites import (  # noqa: F401 - hooks
