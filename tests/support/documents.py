@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
-from tests.support.programs import DEFAULT_KUBECTL, HELM
+from tests.support.programs import DEFAULT_KUBECTL, HELM, SINGLE_THREADED
 from tests.support.servers import CLONE, command_environment
 from tests.support.waiting import WAIT_TIMEOUT
 
@@ -42,7 +42,8 @@ def user_environment(home: Path, kubeconfig: Path) -> dict[str, str]:
     """Return the environment of a reader who has kubectl and Helm, and has activated the virtual environment."""
     programs = (DEFAULT_KUBECTL.path(), HELM[4].path(), sys.executable)
     directories = (*(Path(program).parent for program in programs), os.environ["PATH"])
-    return command_environment(HOME=str(home), PATH=os.pathsep.join(map(str, directories)), KUBECONFIG=str(kubeconfig))
+    path = os.pathsep.join(map(str, directories))
+    return command_environment(HOME=str(home), PATH=path, KUBECONFIG=str(kubeconfig), **SINGLE_THREADED)
 
 
 def run(command: str, environment: dict[str, str]) -> str:

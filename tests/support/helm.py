@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from tests.support.programs import SINGLE_THREADED
 from tests.support.waiting import WAIT_TIMEOUT
 
 _WATCH_CANCELED_PATTERN = re.compile(
@@ -66,7 +67,7 @@ class Helm:
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,
-            env=environment | {"HOME": str(self.home)},
+            env=environment | SINGLE_THREADED | {"HOME": str(self.home)},
             cwd=self.home,
             timeout=WAIT_TIMEOUT,
         )

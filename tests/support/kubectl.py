@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from tests.support.programs import DEFAULT_KUBECTL
+from tests.support.programs import DEFAULT_KUBECTL, SINGLE_THREADED
 from tests.support.waiting import WAIT_TIMEOUT
 
 
@@ -123,7 +123,8 @@ class Kubectl:
 
     def _environment(self, extra: Mapping[str, str]) -> dict[str, str]:
         inherited = {name: value for name, value in os.environ.items() if not name.startswith("KUBE")}
-        return inherited | {"HOME": str(self.home), "KUBECACHEDIR": str(self.home / "cache")} | dict(extra)
+        directories = {"HOME": str(self.home), "KUBECACHEDIR": str(self.home / "cache")}
+        return inherited | SINGLE_THREADED | directories | dict(extra)
 
 
 @dataclass(frozen=True)

@@ -19,6 +19,8 @@ from filelock import FileLock
 
 CLONE = Path(__file__).resolve().parents[2]
 TOOLS = CLONE / ".tools"
+SINGLE_THREADED = {"GOMAXPROCS": "1"}
+"""Environment for Go clients. Their idle threads spin, which adds half to the CPU time of `kubectl get`."""
 NODE_PROJECT = CLONE / "tests" / "e2e" / "clients" / "node"
 
 
