@@ -33,7 +33,7 @@ def pytest_itemcollected(item: pytest.Item) -> None:
         item.add_marker(pytest.mark.slow)
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")  # Otherwise the idle browser would use CPU until the last unit test ends.
 def window(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Browser]:
     with start_browser(tmp_path_factory.mktemp("browser") / "profile") as running:
         yield running
@@ -52,7 +52,7 @@ def browser(window: Browser) -> Iterator[Browser]:
     assert not messages
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def ui_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
     """Yield a shared server with three boards and a Linux node on a virtual clock."""
     nodes = "esp32-s3=2,esp32-s3-psram8=1,linux=1"
