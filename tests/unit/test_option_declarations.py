@@ -152,7 +152,8 @@ Cluster(profile="kubernetes", clock="virtual")
 def test_mypy_reports_misspelled_and_mistyped_keywords(tmp_path: Path) -> None:
     program = tmp_path / "program.py"
     program.write_text(TYPED_PROGRAM)
-    command = [sys.executable, "-m", "mypy", "--follow-imports=silent", str(program)]
+    # With any other option, mypy would discard the cache of the project's own type check and analyze everything again.
+    command = [sys.executable, "-m", "mypy", str(program)]
     output = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False).stdout
     errors = [line.partition("program.py:")[2] for line in output.splitlines() if ": error: " in line]
     assert [error.partition(":")[0] for error in errors] == ["5", "6", "7", "8"], output
