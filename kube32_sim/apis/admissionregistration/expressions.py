@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from functools import cache
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apis.admissionregistration.literals import (
     JSON_PATCH_TYPE,
     OBJECT,
@@ -17,7 +18,7 @@ from kube32_sim.apis.admissionregistration.literals import (
     rewrite_literals,
 )
 from kube32_sim.apis.cel.budget import EvaluationBudget
-from kube32_sim.apis.cel.messages import CompileError, EvaluationError
+from kube32_sim.apis.cel.messages import CompileError, EvaluationError, LibraryMissingError
 from kube32_sim.apis.cel.types import (
     AUTHORIZER,
     BOOL,
@@ -119,24 +120,38 @@ class BudgetExhaustedError(ExpressionError):
     """A group of expressions exceeded its total cost limit, so the remaining ones are skipped."""
 
 
+class UnenforceableError(ApiError):
+    """A request is subject to an expression that was stored elsewhere, and this installation has no CEL library.
+
+    This rejects the request whatever the failurePolicy is, because the expression itself may be correct.
+    """
+
+    def __init__(self, source: str) -> None:
+        super().__init__(403, "Forbidden", f"cannot evaluate the admission rule `{source}`: {LibraryMissingError()}")
+
+
 class Expression(NamedTuple):
     """A compiled CEL expression.
 
     Attributes:
         program: None if compilation failed, in which case `compile_error` holds the message.
+        is_library_missing: Whether compilation failed only because the CEL library is not installed.
     """
 
     source: str
     type: CelType
     program: Program | None
     compile_error: str
+    is_library_missing: bool = False
 
     @property
     def uses_authorizer(self) -> bool:
         return "authorizer" in self.source
 
     def evaluate(self, variables: Mapping[str, Any], budget: EvaluationBudget) -> Any:
-        """Evaluate the expression, raising `ExpressionError` on failure."""
+        """Evaluate the expression, raising `ExpressionError` on failure, or `UnenforceableError`."""
+        if self.is_library_missing:
+            raise UnenforceableError(self.source)
         if self.program is None:
             raise ExpressionError(f"compilation error: {self.compile_error}")
         try:
@@ -200,7 +215,7 @@ class ExpressionCompiler:
             kind = environment.check(literals.checked)
         except CompileError as error:
             message = f"{error.stage} failed: {restore_type_names(str(error), literals)}"
-            return Expression(source, DYN, None, message)
+            return Expression(source, DYN, None, message, isinstance(error, LibraryMissingError))
         if returns and kind not in returns:
             message = restore_type_names(_format_wrong_type_message(returns, kind), literals)
             return Expression(source, kind, None, message)

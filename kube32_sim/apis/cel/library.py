@@ -16,6 +16,7 @@ from kube32_sim.apis.cel.descriptors import new_pool
 from kube32_sim.apis.cel.functions import OVERLOADS
 from kube32_sim.apis.cel.functions.comparisons import REPLACED_FUNCTIONS
 from kube32_sim.apis.cel.functions.declarations import Overload
+from kube32_sim.apis.cel.messages import LibraryMissingError
 from kube32_sim.apis.cel.types import CelType
 
 _EXTENSIONS = [
@@ -41,8 +42,15 @@ class LibraryEnvironment(Protocol):
 
 
 def build_checker_environment(variables: Mapping[str, CelType], *, bindings: bool = False) -> LibraryEnvironment:
-    """Create an environment that type-checks expressions with the given variables. `bindings` adds `cel.bind`."""
-    from cel_expr_python import cel
+    """Create an environment that type-checks expressions with the given variables. `bindings` adds `cel.bind`.
+
+    Raises:
+        LibraryMissingError: The library is not installed, as on the platforms for which it has no build.
+    """
+    try:
+        from cel_expr_python import cel
+    except ModuleNotFoundError:
+        raise LibraryMissingError from None
 
     optional = tuple((name, str(kind)) for name, kind in variables.items() if kind.name == "optional_type")
     rest = {name: cel.Type(str(kind)) for name, kind in variables.items() if kind.name != "optional_type"}

@@ -19,6 +19,16 @@ class InstantiationError(CompileError):
     stage = "program instantiation"
 
 
+class LibraryMissingError(CompileError):
+    """The CEL library is not installed, so no expression can be compiled."""
+
+    def __init__(self) -> None:
+        super().__init__(
+            "CEL is not available, because the package cel-expr-python is not installed; it exists only for Python "
+            "3.11 to 3.14 on macOS, Windows x86-64 and Linux with glibc, so install kube32-sim with its cel extra there"
+        )
+
+
 class EvaluationError(ValueError):
     """An expression failed during evaluation. The message matches cel-go, such as `no such key: x`."""
 

@@ -29,6 +29,7 @@ from kube32_sim.apis.admissionregistration.expressions import (
     RETURN_TYPES,
     Expression,
     ExpressionError,
+    UnenforceableError,
 )
 from kube32_sim.apis.admissionregistration.literals import strip_type_tags, validate_type_names
 from kube32_sim.apis.cel.functions.times import format_time
@@ -233,6 +234,8 @@ def _apply_mutations(invocation: PolicyInvocation, request: AdmissionRequest, au
             _apply_mutation(mutation, invocation, request, authorizer)
         except ExpressionError as expression_error:
             failures.append(str(expression_error))
+        except UnenforceableError:
+            raise
         except ApiError as error:
             failures.append(error.message)
     return failures
