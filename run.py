@@ -14,13 +14,16 @@ from __future__ import annotations
 
 import hashlib
 import os
+import platform
 import re
 import shutil
+import signal
 import subprocess
 import sys
+import sysconfig
 import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NoReturn
 
@@ -44,7 +47,7 @@ def main(arguments: list[str]) -> None:
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     if arguments[:1] == ["test"]:
         run_tests(arguments[1:])
-    os.environ[PROGRAM] = "python3 run.py"
+    os.environ[PROGRAM] = "python run.py" if WINDOWS else "python3 run.py"
     if not arguments or arguments[0] in ("-h", "--help"):
         print_help()
         return
@@ -75,7 +78,7 @@ def print_help() -> None:
 
 
 def run_with_newer_python() -> NoReturn:
-    for minor in (14, 13, 12, 11):
+    for minor in (14, 13, 12, 11, 15):  # Python 3.15 comes last, because the CEL library has no build for it.
         newer = shutil.which(f"python3.{minor}")
         # Version managers put shims on PATH that fail unless their version is selected.
         if newer and can_import("sys", newer):
@@ -85,7 +88,8 @@ def run_with_newer_python() -> NoReturn:
 
 def execute(command: list[str]) -> NoReturn:
     """Replace this process with a command, so that it receives signals and sets the exit code."""
-    if WINDOWS:
+    if WINDOWS:  # It cannot replace a process. The command gets Ctrl-C too, and decides when to exit.
+        signal.signal(signal.SIGINT, lambda number, frame: None)
         sys.exit(subprocess.call(command))
     sys.stdout.flush()
     os.execv(command[0], command)
@@ -108,7 +112,7 @@ def ensure_dependencies(group: str) -> None:
         install_lock_file(pip, group)
         if rebuild:
             install_project(pip)
-        get_stamp_path(group).write_text(wanted)
+        get_stamp_path(group).write_text(wanted, encoding="ascii")
 
 
 def get_lock_file(group: str) -> str:
@@ -132,7 +136,7 @@ def read_stamp(group: str) -> str:
     if not os.path.exists(os.path.join(CLONE, GENERATED_FILE)):
         return ""
     try:
-        return get_stamp_path(group).read_text()
+        return get_stamp_path(group).read_text(encoding="ascii")
     except OSError:
         return ""
 
@@ -146,8 +150,7 @@ def hold_install_lock() -> Iterator[None]:
     except OSError as error:
         sys.exit(f"run.py: cannot write to {VENV}: {error.strerror}")
     try:
-        if not WINDOWS:
-            acquire_lock(lock)
+        acquire_lock(lock)
         yield
     finally:
         os.close(lock)
@@ -155,6 +158,14 @@ def hold_install_lock() -> Iterator[None]:
 
 def acquire_lock(lock: int) -> None:
     """Lock a file and write this process's ID to it, so that waiting processes can report the holder."""
+    if sys.platform == "win32":
+        import msvcrt
+
+        while True:
+            with suppress(OSError):  # Each call gives up after ten seconds.
+                msvcrt.locking(lock, msvcrt.LK_LOCK, 1)
+                return
+            log("waiting for another run.py to finish installing")
     import fcntl
 
     try:
@@ -171,6 +182,8 @@ def create_venv() -> list[str]:
     """Create an empty .venv and return the pip command that installs into it."""
     if Path(sys.prefix).resolve() == Path(VENV).resolve():
         # This interpreter is about to be deleted, as happens when .venv is activated. Start over with its base.
+        if WINDOWS:  # This process would keep running, and Windows cannot delete a running program.
+            sys.exit(f"run.py: {VENV} must be rebuilt; deactivate it, and run this command again")
         execute([sys._base_executable, *sys.argv])  # type: ignore[attr-defined]
     for entry in os.scandir(VENV):
         if entry.is_dir(follow_symlinks=False):
@@ -198,9 +211,21 @@ def can_import(module: str, python: str = sys.executable) -> bool:
 
 
 def install_lock_file(pip: list[str], group: str) -> None:
+    lock_file = get_lock_file(group)
+    if not can_use_cel_wheels():
+        log("this Python cannot use the CEL library, so CEL rules will be rejected; see docs/reference/platforms.md")
+        locked = Path(lock_file).read_text(encoding="utf-8")
+        lock_file = os.path.join(VENV, f"{group}-without-cel.txt")
+        Path(lock_file).write_text(re.sub(r"(?m)^cel-expr-python==.*\n( .*\n)*", "", locked), encoding="utf-8")
     # Python compiles modules on first import, and most of the installed ones are never imported.
-    arguments = ["install", "--no-compile", "--require-hashes", "--requirement", get_lock_file(group)]
+    arguments = ["install", "--no-compile", "--require-hashes", "--requirement", lock_file]
     run_pip(pip, arguments, step="downloading packages")
+
+
+def can_use_cel_wheels() -> bool:
+    """Return false for the builds of Python that environment markers cannot detect: musl, 32-bit and free-threaded."""
+    is_musl = sys.platform == "linux" and platform.libc_ver()[0] != "glibc"
+    return not (is_musl or sys.maxsize < 2**32 or sysconfig.get_config_var("Py_GIL_DISABLED"))
 
 
 def install_project(pip: list[str]) -> None:
@@ -234,7 +259,7 @@ def run_pip(pip: list[str], arguments: list[str], *, step: str, python_path: str
                 log(f"installing {collected} packages")
     if process.returncode != 0:
         sys.stderr.writelines(output)
-        sys.exit("run.py: installation failed; see pip's output above")
+        sys.exit("run.py: installation failed; see pip's output above, and docs/reference/platforms.md")
 
 
 def fetch_pip() -> str:

@@ -40,7 +40,10 @@ async def open_store(
         return MemoryStore(table, clock, **history)
     if config.kind == "etcd":
         if find_spec("aetcd") is None or find_spec("grpc") is None:
-            raise StoreError("--store etcd:// needs the etcd extra; install it with: pip install 'kube32-sim[etcd]'")
+            raise StoreError(
+                "--store etcd:// needs the etcd extra, which is not available on Windows arm64; in the clone of "
+                "kube32-sim, install it with: pip install '.[etcd]'"
+            )
         from kube32_sim.storage.etcd.connection import TlsConfig
         from kube32_sim.storage.etcd.store import EtcdStore  # avoid importing gRPC for other backends
 
