@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import mmap
 import os
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -193,7 +194,7 @@ class MetricsCollector:
 def _collect_procfs() -> Iterator[Metric]:
     with open("/proc/self/statm", encoding="ascii") as file:
         pages = file.read().split()
-    size = os.sysconf("SC_PAGE_SIZE")
+    size = mmap.PAGESIZE
     help_text = "Resident memory size in bytes."
     yield build_family("process_resident_memory_bytes", "gauge", help_text, [({}, int(pages[1]) * size)])
     yield build_family(
