@@ -11,11 +11,14 @@ compile() {
 }
 
 compile_project() {
-    compile pyproject.toml --group build "$@"
+    compile pyproject.toml --group build --constraint requirements/constraints.txt "$@"
 }
 
 compile_project --extra dev --output-file requirements/dev.txt "$@"
 compile_project --extra etcd --constraint requirements/dev.txt --output-file requirements/runtime.txt
 compile_project --extra docs --constraint requirements/dev.txt --output-file requirements/docs.txt "$@"
+uv pip compile pyproject.toml requirements/wine.in --python-version 3.12 --python-platform x86_64-pc-windows-msvc \
+    --generate-hashes --exclude-newer "14 days" --no-annotate --custom-compile-command requirements/update.sh --quiet \
+    --output-file requirements/wine.txt "$@"
 compile --group openapi --no-deps --output-file requirements/openapi.txt
 compile --group release --output-file requirements/release.txt "$@"

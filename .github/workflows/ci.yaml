@@ -37,3 +37,44 @@ jobs:
           name: dist-${{ matrix.python }}
           path: dist/
           if-no-files-found: error
+
+  platform:
+    name: ${{ matrix.os }}, Python ${{ matrix.python }}
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-latest, windows-latest]
+        python: ["3.11", "3.14"]
+        include:
+          - {os: ubuntu-latest, python: "3.15"}
+    defaults:
+      run:
+        shell: bash
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v5
+        with:
+          python-version: ${{ matrix.python }}
+      - uses: azure/setup-kubectl@v4
+      - name: Test the installed package
+        run: |
+          python -m pip install --prefer-binary . pytest
+          bash .ci/copy-installed-tests "$RUNNER_TEMP/project"
+          cd "$RUNNER_TEMP/project" && python -m pytest
+      - name: Use kubectl with run.py serve
+        run: |
+          python run.py --version # Installs the dependencies.
+          python run.py serve --tls-self-signed --kubeconfig kubeconfig &
+          for _ in {1..60}; do [[ -e kubeconfig ]] && break; sleep 1; done
+          kubectl --kubeconfig kubeconfig apply -f manifests/blinky.yaml
+          kubectl --kubeconfig kubeconfig wait --for=condition=Available deployment/blinky
+      - name: Test local programs and exploration
+        if: runner.os == 'macOS'
+        # The test that is left out needs etcd, whose pinned version conda-forge may not have for macOS.
+        run: >-
+          python run.py test --all -k "not etcd" tests/integration/kubelet/test_local_programs.py
+          tests/unit/testing tests/e2e/pytest_plugin/test_exploration.py

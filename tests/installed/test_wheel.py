@@ -7,6 +7,7 @@ import json
 import os
 import subprocess
 import sys
+import sysconfig
 from importlib.machinery import SourceFileLoader
 from importlib.metadata import distribution
 from pathlib import Path
@@ -33,8 +34,13 @@ def fetch(url: str, data: bytes | None = None, **headers: str) -> bytes:
 
 
 def run_command(*arguments: str) -> subprocess.CompletedProcess[str]:
-    program = Path(sys.executable).with_name("kube32-sim")
-    return subprocess.run([program, *arguments], capture_output=True, text=True, check=False, timeout=120)
+    # .ci/windows installs from Linux, which cannot create the console script's launcher.
+    program = (
+        [sys.executable, "-m", "kube32_sim"]
+        if sys.platform == "win32"
+        else [Path(sys.executable).with_name("kube32-sim")]
+    )
+    return subprocess.run([*program, *arguments], capture_output=True, text=True, check=False, timeout=120)
 
 
 def build_pod(name: str, **container: Any) -> dict[str, Any]:
@@ -42,6 +48,7 @@ def build_pod(name: str, **container: Any) -> dict[str, Any]:
     return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec}
 
 
+@pytest.mark.skipif("KUBE32_SIM_SOURCE" not in os.environ, reason="only .ci/wheel has the wheel's source")
 def test_wheel_contains_every_file_of_both_packages() -> None:
     source = Path(os.environ["KUBE32_SIM_SOURCE"])
     expected = {"kube32_sim/py.typed", "kube32_controllers/py.typed"}
@@ -71,6 +78,10 @@ def test_protobuf_round_trip_keeps_zero_values(kube32: Kube32) -> None:
 
 
 def test_cel_rules_and_patterns_validate_custom_resources(kube32: Kube32) -> None:
+    if sys.version_info >= (3, 15) or sysconfig.get_platform() == "win-arm64":
+        with pytest.raises(ApiError, match="CEL is not available"):
+            kube32.apply(Path(__file__).with_name("crd.yaml"))
+        return
     kube32.apply(Path(__file__).with_name("crd.yaml"))
     widget = {"apiVersion": "example.com/v1", "kind": "Widget", "metadata": {"name": "w"}}
     with pytest.raises(ApiError, match="size is too large"):
@@ -86,7 +97,8 @@ def test_exec_credential_plugin_authenticates_a_command_over_tls(kube32: Kube32,
     [entry] = kubeconfig["users"]
     version = "client.authentication.k8s.io/v1"
     credential = {"apiVersion": version, "kind": "ExecCredential", "status": {"token": entry["user"]["token"]}}
-    entry["user"] = {"exec": {"apiVersion": version, "command": "echo", "args": [json.dumps(credential)]}}
+    script = f"print({json.dumps(credential)!r})"
+    entry["user"] = {"exec": {"apiVersion": version, "command": sys.executable, "args": ["-c", script]}}
     path = tmp_path / "exec-kubeconfig"
     path.write_text(json.dumps(kubeconfig))
     result = run_command("why", "node/esp32-node-01", "--kubeconfig", str(path))
@@ -141,5 +153,5 @@ def test_completion_script_is_generated() -> None:
 def test_etcd_store_without_its_extra_gives_the_install_command(tmp_path: Path) -> None:
     result = run_command("serve", "--port=0", "--store=etcd://127.0.0.1:1", f"--kubeconfig={tmp_path / 'config'}")
     [line] = result.stderr.splitlines()
-    assert "pip install 'kube32-sim[etcd]'" in line
+    assert "pip install '.[etcd]'" in line
     assert result.returncode == 1

@@ -26,11 +26,12 @@ NODE_PROJECT = CLONE / "tests" / "e2e" / "clients" / "node"
 
 @dataclass(frozen=True)
 class Program:
-    """An executable from one version of a conda-forge package."""
+    """An executable from one version of a conda-forge package, for this platform unless `platform` names another."""
 
     executable: str
     package: str
     version: str
+    platform: str = ""
 
     @property
     def spec(self) -> str:
@@ -38,7 +39,7 @@ class Program:
 
     @property
     def prefix(self) -> Path:
-        return TOOLS / f"{self.package}-{self.version}"
+        return TOOLS / "-".join(filter(None, (self.package, self.version, self.platform)))
 
     @property
     def stamp(self) -> Path:
@@ -49,7 +50,7 @@ class Program:
         """Return the executable's path, installing it if needed. Fail the calling test if that is not possible."""
         if not self.stamp.exists() and (error := _install_in_subprocess(self)):
             pytest.fail(error, pytrace=False)
-        return str(self.prefix / "bin" / self.executable)
+        return str(self.prefix / ("" if self.platform == "win-64" else "bin") / self.executable)
 
 
 KUBECTL = {
@@ -65,6 +66,8 @@ KUBE_APISERVER = Program("kube-apiserver", "kubernetes-server", "1.34.3")
 KUBE_SCHEDULER = Program("kube-scheduler", KUBE_APISERVER.package, KUBE_APISERVER.version)
 KUBE_CONTROLLER_MANAGER = Program("kube-controller-manager", KUBE_APISERVER.package, KUBE_APISERVER.version)
 NODE = Program("node", "nodejs", "24.16.0")
+WINDOWS_PYTHON = Program("python.exe", "python", "3.12.14", platform="win-64")
+"""Only .ci/windows uses it, under Wine."""
 
 DEFAULT_SUITE = (DEFAULT_KUBECTL, HELM[4], ETCD)
 ALL = {program.spec: program for program in (*KUBECTL.values(), *HELM.values(), ETCD, KUBE_APISERVER, NODE)}
@@ -95,9 +98,13 @@ async def _install(program: Program) -> None:
     import rattler  # Loading it is slow, and most runs have nothing to install.
 
     gateway = rattler.Gateway(cache_dir=TOOLS / "cache" / "repodata")
-    virtual_packages = rattler.VirtualPackage.detect()
-    records = await rattler.solve(["conda-forge"], [program.spec], gateway, virtual_packages=virtual_packages)
-    await rattler.install(records, program.prefix, cache_dir=TOOLS / "cache" / "packages", show_progress=False)
+    platform = rattler.Platform(program.platform) if program.platform else rattler.Platform.current()
+    system = [] if program.platform else rattler.VirtualPackage.detect()
+    records = await rattler.solve(
+        ["conda-forge"], [program.spec], gateway, platforms=[platform, "noarch"], virtual_packages=system
+    )
+    packages = TOOLS / "cache" / "packages"
+    await rattler.install(records, program.prefix, cache_dir=packages, platform=platform, show_progress=False)
 
 
 def main(arguments: list[str]) -> None:
@@ -106,7 +113,8 @@ def main(arguments: list[str]) -> None:
     parser.add_argument("specs", nargs="*", help="Packages to install. Defaults to those of the default suite.")
     parser.add_argument("--all", action="store_true", help="Also install the programs of the slow suites.")
     options = parser.parse_args(arguments)
-    for program in [ALL[spec] for spec in (ALL if options.all else options.specs)] or DEFAULT_SUITE:
+    programs = ALL | {WINDOWS_PYTHON.spec: WINDOWS_PYTHON}
+    for program in [programs[spec] for spec in (ALL if options.all else options.specs)] or DEFAULT_SUITE:
         with FileLock(TOOLS / "lock"):
             if program.stamp.exists():
                 continue
