@@ -32,8 +32,7 @@ OTHER_SHELL_LINES = (
     "etcd ",  # test_scaling.py
     "export KUBEBUILDER_ASSETS=",  # The tests of the envtest command stand in for these two.
     "go test ",
-    "git clone ",  # CI runs the equivalent of these four.
-    "python3 run.py test",
+    "python3 run.py test",  # CI runs the equivalent of these three.
     "python3 -m venv ",
     "pip install ",
 )
