@@ -105,6 +105,16 @@ def test_failed_installation_prints_the_output_of_pip(capfd: pytest.CaptureFixtu
     assert "WARNING: noise" in capfd.readouterr().err
 
 
+def test_cel_is_left_out_with_musl(clone: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    requested: list[str] = []
+    (clone / ".venv").mkdir(exist_ok=True)
+    monkeypatch.setattr("platform.libc_ver", lambda: ("", ""))
+    monkeypatch.setattr(run, "run_pip", lambda pip, arguments, step: requested.append(Path(arguments[-1]).read_text()))
+    run.install_lock_file(["pip"], "runtime")
+    entries = re.split(r"(?m)^(?=\w)", Path(run.get_lock_file("runtime")).read_text())
+    assert requested == ["".join(entry for entry in entries if not entry.startswith("cel-expr-python=="))]
+
+
 def test_failed_dev_installation_is_retried_and_keeps_the_runtime_venv(
     installed: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -154,6 +164,7 @@ def read_requirements() -> dict[str, list[str]]:
         "docs": common + extras["docs"],
         "openapi": groups["openapi"],
         "release": groups["release"],
+        "wine": [text for text in PYPROJECT["project"]["dependencies"] if not text.startswith("uvloop")],
     }
 
 
