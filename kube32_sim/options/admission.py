@@ -36,21 +36,21 @@ OPTIONAL_PLUGINS = (
     "AlwaysAdmit",
     "AlwaysPullImages",
     "DenyServiceExternalIPs",
+    "ExtendedResourceToleration",
     "OwnerReferencesPermissionEnforcement",
+    "PodNodeSelector",
+    "PodTolerationRestriction",
 )
 """The simulated plugins that run only if they are enabled."""
 
 UNSIMULATED_PLUGINS = (
     "AlwaysDeny",
     "EventRateLimit",
-    "ExtendedResourceToleration",
     "ImagePolicyWebhook",
     "LimitPodHardAntiAffinityTopology",
     "NamespaceAutoProvision",
     "NamespaceExists",
     "NodeRestriction",
-    "PodNodeSelector",
-    "PodTolerationRestriction",
 )
 """kube-apiserver's other plugins. Enabling one logs a warning."""
 

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from math import inf
-
 from kube32_sim.apimachinery.group_resources import RUNTIME_CLASSES
 from kube32_sim.apimachinery.quantity import parse
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
+from kube32_sim.apiserver.admission.plugins.tolerations import merge_tolerations
 
 
 def _get_runtime_class(obj: JsonObject, context: WriteContext) -> JsonObject:
@@ -36,7 +35,7 @@ def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteCon
     scheduling = runtime_class.get("scheduling") or {}
     _merge_node_selector(obj, scheduling.get("nodeSelector") or {}, context)
     if "scheduling" in runtime_class:
-        _merge_tolerations(spec, scheduling.get("tolerations") or [])
+        merge_tolerations(spec, scheduling.get("tolerations") or [])
 
 
 _OVERHEAD_MISMATCH = "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead"
@@ -67,27 +66,6 @@ def _merge_node_selector(obj: JsonObject, selector: JsonObject, context: WriteCo
             )
             raise build_forbidden_error(context, obj, reason)
     spec["nodeSelector"] = {**existing, **selector}
-
-
-def _merge_tolerations(spec: JsonObject, tolerations: list[JsonObject]) -> None:
-    """Add tolerations to a pod spec, and drop those that another toleration covers."""
-    merged: list[JsonObject] = []
-    for new in (*spec.get("tolerations", ()), *tolerations):
-        if not any(_toleration_covers(other, new) for other in merged):
-            merged = [*(other for other in merged if not _toleration_covers(new, other)), new]
-    if merged:
-        spec["tolerations"] = merged
-
-
-def _toleration_covers(wide: JsonObject, narrow: JsonObject) -> bool:
-    """Return whether `wide` tolerates every taint that `narrow` does, for at least as long."""
-    exists = wide.get("operator") == "Exists"
-    return wide == narrow or (
-        (wide.get("key") == narrow.get("key") or (exists and not wide.get("key")))
-        and wide.get("effect") in (None, narrow.get("effect"))
-        and wide.get("tolerationSeconds", inf) >= narrow.get("tolerationSeconds", inf)
-        and (exists or (narrow.get("operator") == "Equal" and wide.get("value") == narrow.get("value")))
-    )
 
 
 def validate(obj: JsonObject, context: WriteContext) -> None:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.users import User
-from kube32_sim.client import NODES, PODS, SERVICES, Resource
+from kube32_sim.client import NAMESPACES, NODES, PODS, SERVICES, Resource
 from kube32_sim.options import OptionError, ServeOptions
 from tests.support import rbac
 from tests.support.objects import node, pod
@@ -57,6 +58,51 @@ async def test_optional_plugins_run_if_enabled(caplog: pytest.LogCaptureFixture)
         error = await expect_api_error(cluster.client.create(SERVICES, "default", service))
         assert error.message.endswith("Use of external IPs is denied by admission control")
     assert "enables NodeRestriction, which is not simulated" in caplog.text
+
+
+async def create_in_annotated_namespace(plugin: str, annotations: dict[str, str], **spec) -> dict:
+    """Return the spec of a pod that was created with this plugin, in a namespace with these annotations."""
+    async with bare_cluster(
+        enable_admission_plugins=plugin, disable_admission_plugins="DefaultTolerationSeconds"
+    ) as cluster:
+        prefixed = {f"scheduler.alpha.kubernetes.io/{name}": value for name, value in annotations.items()}
+        await cluster.client.create(NAMESPACES, "", {"metadata": {"name": "team", "annotations": prefixed}})
+        return (await cluster.client.create(PODS, "team", pod("web", spec=spec)))["spec"]
+
+
+async def test_pod_node_selector_adds_the_selector_of_the_namespace_and_rejects_a_conflict() -> None:
+    create = partial(create_in_annotated_namespace, "PodNodeSelector", {"node-selector": "pool=team, zone=a"})
+    assert (await create(nodeSelector={"os": "linux"}))["nodeSelector"] == {"os": "linux", "pool": "team", "zone": "a"}
+    error = await expect_api_error(create(nodeSelector={"pool": "other"}))
+    assert (error.code, error.message.endswith("conflicts with its namespace node label selector")) == (403, True)
+
+
+async def test_pod_toleration_restriction_adds_defaults_and_rejects_other_tolerations() -> None:
+    annotations = {
+        "defaultTolerations": '[{"key": "team", "value": "a"}]',
+        "tolerationsWhitelist": '[{"key": "team", "operator": "Exists"}]',
+    }
+    create = partial(create_in_annotated_namespace, "PodTolerationRestriction", annotations)
+    assert (await create())["tolerations"] == [{"key": "team", "value": "a"}]
+    error = await expect_api_error(create(tolerations=[{"operator": "Exists"}]))
+    assert error.message.endswith("conflict with its namespace whitelist")
+
+
+@pytest.mark.parametrize(
+    ("plugin", "annotations"),
+    [
+        ("PodNodeSelector", {"node-selector": "pool"}),
+        ("PodTolerationRestriction", {"defaultTolerations": '[{"key": 1}]'}),
+    ],
+)
+async def test_malformed_namespace_annotation_rejects_pods_as_upstream_does(plugin, annotations) -> None:
+    assert (await expect_api_error(create_in_annotated_namespace(plugin, annotations))).code == 500
+
+
+async def test_extended_resource_toleration_tolerates_only_extended_resources() -> None:
+    containers = [{"name": "c", "image": "i", "resources": {"limits": {"cpu": "1", "example.com/gpu": "1"}}}]
+    spec = await create_in_annotated_namespace("ExtendedResourceToleration", {}, containers=containers)
+    assert spec["tolerations"] == [{"key": "example.com/gpu", "operator": "Exists", "effect": "NoSchedule"}]
 
 
 async def test_owner_references_need_permissions() -> None:
