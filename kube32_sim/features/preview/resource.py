@@ -137,7 +137,8 @@ class PreviewResource:
         and pods in total.
         """
         translations = self._translations or TranslationCache()
-        self._drop_translations()  # Take the cache, so that concurrent previews cannot share it.
+        # Remove the cache from the handler while this preview uses it, because it is not thread-safe.
+        self._drop_translations()
         prediction = await offload(self._place, request, captured, translations)
         if self._translations is None and len(captured.nodes) + len(captured.pods) <= MAX_CACHED_OBJECTS:
             self._translations = translations

@@ -13,7 +13,8 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.prepare import unmerge_label_keys
 
 _CONTAINER_LISTS = ("initContainers", "containers")
-# The other fields of an injected container refer to volumes and secrets that were injected with it.
+# Only these fields of an injected container are repeated. The others, such as `volumeMounts`, refer to volumes and
+# Secrets that the webhook added too, and the pod would not start without them.
 _CONTAINER_FIELDS = ("name", "image", "resources", "ports", "restartPolicy")
 _PLACEMENT_FIELDS = ("nodeSelector", "affinity", "topologySpreadConstraints", "schedulerName")
 
@@ -58,8 +59,11 @@ def repeat_injection(sample: Sample, spec: JsonObject, *, is_pinned: bool) -> Js
         if containers:
             result[field] = containers
     if spec.get("runtimeClassName") != template.get("runtimeClassName"):
-        return result  # The old class may have added the sample's selector and tolerations.
-    if "runtimeClassName" not in spec:  # Otherwise, the class as it is now determines the overhead.
+        # The user has changed the RuntimeClass. The sample's node selector and tolerations may have come from the old
+        # class rather than from a webhook, so they are not repeated.
+        return result
+    # A webhook may have set the sample's RuntimeClass. If the pod names its own, admission adds the overhead.
+    if "runtimeClassName" not in spec:
         result |= {field: running[field] for field in ("runtimeClassName", "overhead") if field in running}
     if "resources" in running and "resources" not in template and "resources" not in spec:
         result["resources"] = running["resources"]
@@ -69,7 +73,7 @@ def repeat_injection(sample: Sample, spec: JsonObject, *, is_pinned: bool) -> Js
     tolerations = spec.get("tolerations") or []
     known = (*tolerations, *(template.get("tolerations") or ()))
     for toleration in running.get("tolerations") or ():
-        # Built-in plugins and controllers add the tolerations of node conditions.
+        # Skip the tolerations of node conditions, because the copy's own plugins and controllers add those.
         if toleration not in known and not toleration.get("key", "").startswith("node.kubernetes.io/"):
             result["tolerations"] = tolerations = [*tolerations, toleration]
     return result

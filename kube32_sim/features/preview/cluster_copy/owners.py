@@ -126,10 +126,12 @@ def _derive_template(pod: JsonObject, workload: JsonObject) -> JsonObject:
     template = workload["spec"]["template"]
     added = {"nodeName", "hostname", "subdomain", "priority", "preemptionPolicy", "overhead", "ephemeralContainers"}
     if workload["kind"] == "DaemonSet":
-        added |= {"affinity", "nodeSelector"}  # They pin the pod to its node.
+        # A DaemonSet's controller uses these fields to pin each pod to its node, so they are not from the template.
+        added |= {"affinity", "nodeSelector"}
     spec = {name: value for name, value in pod["spec"].items() if name not in added}
     spec |= {name: value for name, value in template["spec"].items() if name in added}
-    # The annotation makes the template differ even if the pod differs only in its metadata.
+    # The derived template must differ from the new one, or no rollout would start. The annotation ensures that, even if
+    # the change affects only the pod's metadata.
     metadata = {"labels": get_labels(template), "annotations": {"sim.kube32.io/template": OUTDATED}}
     return {"metadata": metadata, "spec": spec}
 
@@ -218,7 +220,8 @@ def _is_current(objects: Objects, workload: JsonObject, pod: JsonObject) -> bool
 
 def _matches_template(pod: JsonObject, workload: JsonObject) -> bool:
     template = workload["spec"]["template"]
-    if workload["kind"] == "DaemonSet":  # The controller rewrites these fields.
+    # A DaemonSet's controller rewrites the affinity and tolerations of each pod, so do not compare them.
+    if workload["kind"] == "DaemonSet":
         template = {**template, "spec": {**template["spec"], "affinity": {}, "tolerations": []}}
     return _is_superset(pod, template)
 

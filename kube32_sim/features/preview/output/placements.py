@@ -16,7 +16,8 @@ from kube32_sim.features.preview.results import NodeResult, Placement, Predictio
 
 OUTPUTS = ("table", "wide", "json", "yaml")
 NONE = "<none>"
-ASSIGNED_PREFIX = "Successfully assigned "  # such messages only repeat the other columns
+# The table omits a message with this prefix, because it only repeats the pod and the node.
+ASSIGNED_PREFIX = "Successfully assigned "
 
 MAX_NAMES = 3  # names listed in a message before "and N more"
 

@@ -52,7 +52,8 @@ def copy_nodes_without_pods(
     """
     freed: dict[str, list[JsonObject]] = {}
     for pod in pods:
-        if is_running(pod):  # A board's report includes no other pods.
+        # A board subtracts only running pods from the resources that it reports, so other pods free nothing.
+        if is_running(pod):
             freed.setdefault(pod["spec"].get("nodeName", ""), []).append(pod)
     return [
         _copy_node_without_pods(node, freed[name], revision)

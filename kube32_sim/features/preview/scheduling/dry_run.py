@@ -65,7 +65,9 @@ class DryRunScheduler:
         self.policy = self.cache.model.policy
         self.resources = self.cache.model.resources
         self.kubelet_nodes = kubelet_nodes
-        self.is_upstream = isinstance(algorithm, KubernetesAlgorithm)  # Its filters go beyond `policy`.
+        # The kubernetes algorithm has filters that `policy` does not describe, so callers must ask the algorithm
+        # itself.
+        self.is_upstream = isinstance(algorithm, KubernetesAlgorithm)
         self.warnings = tuple(warnings)
         self.list_existing = list_existing
         self._ledgers: dict[str, ResourceLedger | None] = {}
@@ -140,7 +142,8 @@ class DryRunScheduler:
         if ledger := self._get_ledger(pod.node):
             node = self.kubelet_nodes[pod.node]
             result = ledger.restore(pod.obj) if is_running(pod.obj) else ledger.check(pod.obj, node)
-            if isinstance(result, tuple):  # A rejected pod holds nothing.
+            # A result other than a tuple is a rejection, and a pod that its kubelet rejects uses no resources.
+            if isinstance(result, tuple):
                 self._grants[pod.entry] = result
                 ledger.add(result)
 

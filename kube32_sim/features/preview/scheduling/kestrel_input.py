@@ -56,7 +56,8 @@ def load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod], transl
     Raises:
         PreviewError: Kestrel does not support a node or pod. The message has one line per problem.
     """
-    # Such an amount was decoded as 0, and Kestrel must not count what it cannot read.
+    # A node's quantity with an unknown suffix was decoded as 0, with a warning. Make that an error, because Kestrel
+    # would otherwise treat the node as having none of the resource.
     if unreadable := [text for text in state.warnings if text.endswith(UNKNOWN_SUFFIX_MSG) and " (Node " in text]:
         raise PreviewError("\n".join(unreadable))
     if not translator.releases_pods:

@@ -41,7 +41,7 @@ class NodeEvaluator:
         algorithm = self._algorithm
         table = self._algorithm.cache.table
         request = spec.request
-        # Reuse requires that a node's result depends on no other node.
+        # Results can be reused only if each depends on its own node alone, which pod affinity and `nodeName` rule out.
         reusable = (
             isinstance(algorithm, PolicyAlgorithm)
             and algorithm.build_affinity_filter(spec) is None

@@ -67,7 +67,8 @@ RESOURCE_TYPES: Mapping[str, ResourceType] = {
 
 def describe_unknown_kind(manifest: Manifest) -> str:
     """Return kubectl's message for a kind that is not served, with a suggestion if it resembles a common kind."""
-    from difflib import get_close_matches  # rarely needed
+    # Import this late, because only this error message needs it.
+    from difflib import get_close_matches
 
     message = f'no matches for kind "{manifest.kind}" in version "{manifest.api_version}"'
     by_singular = {resource_type.singular: resource_type for resource_type in RESOURCE_TYPES.values()}
@@ -131,7 +132,7 @@ def decode_existing(manifest: Manifest, resource_type: ResourceType) -> tuple[Js
     field_errors = collect_field_errors(lambda: validate_metadata(identity, resource_type))
     if field_errors:
         raise _build_preview_error(manifest.display_name, map(str, field_errors))
-    # A stored pod already has the requests that its server copied from limits.
+    # Default a pod by kube32's rules, which do not copy limits to requests. If its server does that, it already has.
     (select_pod_strategy(lenient=True) if resource_type is POD else resource_type.strategy).set_defaults(obj)
     return obj, warnings + [
         f"{manifest.display_name}: {field_validation.format_unknown_field(field)}" for field in unknown

@@ -117,7 +117,8 @@ def _find_blocking_pods(
             (check.resource_index, check.minimum - node.free[check.resource_index]) for check in request.checks
         ]
         for bound_pod in bound_pods:
-            if is_tied_to_node(bound_pod.obj):  # It would come back.
+            # Deleting a DaemonSet or static pod frees nothing, because it is recreated on the same node.
+            if is_tied_to_node(bound_pod.obj):
                 continue
             amounts = bound_pod.entry.spec.request.amounts
             if all(amounts[index] >= shortage for index, shortage in shortages if shortage > 0):

@@ -35,7 +35,8 @@ CHANGE_KINDS = (
 """The kinds of change, from least to most disruptive."""
 _SEARCH_LIMIT = 2**50
 _MEBIBYTE = 2**20
-_MIN_REMAINING_FRACTION = 0.1  # of a request; no application would run with less
+# A suggestion keeps at least this fraction of a request, because an application would hardly run with less.
+_MIN_REMAINING_FRACTION = 0.1
 
 
 @dataclass(frozen=True, slots=True)
@@ -173,12 +174,14 @@ def propose_reductions(scheduler: DryRunScheduler, pod: JsonObject, only: str = 
         if only and request.resource != only:
             continue
         maximum = _find_largest_fitting_amount(scheduler, request, pod)
-        if maximum is None or (not maximum and "/" not in request.resource):  # never suggest zero memory or CPU
+        # Dropping an extended resource is a useful suggestion, but a request for no memory or CPU is not.
+        if maximum is None or (not maximum and "/" not in request.resource):
             continue
         if "/" not in request.resource and maximum < request.amount * _MIN_REMAINING_FRACTION:
             continue
         if request.resource in BYTE_RESOURCES and request.amount % _MEBIBYTE == 0 and maximum >= 16 * _MEBIBYTE:
-            maximum -= maximum % _MEBIBYTE  # Answer in the unit of the request.
+            # Round down to whole mebibytes, because the user wrote the request in that unit.
+            maximum -= maximum % _MEBIBYTE
         change = _build_reduction(pod, request, maximum)
         if request.resource not in best or change.reduction < best[request.resource].reduction:
             best[request.resource] = change
@@ -190,7 +193,8 @@ def _find_largest_fitting_amount(scheduler: DryRunScheduler, request: ContainerR
 
     A binary search is exact here, because lowering a request never excludes a node.
     """
-    lowest = int(request.resource in scheduler.policy.defaults)  # 0 would mean the default.
+    # If the scheduler has a default for this resource, a request of 0 selects that default, so start at 1.
+    lowest = int(request.resource in scheduler.policy.defaults)
     if not scheduler.can_run(request.with_amount(pod, lowest)):
         return None
     return _bisect_amount(scheduler, request, pod, lowest, request.amount)

@@ -52,7 +52,8 @@ def estimate_resilient_capacity(
         return analysis
     if last_round is None:
         return replace(analysis, rounds=len(planner.rounds), unbounded=not planner.bounded)
-    analyzer.restore_pods(last_round)  # The worst case is the one that rules out a further round.
+    # Put back the round that did not survive, so that the reported worst case shows why no further round fits.
+    analyzer.restore_pods(last_round)
     return replace(analysis, rounds=len(planner.rounds), worst=find_worst_failure(analyzer.simulate_failures()))
 
 

@@ -101,7 +101,8 @@ class PodPlacer:
 
     def _register(self, entry: Pod, obj: JsonObject) -> str:
         name = self._names[entry] = format_namespaced_name(obj)
-        if name in self._used_names:  # Victims are reported by name.
+        # Warn about a duplicate name, because the list of victims could not tell the two pods apart.
+        if name in self._used_names:
             self._warn(f"multiple pods are named {name}; all of them are counted")
         return name
 
