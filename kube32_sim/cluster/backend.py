@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.metrics import ClusterMetrics
 from kube32_sim.apis.builtin import enable_leniency, remove_kube32_types
-from kube32_sim.apiserver.admission.request import WebhookStandIn
+from kube32_sim.apiserver.admission.webhook.configuration import WebhookStandIn
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.kinds.pods import PodBindingHook
 from kube32_sim.apiserver.registry.rbac import build_authorizer

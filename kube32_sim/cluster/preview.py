@@ -60,7 +60,8 @@ class PreviewControlPlane:
         deps = ClusterDependencies(
             clock=clock,
             store=store,
-            # Another seed than a simulator's default, whose UIDs the loaded objects may have.
+            # The loaded objects may come from a simulator with the default seed. A different random stream keeps the
+            # UIDs of new objects from colliding with theirs.
             ids=IdGenerator(0).fork("preview"),
             table=table,
             credentials=Credentials(users_by_token=None, token="", key=self._key, context=None, ca=None),
@@ -131,7 +132,8 @@ class PreviewControlPlane:
         stored = store.get(NODES.group_resource, node)
         if stored is None or self._kubelets is None or self._kubelets.get(node) is not None:
             return
-        # A board's size is derived from its report and its pods, which disagree while a trial restarts one of them.
+        # Resolve each node's type only once. A board's total memory is computed as the free memory that it reports plus
+        # the requests of its running pods, and that sum is wrong while a trial restarts one of those pods.
         if stored.uid not in self._node_types:
             self._node_types[stored.uid] = resolve_node_type(store, stored.get_object())
         node_type = self._node_types[stored.uid]
@@ -142,7 +144,8 @@ class PreviewControlPlane:
             metadata = {"name": node, "namespace": LEASE_NAMESPACE, "uid": self.registry.ids.generate_uid()}
             spec = {"holderIdentity": node, "renewTime": format_rfc3339_micro(self.registry.clock.now())}
             await store.create(LEASES, f"{LEASE_NAMESPACE}/{node}", {"metadata": metadata, "spec": spec})
-        # With an outdated heartbeat, a board would report at once, and change its scores amid a batch of pods.
+        # Renew a board's heartbeat first. Otherwise its kubelet would send one as soon as it starts, and the new amount
+        # of free memory would change the board's score halfway through the scheduling of a workload.
         if node_type.reports_free_resources:
             current = stored.copy()
             heartbeat = build_heartbeat_patch(node_type, {}, current, self.registry.clock.now())
@@ -164,11 +167,16 @@ class PreviewControlPlane:
 
 
 def _derive_options(spec: ControlPlaneSpec, parent: ServeOptions | None) -> ServeOptions:
-    # A preview reports only where things end up, so it needs no latencies.
+    # A preview reports only the final state, so pods can start and stop without the usual delays.
     options = ServeOptions(port=0, nodes=0, clock="virtual", pod_start_latency=0, pod_stop_latency=0)
     options = replace(options, profile=spec.profile, scheduler_profile=spec.scheduler.algorithm.name)
     if not spec.is_simulator and spec.profile == KUBERNETES.name:
-        return replace(options, storage_provisioners=("*",))
+        return replace(
+            options,
+            storage_provisioners=("*",),
+            enable_admission_plugins=",".join(sorted(spec.admission.enabled)),
+            disable_admission_plugins=",".join(sorted(spec.admission.disabled)),
+        )
     if parent is None or resolve_profile(parent).name != spec.profile:
         return options
     return replace(options, **{name: getattr(parent, name) for name in INHERITED_OPTIONS})
@@ -225,13 +233,15 @@ class _ScopedControllerManager(ControllerManager):
 
 
 def _create_daemon_set_controller(context: ControllerContext) -> Controller:
-    from kube32_controllers.upstream.daemonset.controller import DaemonSetController  # Most previews need none.
+    # Import this controller late, because most previews do not need it and start faster without it.
+    from kube32_controllers.upstream.daemonset.controller import DaemonSetController
 
     return DaemonSetController()
 
 
 def _create_autoscaler(context: ControllerContext) -> Controller:
-    from kube32_controllers.upstream.autoscaler.controller import AutoscalerController  # Most previews need none.
+    # Import this controller late, because most previews do not need it and start faster without it.
+    from kube32_controllers.upstream.autoscaler.controller import AutoscalerController
 
     return AutoscalerController(context.table, _read_declared_usage, lambda node: True)
 

@@ -12,8 +12,8 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.sim.container_behaviors import ContainerBehavior
-from kube32_sim.apiserver.admission.request import WebhookStandIn
 from kube32_sim.apiserver.admission.webhook.client import WebhookClient
+from kube32_sim.apiserver.admission.webhook.configuration import WebhookStandIn
 from kube32_sim.apiserver.admission.webhook.dispatcher import StoreWebhookDispatcher
 from kube32_sim.apiserver.registry.computed_endpoints import ComputedEndpoints
 from kube32_sim.apiserver.registry.dynamic_admission import DynamicAdmission

@@ -152,7 +152,3 @@ def build_group_version_kind(resource_type: ResourceType) -> JsonObject:
 
 def build_group_version_resource(resource_type: ResourceType) -> JsonObject:
     return {"group": resource_type.group, "version": resource_type.version, "resource": resource_type.plural}
-
-
-WebhookStandIn = Callable[[str, AdmissionRequest, bool], list[JsonObject] | None]
-"""Replaces a webhook call. It gets the name, the request and whether the webhook mutates, and returns a JSON Patch."""

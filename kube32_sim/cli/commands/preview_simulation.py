@@ -16,6 +16,7 @@ from kube32_sim.cli.commands.preview_manifests import check_output_size, print_p
 from kube32_sim.cli.progress import show_progress_bar
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.cluster.preview import PreviewControlPlane
+from kube32_sim.features.preview.cluster_copy.notes import Notes
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.cluster_copy.running import MAX_PODS, ClusterCopy
 from kube32_sim.features.preview.output import capacity
@@ -23,7 +24,7 @@ from kube32_sim.features.preview.output.explanation import render as render_expl
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter
 from kube32_sim.features.preview.questions.apply.prediction import check_manifests, count_requested_pods, predict
 from kube32_sim.features.preview.questions.drain import drain_nodes, select_nodes
-from kube32_sim.features.preview.questions.explain.explanation import explain_placement
+from kube32_sim.features.preview.questions.explain.explanation import explain_placement, list_pending_pod_warnings
 from kube32_sim.features.preview.questions.how_many.analysis import CapacityAnalysis
 from kube32_sim.features.preview.questions.nodes_needed import count_needed_nodes
 from kube32_sim.features.preview.questions.survive import analyze_failures
@@ -56,21 +57,23 @@ async def simulate(
     async with open_copy(state, parsed.profile, partial(PreviewControlPlane, parent=parent), manifests) as cluster:
         if parsed.how_many:
             return _print_answer(await _count_pods(parsed, cluster, manifests))
+        if parsed.nodes_needed:
+            return _print_answer(await _count_nodes(parsed, cluster, manifests))
         if parsed.explain is not None and not parsed.filename:
             # Unlike `predict`, this keeps the log that has the decision, if the pod was scheduled in the copy.
             pod = _find_pending_pod(parsed.explain, cluster, parsed.namespace)
-            print_warnings([*state.warnings, *cluster.loaded.warnings])
+            print_warnings(list_pending_pod_warnings(cluster, pod))
             return _print_answer(await _explain(parsed, cluster, pod))
+        notes = Notes() if has_question else None  # The question adds its own, and they are printed together.
         with show_progress_bar(total, "pods") as cluster.on_pod_created:
-            prediction = await predict(cluster, manifests, details=details, limit=parsed.limit)
+            prediction = await predict(cluster, manifests, details=details, limit=parsed.limit, notes=notes)
         cluster.on_pod_created = int
-        if not has_question:
+        if notes is None:
             return print_prediction(parsed, prediction)
         if prediction.rejections:
             raise PreviewError("\n".join(prediction.rejections))
-        answer = await _answer(parsed, cluster, manifests, prediction)
-        print_warnings(prediction.warnings)
-        return _print_answer(answer)
+        answer = await _answer(parsed, cluster, prediction, notes)
+        return _print_answer(answer._replace(warnings=[*prediction.warnings, *answer.warnings, *notes.list_warnings()]))
 
 
 def _print_answer(answer: Answer) -> int:
@@ -79,42 +82,40 @@ def _print_answer(answer: Answer) -> int:
     return 1 if answer.is_no else 0
 
 
-async def _answer(
-    parsed: argparse.Namespace, cluster: ClusterCopy, manifests: Sequence[Manifest], prediction: Prediction
-) -> Answer:
+async def _answer(parsed: argparse.Namespace, cluster: ClusterCopy, prediction: Prediction, notes: Notes) -> Answer:
     """Answer a question about the cluster as it is after the manifests have been applied."""
     if parsed.explain is not None:
         placement = _find_placement(parsed.explain, prediction.placements, parsed.namespace)
         return await _explain(parsed, cluster, placement, prediction.failures)
-    if parsed.nodes_needed:
-        return await _count_nodes(parsed, cluster, manifests, prediction)
     if parsed.drain is not None:
-        return await _check_drain(parsed, cluster, prediction)
-    return await _check_survival(parsed, cluster, prediction)
+        return await _check_drain(parsed, cluster, prediction, notes)
+    return await _check_survival(parsed, cluster, prediction, notes)
 
 
-async def _count_nodes(
-    parsed: argparse.Namespace, cluster: ClusterCopy, manifests: Sequence[Manifest], prediction: Prediction
-) -> Answer:
+async def _count_nodes(parsed: argparse.Namespace, cluster: ClusterCopy, manifests: Sequence[Manifest]) -> Answer:
     with show_progress_bar(_EXPECTED_TRIALS, "trials") as progress:
-        needed = await count_needed_nodes(cluster, manifests, prediction, progress)
+        needed = await count_needed_nodes(cluster, manifests, progress)
     text = capacity.render_nodes_needed(parsed.profile, needed, parsed.output)
     return Answer(text, [*needed.failures, *needed.warnings], is_no=bool(needed.unplaced or needed.failures))
 
 
-async def _check_drain(parsed: argparse.Namespace, cluster: ClusterCopy, prediction: Prediction) -> Answer:
+async def _check_drain(
+    parsed: argparse.Namespace, cluster: ClusterCopy, prediction: Prediction, notes: Notes
+) -> Answer:
     nodes = select_nodes(cluster, parsed.drain)
     with show_progress_bar(len(nodes), "nodes") as progress:
-        drain = await drain_nodes(cluster, nodes, progress)
+        drain = await drain_nodes(cluster, nodes, notes, progress)
     problems = prediction.list_problems()
     text = capacity.render_drain(parsed.profile, drain, parsed.output)
     return Answer(text, [*problems, *drain.warnings], is_no=bool(problems or drain.blocked or drain.stranded))
 
 
-async def _check_survival(parsed: argparse.Namespace, cluster: ClusterCopy, prediction: Prediction) -> Answer:
+async def _check_survival(
+    parsed: argparse.Namespace, cluster: ClusterCopy, prediction: Prediction, notes: Notes
+) -> Answer:
     failing = prediction.list_failing_pods()
     with show_progress_bar(len(cluster.state.nodes), "nodes") as progress:
-        analysis = await analyze_failures(cluster, parsed.survive, progress)
+        analysis = await analyze_failures(cluster, parsed.survive, notes, progress)
     analysis = replace(analysis, unplaced=tuple(failing))
     problems = replace(prediction, placements=(), unstarted=0).list_problems()
     warnings = [*problems, *analysis.warnings]
@@ -134,6 +135,7 @@ async def _count_pods(parsed: argparse.Namespace, cluster: ClusterCopy, manifest
         if parsed.survive:
             survival = await analysis.estimate_survival(planner, parsed.survive)
     warnings = [*analysis.warnings, *estimate.warnings, *(survival.warnings if survival else ())]
+    warnings += analysis.notes.list_warnings()
     text = capacity.render(parsed.profile, estimate, survival, parsed.output)
     is_no = estimate.rounds == 0 or (survival is not None and not survival.rounds and not survival.unbounded)
     return Answer(text, warnings, is_no)

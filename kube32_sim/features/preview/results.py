@@ -140,7 +140,6 @@ class Prediction:
         rejections: One line for each reason why the API server would reject an object.
         failures: Problems that neither a placement nor an outcome shows, such as a hook that cannot run.
         unstarted: Number of pods that get a node, but that its kubelet would not start.
-        is_interrupted: A hook stopped the release, so later manifests were not applied.
     """
 
     placements: Sequence[Placement]
@@ -149,7 +148,6 @@ class Prediction:
     rejections: Sequence[str] = ()
     failures: Sequence[str] = ()
     unstarted: int = 0
-    is_interrupted: bool = False
 
     def list_failing_pods(self) -> list[str]:
         """Return `namespace/name` of each pod that would not run on the node that it is given, if any."""

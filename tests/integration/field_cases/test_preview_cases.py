@@ -148,3 +148,16 @@ def test_new_nodes_run_the_static_pods(preview):
     app = with_kind("Deployment", deployment("web", 5, template=template))
     code, status, err = preview(json.dumps(app), "--nodes", str(find_case(41)), "--nodes-needed")
     assert (code, status["nodesNeeded"]["total"], "kube-proxy-worker-0" in err) == (0, 4, True)
+
+
+@pytest.mark.parametrize("annotation", ["scheduler.alpha.kubernetes.io/node-selector", "openshift.io/node-selector"])
+def test_namespace_keeps_its_pods_in_its_pool(tmp_path, capsys, annotation):
+    export = find_case(69).read_text().replace("scheduler.alpha.kubernetes.io/node-selector", annotation)
+    (tmp_path / "export.yaml").write_text(export)
+    template = pod_template("web", containers=[container(resources={"requests": {"cpu": "3"}})])
+    (tmp_path / "web.json").write_text(json.dumps(with_kind("Deployment", deployment("web", 2, template=template))))
+    files = ["--nodes", str(tmp_path / "export.yaml"), "-f", str(tmp_path / "web.json")]
+    code = main.run(["preview", *files, "-n", "team", "-o", "json"])
+    out, err = capsys.readouterr()
+    assert (code, [item["node"] for item in json.loads(out)["status"]["placements"]]) == (1, ["team-0", None])
+    assert f"the annotation {annotation} of namespace team" in err

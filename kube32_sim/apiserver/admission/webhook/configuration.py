@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import chain
@@ -16,6 +16,7 @@ from kube32_sim.apiserver.admission.matching import (
     RequestMatcher,
     build_webhook_matcher,
 )
+from kube32_sim.apiserver.admission.request import AdmissionRequest
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event
 
@@ -125,3 +126,10 @@ class WebhookConfigurations:
             hooks = tuple(hook for hook in eligible if hook.matcher.could_match(*key, self.equivalents))
             self._cache[key] = hooks
         return hooks
+
+
+WebhookStandIn = Callable[[Webhook, AdmissionRequest, bool], list[JsonObject] | None]
+"""Replaces the call of a webhook. The last argument says whether the webhook is a mutating one.
+
+It returns a JSON Patch or None, or raises the ApiError with which the request fails.
+"""

@@ -20,10 +20,16 @@ from kube32_sim.apimachinery.strategy import ObjectReader
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.conversion import run_with_conversions
-from kube32_sim.apiserver.admission.request import AdmissionRequest, WebhookStandIn
+from kube32_sim.apiserver.admission.request import AdmissionRequest
 from kube32_sim.apiserver.admission.webhook import review
 from kube32_sim.apiserver.admission.webhook.client import WebhookClient, WebhookUnreachableError
-from kube32_sim.apiserver.admission.webhook.configuration import MUTATING, VALIDATING, Webhook, WebhookConfigurations
+from kube32_sim.apiserver.admission.webhook.configuration import (
+    MUTATING,
+    VALIDATING,
+    Webhook,
+    WebhookConfigurations,
+    WebhookStandIn,
+)
 from kube32_sim.storage.interface import Store
 
 log = logging.getLogger(__name__)
@@ -175,7 +181,7 @@ class StoreWebhookDispatcher:
         request with a warning.
         """
         if self._instead_of_call is not None:  # A preview must not reach another cluster's webhooks.
-            return review.AdmissionResponse(True, {}, self._instead_of_call(hook.name, request, mutating), ())
+            return review.AdmissionResponse(True, {}, self._instead_of_call(hook, request, mutating), ())
         if request.dry_run and not hook.supports_dry_run:
             raise review.build_dry_run_unsupported_error(hook.name)
         if self._skip_simulated and (reason := self._client.explain_simulated_backend(hook.client_config, self._store)):

@@ -13,7 +13,7 @@ from kube32_controllers.upstream.deployment.replica_sets import strip_hash_label
 
 from kube32_sim.apimachinery.group_resources import DEPLOYMENTS
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.apis.core.pod.state import is_active, is_terminating
 from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Emit, Lister, ReconcileResult
 from kube32_sim.features.preview.results import NodeResult
@@ -23,7 +23,8 @@ from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
 
-HOLD_INTERVAL = 10.0  # seconds
+# Seconds after which the scheduler looks again at a pod that it holds back in favor of DaemonSet pods.
+HOLD_INTERVAL = 10.0
 
 Workload = tuple[str, str]  # a namespace, and a kind and name such as `Deployment/web` or `Pod/web`
 
@@ -127,13 +128,14 @@ class ChangeLog:
         details: Record the result of every node, or of the best `limit` nodes if that is not 0.
         created: The new pods, in order.
         deleted: The pods whose deletion has started, in order.
+        already_ended: Those of them that had finished or were terminating anyway.
         refusals: The first reason why each standalone pod got no node, if pods are scheduled on creation.
         preemptors: The `namespace/name` of the pod that preempted each victim.
         replacements: The pod that replaces each victim or failed pod.
         failed_creates: The error of each controller whose latest attempt to create a pod or claim failed.
         denied_by_quota: The workloads to which a quota denied a pod.
         delayed_by_quota: The workloads that created a pod after a quota had denied one.
-        pod_warnings: The latest Warning event of each pod's kubelet.
+        pod_warnings: The latest Warning event about each pod from its kubelet or from the attach/detach controller.
     """
 
     store: Store
@@ -142,6 +144,7 @@ class ChangeLog:
     limit: int = 0
     created: dict[str, PodRecord] = field(default_factory=dict)
     deleted: dict[str, JsonObject] = field(default_factory=dict)
+    already_ended: set[str] = field(default_factory=set)
     decisions: dict[str, SchedulingRecord] = field(default_factory=dict)
     refusals: dict[str, SchedulingRecord] = field(default_factory=dict)
     preemptors: dict[str, str] = field(default_factory=dict)
@@ -156,6 +159,8 @@ class ChangeLog:
 
     def record(self, emit: Emit) -> None:
         """Handle an event of a controller."""
+        if emit.reason == "FailedAttachVolume":
+            self.pod_warnings[emit.involved_object.get("uid", "")] = f"{emit.reason}: {emit.message}"
         if emit.reason != "FailedCreate":
             return
         owner = emit.involved_object
@@ -169,8 +174,10 @@ class ChangeLog:
             self._add(stored)
             return
         is_deleted = event.type == "DELETED" or stored.deleting
-        if is_deleted:
-            self.deleted.setdefault(stored.uid, stored.get_object())
+        if is_deleted and stored.uid not in self.deleted:
+            self.deleted[stored.uid] = stored.get_object()
+            if not is_active((event.previous or stored).get_object()):
+                self.already_ended.add(stored.uid)
         if record := self.created.get(stored.uid):
             record.latest = stored
             record.is_deleted = is_deleted
@@ -181,7 +188,9 @@ class ChangeLog:
 
     def _add(self, stored: StoredObject) -> None:
         pod = stored.get_object()
-        if stored.uid in self._attempted:  # It was bound while it was created.
+        # The kube32 and Kestrel schedulers choose a node while the pod is being created. Remove it, so that the record
+        # shows the pod as its creator submitted it.
+        if stored.uid in self._attempted:
             pod = without_node(pod)
         workload = find_workload(self.store, pod)
         self.created[stored.uid] = PodRecord(pod, stored, workload, has_old_template(self.store, pod))
@@ -197,10 +206,13 @@ class ChangeLog:
         self._attempted.add(info.uid)
         earlier = self.decisions.get(info.uid)
         if earlier is not None and earlier.victims:
-            return  # The decision to preempt explains the placement.
+            # The pod comes back to the scheduler once its victims are gone. Keep the earlier decision, because it names
+            # the victims.
+            return
         decision = self.algorithm.schedule(info)
         if not decision.node and not decision.victims:
-            # Its creator gets this reason in the response. Boards report other amounts once earlier pods have started.
+            # The kube32 scheduler tells the client why a standalone pod does not fit when the pod is created. Record
+            # that first reason, because boards report different free amounts once the earlier pods have started.
             if is_first and not self.algorithm.event_driven and get_controller_ref(pod) is None:
                 self.refusals[info.uid] = self.evaluate(info, "", None, decision.message)
             return

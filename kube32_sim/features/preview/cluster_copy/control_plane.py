@@ -8,11 +8,12 @@ from typing import Protocol
 
 from kube32_controllers.common.scheduler import Scheduler
 
-from kube32_sim.apiserver.admission.request import WebhookStandIn
+from kube32_sim.apiserver.admission.webhook.configuration import WebhookStandIn
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.write import KindHook
 from kube32_sim.client.runtime.apply import EventSink
+from kube32_sim.features.preview.cluster_copy.admission import InferredAdmission
 from kube32_sim.features.preview.cluster_copy.scope import RunScope
 
 
@@ -25,6 +26,7 @@ class ControlPlaneSpec:
         scheduler: Has an empty cache, which the caller must keep up to date.
         binds_daemon_pods: The DaemonSet controller bypasses the scheduler, as it does with `--scheduler-profile`.
         is_simulator: The state comes from a simulator. Any other cluster is assumed to run all its provisioners.
+        admission: The plugins of a cluster other than a simulator.
         on_webhook: Answers for each matching admission webhook. No webhook is called.
         events: Receives the controllers' events.
     """
@@ -33,6 +35,7 @@ class ControlPlaneSpec:
     scheduler: Scheduler
     binds_daemon_pods: bool
     is_simulator: bool
+    admission: InferredAdmission
     start_time: float
     pod_hook: KindHook
     on_webhook: WebhookStandIn

@@ -13,17 +13,17 @@ from kube32_sim.apimachinery.meta import get_conditions, get_labels, get_nested
 from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339
-from kube32_sim.apimachinery.util.terminal import format_names
-from kube32_sim.apis.core.pod.state import is_active, is_finished
+from kube32_sim.apis.core.pod.state import is_active, is_finished, is_ready, is_terminating
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.injection import Sample
 from kube32_sim.features.preview.cluster_copy.owners import Objects
-from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
+from kube32_sim.features.preview.cluster_copy.pod_roles import is_running_task
 from kube32_sim.features.preview.source.kinds import WORKLOAD_KINDS, is_custom_group
 from kube32_sim.features.preview.source.state import get_object_key
-from kube32_sim.scheduler.cache import get_pod_key
+from kube32_sim.scheduler.cache import get_pod_key, get_scheduled_condition
 
-STUCK_AFTER = 300.0  # seconds past its grace period, after which a pod is no longer expected to stop
+# A pod counts as stuck once it has been starting, or has been past its grace period, for this many seconds.
+STUCK_AFTER = 300.0
 
 
 @dataclass(slots=True)
@@ -41,6 +41,11 @@ class LoadedState:
         paused_workloads: The controller, namespace and name of each workload whose pods would be deleted, because
             it was not loaded or because a manifest adds a pod to it.
         stuck_pods: UIDs of the pods that were still terminating long after their grace period.
+        starting_pods: UIDs of the pods that had a node but had not started, and that the copy starts.
+        running_tasks: UIDs of the pods that were running and are meant to finish.
+        unusual_pods: The node, or "", of each unfinished pod that is not a ready server on a known node, by key.
+        unschedulable_pods: The keys of the pods for which the real scheduler has found no node.
+        assumed_objects: The kind, namespace and name of each empty object that stands for one that was not read.
         working_gates: The readiness gates that a controller has set on some pod.
         samples: A running pod of each workload, which shows what webhooks do to its template.
     """
@@ -54,6 +59,11 @@ class LoadedState:
     unmanaged_pods: set[str] = field(default_factory=set)
     paused_workloads: set[tuple[str, str, str]] = field(default_factory=set)
     stuck_pods: set[str] = field(default_factory=set)
+    starting_pods: set[str] = field(default_factory=set)
+    running_tasks: set[str] = field(default_factory=set)
+    unusual_pods: dict[str, str] = field(default_factory=dict)
+    unschedulable_pods: set[str] = field(default_factory=set)
+    assumed_objects: set[tuple[str, str, str]] = field(default_factory=set)
     working_gates: set[str] = field(default_factory=set)
     samples: dict[tuple[str, str], Sample] = field(default_factory=dict)
     warnings: list[str] = field(default_factory=list)
@@ -73,14 +83,16 @@ def inspect_owners(objects: Objects, manifests: Sequence[Manifest], result: Load
             result.unmanaged_pods.add(f"{namespace}/{name}")
         if is_unknown:
             result.paused_workloads.add((owner["kind"].lower(), namespace, owner["name"]))
-            # The real Job controller would remove its finalizer when the pod stops.
+            # The pod's Job is not in the copy, so nothing would remove this finalizer and the pod would block a drain.
+            # In the real cluster, the Job controller removes it when the pod stops.
             if TRACKING_FINALIZER in (finalizers := pod["metadata"].get("finalizers") or ()):
                 pod["metadata"]["finalizers"] = [item for item in finalizers if item != TRACKING_FINALIZER]
         replica_set = objects["ReplicaSet"].get((namespace, owner["name"]))
         parent = replica_set and get_controller_ref(replica_set)
         if is_unknown or (parent and parent["uid"] in result.unknown_owners):
             orphans.append(pod)
-    # A manifest would add `maxUnavailable` to a converted budget again, which validation rejects.
+    # Do not convert a budget that a manifest updates. It would end up with both `minAvailable` and `maxUnavailable`,
+    # which validation rejects.
     updated = {(item.namespace, item.name) for item in manifests if item.kind == "PodDisruptionBudget"}
     for key, budget in objects["PodDisruptionBudget"].items() if orphans else ():
         if key not in updated and (text := _convert_to_min_available(budget, objects["Pod"].values(), orphans)):
@@ -121,24 +133,23 @@ def _convert_to_min_available(budget: JsonObject, pods: Iterable[JsonObject], or
 def inspect_pods(objects: Objects, now: float, result: LoadedState) -> None:
     """Learn from the pods' status what the kubelets and controllers that are absent from the copy do."""
     overdue = format_rfc3339(now - STUCK_AFTER)
-    stuck = []
-    on_down_nodes = []
     for pod in objects["Pod"].values():
         metadata = pod["metadata"]
         if gates := {gate.get("conditionType") for gate in pod["spec"].get("readinessGates") or ()}:
             result.working_gates |= gates & {item["type"] for item in get_conditions(pod) if item["status"] == "True"}
-        if pod["spec"].get("nodeName") in result.down_nodes:
-            if is_active(pod) and not is_tied_to_node(pod):
-                on_down_nodes.append(get_pod_key(pod))
-        # A grace period of 0 means that the kubelet is done, and that only finalizers remain.
-        elif metadata.get("deletionGracePeriodSeconds") and metadata.get("deletionTimestamp", overdue) < overdue:
+        node = pod["spec"].get("nodeName", "")
+        if is_task := is_running_task(pod):
+            result.running_tasks.add(metadata["uid"])
+        is_steady = not is_task and is_ready(pod) and not is_terminating(pod)
+        if (not is_steady or ("", node) not in objects["Node"]) and (is_terminating(pod) or not is_finished(pod)):
+            result.unusual_pods[get_pod_key(pod)] = node
+        if not node and get_scheduled_condition(pod).get("reason") == "Unschedulable":
+            result.unschedulable_pods.add(get_pod_key(pod))
+        # A kubelet sets the grace period to 0 when it has stopped a pod. Such a pod is not stuck in its kubelet, but
+        # only waits for finalizers.
+        is_stopping = metadata.get("deletionGracePeriodSeconds") and node not in result.down_nodes
+        if is_stopping and metadata.get("deletionTimestamp", overdue) < overdue:
             result.stuck_pods.add(metadata["uid"])
-            stuck.append(get_pod_key(pod))
-    if stuck:
-        result.warnings.append(f"assuming that pods that are long overdue stay Terminating: {format_names(stuck)}")
-    if on_down_nodes:
-        names = format_names(on_down_nodes)
-        result.warnings.append(f"pods on nodes that are not Ready may soon need room on the others: {names}")
 
 
 def pause_named_controllers(objects: Objects, manifests: Sequence[Manifest], result: LoadedState) -> None:

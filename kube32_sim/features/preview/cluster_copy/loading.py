@@ -17,12 +17,14 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import EPOCH, format_rfc3339, parse_optional_time, yield_to_loop
 from kube32_sim.apis import conversion
 from kube32_sim.apis.core.node_state import reports_free_resources
-from kube32_sim.apis.core.pod.state import is_finished, is_terminating, list_container_statuses
+from kube32_sim.apis.core.pod.state import is_active, is_finished, is_terminating, list_container_statuses
 from kube32_sim.apis.core.quota_usage import find_group_resource
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.preview.cluster_copy.admission import translate_project_selector
 from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlane
 from kube32_sim.features.preview.cluster_copy.gaps import (
+    STUCK_AFTER,
     LoadedState,
     inspect_owners,
     inspect_pods,
@@ -40,8 +42,10 @@ from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.kestrel.translation.objects import get_binding_sort_key
 from kube32_sim.storage.objects import StoredObject
 
-YIELD_EVERY = 256  # objects loaded between yields to the event loop, which may belong to a server
-# A manifest can fix a missing ConfigMap. No other reason for waiting is simulated.
+# The loader yields to the event loop after this many objects, because a server may be answering requests on it.
+YIELD_EVERY = 256
+# The copy's kubelets take over a container that waits for one of these reasons, because it is just starting or lacks a
+# ConfigMap or Secret that a manifest may provide. For any other reason, the pod keeps its status.
 _SIMULATED_WAITS = ("ContainerCreating", "PodInitializing", "CreateContainerConfigError")
 _ALWAYS_ACTIVE_KINDS = ("Namespace", "PodDisruptionBudget")
 _ASSUMED_KINDS = ("Namespace", "ServiceAccount", "ConfigMap", "Secret", "RuntimeClass")
@@ -95,9 +99,11 @@ class StateLoader:
         self._objects: Objects = defaultdict(dict)
         self._uids: set[str] = set()
         self._result = LoadedState()
+        self._declared: set[tuple[str, str, str]] = set()  # the kind, namespace and name of each manifest
 
     async def load(self, manifests: Sequence[Manifest], cache: SchedulerCache) -> LoadedState:
         """Load the state into the store and the scheduler's cache, ready for applying `manifests`."""
+        self._declared = {(item.kind, *_get_key(item.namespace, Reference(item.kind, item.name))) for item in manifests}
         for crd in self._state.objects.get(CRD_KIND, ()):
             self._collect(without_conversion_webhook(crd))
         await self._store_kinds([CRD_KIND])
@@ -125,7 +131,9 @@ class StateLoader:
 
         await self._store_kinds([kind for kind in self._objects if kind not in (CRD_KIND, "Node", "Pod")])
         await self._store_nodes_and_pods(cache)
-        for kind, namespace, name in planned:  # Its controller must record the current revision before the update.
+        # Let the controllers reconcile the workloads that the manifests will update. A StatefulSet or DaemonSet must
+        # have a ControllerRevision for its current template before the update replaces that template.
+        for kind, namespace, name in planned:
             self._result.active[RESOURCE_TYPES[kind].group_resource][f"{namespace}/{name}"] = None
         await self._control_plane.bootstrap()
         return self._result
@@ -142,7 +150,8 @@ class StateLoader:
         kind = get_kind_key(obj["apiVersion"], obj["kind"])
         type_meta = {"apiVersion": obj["apiVersion"], "kind": obj["kind"]}
         namespace = obj["metadata"].get("namespace") or "default"
-        if kind not in RESOURCE_TYPES and resource_type.schema:  # The other kinds were decoded when they were read.
+        # The kinds in `RESOURCE_TYPES` were decoded when they were read. The others need the copy's resource table.
+        if kind not in RESOURCE_TYPES and resource_type.schema:
             try:
                 obj = decode_existing(Manifest(obj, "the cluster", namespace), resource_type)[0]
             except PreviewError as error:
@@ -150,9 +159,16 @@ class StateLoader:
                 return
         if resource_type.namespaced:
             obj = {**obj, "metadata": {**obj["metadata"], "namespace": namespace}}
+        if kind in ("PersistentVolume", "PersistentVolumeClaim") and not get_nested(obj, "spec.volumeMode"):
+            # Otherwise, a controller's first update would apply the default, and fail because the field is immutable.
+            obj = {**obj, "spec": {**(obj.get("spec") or {}), "volumeMode": "Filesystem"}}
+        if kind == "Namespace" and not self._state.server_profile:
+            obj = translate_project_selector(obj)
         if kind in WORKLOAD_KINDS and not get_nested(obj, "spec.template.spec.containers"):
-            return  # A controller could not use it.
-        if kind == "Job" and "selector" not in obj["spec"]:  # It is handwritten.
+            # Skip a handwritten workload without containers, whose controller could not create any pod.
+            return
+        # The API server generates a selector for every Job, so only a handwritten one lacks it. Add an equivalent.
+        if kind == "Job" and "selector" not in obj["spec"]:
             selector = {"matchLabels": {"job-name": get_name(obj)}}
             template = obj["spec"]["template"]
             labels = (get_nested(template, "metadata.labels") or {}) | selector["matchLabels"]
@@ -179,7 +195,8 @@ class StateLoader:
 
     def _complete_node(self, node: JsonObject) -> JsonObject:
         status = node.get("status") or {}
-        # A board's kubelet changes its allocatable resources, so they cannot stand in for a missing capacity.
+        # A handwritten node may have only `allocatable`. Copy it to `capacity` now, because a board's kubelet lowers
+        # `allocatable` as pods start, and the original size would be lost.
         node = {
             "spec": {},
             **node,
@@ -191,7 +208,8 @@ class StateLoader:
         if not is_ready or FAULT in (node["metadata"].get("annotations") or ()):
             self._result.down_nodes.add(get_name(node))
         taints = [taint.get("key", "") for taint in node["spec"].get("taints") or ()]
-        # A handwritten node that is not Ready may lack its taint, which the controller must then be free to add.
+        # Protect the health taints that a node already has from the taint controller. A handwritten node that is not
+        # Ready may lack its taint, and is left unprotected so that the controller adds it.
         is_tainted = any(key.startswith("node.kubernetes.io/") for key in taints)
         if (is_tainted and not is_ready) or any(key.endswith(("-pressure", "/network-unavailable")) for key in taints):
             self._result.unhealthy_nodes.add(get_name(node))
@@ -206,7 +224,8 @@ class StateLoader:
         if "priority" not in spec and (name := spec.get("priorityClassName")):
             spec = {**spec, "priority": self._objects["PriorityClass"].get(("", name), {}).get("value", 0)}
         if "phase" not in status:
-            # A board's report does not include a pod that has not started.
+            # A board subtracts only running pods from the free resources that it reports. Treat a handwritten pod on a
+            # board as Pending, so that the scheduler subtracts its requests itself.
             node = self._objects["Node"].get(("", spec.get("nodeName", "")))
             status = {**status, "phase": "Running" if node and not reports_free_resources(node) else "Pending"}
         if status["phase"] == "Running" and "conditions" not in status:
@@ -242,7 +261,6 @@ class StateLoader:
 
     def _assume_references(self, manifests: Sequence[Manifest]) -> None:
         """Add empty objects for what workloads need, if the state cannot tell whether it exists."""
-        declared = {(item.kind, *_get_key(item.namespace, Reference(item.kind, item.name))) for item in manifests}
         for namespace in dict.fromkeys(key[0] for objects in self._objects.values() for key in objects if key[0]):
             if ("", namespace) not in self._objects["Namespace"]:
                 self._assume("", Reference("Namespace", namespace))
@@ -255,11 +273,13 @@ class StateLoader:
             if spec.get("volumes") or get_nested(manifest.obj, "spec.volumeClaimTemplates") or _is_claim(manifest):
                 self._warn_about_storage_classes(manifest, manifests)
             for reference in references:
-                is_declared = (reference.kind, *_get_key(manifest.namespace, reference)) in declared
-                if not is_declared and self._is_unknown(manifest.namespace, reference):
+                if not self._is_declared(manifest.namespace, reference) and self._is_unknown(
+                    manifest.namespace, reference
+                ):
                     self._result.warnings.append(_describe_assumption(manifest, reference))
                     self._assume(manifest.namespace, reference)
-        # Existing workloads evidently have what they need, and so do the pods that are replaced without a template.
+        # Existing pods are running, so what they refer to must exist. Assume those objects without a warning, for the
+        # workloads and for the pods whose replacements are built from the running pod itself.
         existing = [workload for kind in WORKLOAD_KINDS for workload in self._objects[kind].values()]
         existing += (self._objects["Pod"][key.partition("/")[::2]] for key in sorted(self._result.unmanaged_pods))
         existing += (sample.pod for sample in self._result.samples.values())
@@ -278,11 +298,17 @@ class StateLoader:
                 "add StorageClasses to the --nodes file"
             )
 
+    def _is_declared(self, namespace: str, reference: Reference) -> bool:
+        return (reference.kind, *_get_key(namespace, reference)) in self._declared
+
     def _is_unknown(self, namespace: str, reference: Reference) -> bool:
-        if self._state.has_listed(reference.kind, namespace) or reference.name.startswith("system-"):
+        """Return whether the state cannot tell if an object exists with the keys that a pod reads."""
+        is_built_in = reference.kind == "PriorityClass" and reference.name.startswith("system-")
+        if is_built_in or self._state.has_listed(reference.kind, namespace):
             return False
-        existing = self._objects[reference.kind].get(_get_key(namespace, reference))
-        return existing is None or bool(reference.keys and existing.get("isAssumed"))
+        key = _get_key(namespace, reference)
+        is_assumed = (reference.kind, *key) in self._result.assumed_objects
+        return key not in self._objects[reference.kind] or (is_assumed and bool(reference.keys))
 
     def _assume(self, namespace: str, reference: Reference) -> None:
         if reference.kind not in _ASSUMED_KINDS:
@@ -290,7 +316,8 @@ class StateLoader:
         key = _get_key(namespace, reference)
         if key not in self._objects[reference.kind]:
             metadata = {"name": reference.name, "namespace": key[0]} if key[0] else {"name": reference.name}
-            obj = {"apiVersion": reference.api_version, "kind": reference.kind, "metadata": metadata, "isAssumed": True}
+            obj = {"apiVersion": reference.api_version, "kind": reference.kind, "metadata": metadata}
+            self._result.assumed_objects.add((reference.kind, *key))
             if reference.kind == "Namespace":
                 metadata["labels"] = {"kubernetes.io/metadata.name": reference.name}  # type: ignore[assignment]
                 obj |= {"spec": {"finalizers": ["kubernetes"]}, "status": {"phase": "Active"}}
@@ -303,7 +330,7 @@ class StateLoader:
         for kind in kinds:
             for number, obj in enumerate(self._objects[kind].values(), 1):
                 resource_type = self._find_type(obj)
-                # Serving a CRD has already created its APIService.
+                # Skip a cluster-scoped object that exists already, such as the APIService that was created for a CRD.
                 if resource_type is not None and not store.get(resource_type.group_resource, get_name(obj)):
                     stored = await self._store(resource_type, obj)
                     if not _is_at_rest(kind, obj):
@@ -315,7 +342,8 @@ class StateLoader:
         pods = list(self._objects["Pod"].values())
         if cache.model.load_order is not None:
             pods.sort(key=get_binding_sort_key)
-        # The order of the revisions tells the scheduler which pods a board's latest report includes.
+        # Store pods and nodes in their original order. The scheduler compares their revisions to tell whether the free
+        # resources that a board reports already account for a pod.
         entries = [(POD, pod) for pod in pods] + [(NODE, node) for node in self._objects["Node"].values()]
         entries.sort(key=lambda entry: get_revision(entry[1]))
         revisions = {}
@@ -329,10 +357,12 @@ class StateLoader:
                 cache.put_node(obj, stored.revision)
                 if stored.name in unsettled_nodes:
                     self._result.active[NODE.group_resource][stored.key] = None
-            elif _is_frozen(obj):
+            elif _is_frozen(obj) or self._is_stuck_starting(obj):
                 self._result.frozen_pods[stored.uid] = obj["spec"]["nodeName"]
             elif not is_finished(obj):
                 self._result.active[POD.group_resource][stored.key] = None
+                if obj["spec"].get("nodeName") and not is_terminating(obj):
+                    self._result.starting_pods.add(stored.uid)
             if number % YIELD_EVERY == 0:
                 await yield_to_loop()
         for number, pod in enumerate(pods, 1):
@@ -340,8 +370,22 @@ class StateLoader:
             if number % YIELD_EVERY == 0:
                 await yield_to_loop()
 
+    def _is_stuck_starting(self, pod: JsonObject) -> bool:
+        """Return whether a pod has been starting for a long time, and no manifest provides an object that it needs.
+
+        The copy would start such a pod at once, because it lacks the cause, such as a volume that cannot be mounted.
+        """
+        if self._state.server_profile:  # A simulator's kubelets are those of the copy, which therefore has the cause.
+            return False
+        if not is_active(pod) or not pod["spec"].get("nodeName") or not list_container_statuses(pod["status"]):
+            return False
+        since = parse_optional_time(pod["status"].get("startTime") or pod["metadata"]["creationTimestamp"]) or EPOCH
+        if self._registry.clock.now() - since < STUCK_AFTER:
+            return False
+        return not any(self._is_declared(pod["metadata"]["namespace"], item) for item in iter_references(pod["spec"]))
+
     async def _store(self, resource_type: ResourceType, obj: JsonObject) -> StoredObject:
-        content = {name: value for name, value in obj.items() if name not in ("apiVersion", "kind", "isAssumed")}
+        content = {name: value for name, value in obj.items() if name not in ("apiVersion", "kind")}
         metadata = content["metadata"]
         key = get_store_key(resource_type, metadata.get("namespace", ""), metadata["name"])
         return (await self._registry.store.create(resource_type.group_resource, key, content)).stored
@@ -388,7 +432,8 @@ def _is_node_at_rest(node: JsonObject) -> bool:
     """Return whether a node needs no taint or label from a controller. A handwritten one, without a UID, may."""
     spec = node.get("spec") or {}
     is_healthy = all((item.get("type") == "Ready") == (item.get("status") == "True") for item in get_conditions(node))
-    return "uid" in node["metadata"] and is_healthy and not spec.get("taints") and not spec.get("unschedulable")
+    is_restricted = spec.get("taints") or spec.get("unschedulable") or is_terminating(node)
+    return "uid" in node["metadata"] and is_healthy and not is_restricted
 
 
 def _is_at_rest(kind: str, obj: JsonObject) -> bool:

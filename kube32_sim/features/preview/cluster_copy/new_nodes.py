@@ -30,14 +30,15 @@ from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS, is_custom
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 
 _STORAGE_CAPACITIES = SCHEDULING_KINDS["CSIStorageCapacity"]
-_CONTROL_PLANE_LABEL = "node-role.kubernetes.io/control-plane"
+CONTROL_PLANE_LABEL = "node-role.kubernetes.io/control-plane"
+REMOVAL_TAINTS = ("ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupt", "node.cloudprovider.kubernetes.io/shutdown")
+"""The prefixes of the taints that mark a node as about to be removed."""
 # These taints describe the health or the life cycle of one machine, not the kind of node.
 _TRANSIENT_TAINTS = (
     "node.kubernetes.io/",
     "node.cloudprovider.kubernetes.io/",
-    "ToBeDeletedByClusterAutoscaler",
     "DeletionCandidateOfClusterAutoscaler",
-    "karpenter.sh/disrupt",
+    *REMOVAL_TAINTS,
 )
 
 
@@ -65,7 +66,7 @@ class NodeTemplate:
         """A key that sorts small nodes first, and control planes, which are rarely what a user adds, last."""
         allocatable = self.node["status"].get("allocatable") or {}
         amounts = (quantity.parse(allocatable.get(name, "0")).nanos for name in ("memory", "esp32.io/psram", "cpu"))
-        return _CONTROL_PLANE_LABEL in get_labels(self.node), *amounts, len(allocatable), len(self.slices)
+        return CONTROL_PLANE_LABEL in get_labels(self.node), *amounts, len(allocatable), len(self.slices)
 
 
 def list_node_templates(cluster: ClusterCopy) -> list[NodeTemplate]:
@@ -75,7 +76,8 @@ def list_node_templates(cluster: ClusterCopy) -> list[NodeTemplate]:
     selecting = (*pending, *store.list(DAEMONSETS), *store.list(VOLUMES), *store.list(STORAGE_CLASSES))
     affinities = [pod["spec"]["affinity"] for pod in cluster.state.pods if "affinity" in pod["spec"]]
     config = cluster.state.scheduler_config
-    # A label matters only if its key occurs in something that selects nodes.
+    # Nodes that differ only in labels that nothing selects are of the same kind. To find the labels that may be
+    # selected, search for their keys in the JSON of everything that can select nodes.
     selectors = b"".join(stored.raw for stored in selecting if stored) + orjson.dumps(affinities)
     selectors += f"{ZONE_LABEL} {config.json if config else ''}".encode()
     templates: dict[bytes, NodeTemplate] = {}
@@ -149,9 +151,9 @@ async def add_nodes(cluster: ClusterCopy, templates: Mapping[str, NodeTemplate])
         )
         for pod in template.pods:
             await _add_running_pod(cluster, pod, f"{get_name(pod).removesuffix(f'-{template.name}')}-{name}", name)
-            cluster.experiment.note("assuming that each new node runs a pod like", get_name(pod))
+            cluster.experiment.notes.add("assuming that each new node runs a pod like", get_name(pod))
         for kind in sorted(template.operator_kinds):
-            cluster.experiment.note("unlike the existing nodes, the new ones are assumed to run no pod of", kind)
+            cluster.experiment.notes.add("unlike the existing nodes, the new ones are assumed to run no pod of", kind)
     await cluster.settle()
     cluster.scheduler.only_daemon_pods = False
     await cluster.settle()

@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 
 from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.preview.cluster_copy.admission import infer_admission
 from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneFactory
 from kube32_sim.features.preview.cluster_copy.running import MAX_PODS, ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import StandIns
@@ -21,11 +22,12 @@ async def open_copy(
     max_pods: int = MAX_PODS,
 ) -> AsyncIterator[ClusterCopy]:
     """Yield a settled copy of a cluster that is ready for applying `manifests`."""
-    cluster = ClusterCopy(state, profile, factory, max_pods)
+    cluster = ClusterCopy(state, profile, factory, infer_admission(state, manifests), max_pods)
     try:
         await cluster.load(manifests)
         StandIns(cluster).start()
-        await cluster.settle()  # Let the cluster finish what it was doing.
+        # Schedule pending pods and finish rollouts first, so that they are not attributed to the previewed change.
+        await cluster.settle()
         yield cluster
     finally:
         await cluster.close()

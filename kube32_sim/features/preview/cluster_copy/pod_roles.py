@@ -1,13 +1,18 @@
-"""Classify pods by what happens to them when they lose their node."""
+"""Classify pods by their state, and by what happens to them when they lose their node."""
 
 from __future__ import annotations
 
 from kube32_controllers.common.util.pod_control import get_controller_ref
 from kube32_controllers.common.util.unbinding import is_daemon_pod
 
-from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.group_resources import BUDGETS
+from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_nested
+from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_finished, is_ready, list_container_statuses
 from kube32_sim.apis.core.pod.validation.annotations import MIRROR_POD_ANNOTATION
+from kube32_sim.storage.interface import Store
+from kube32_sim.storage.objects import StoredObject
 
 
 def is_mirror_pod(pod: JsonObject) -> bool:
@@ -17,5 +22,40 @@ def is_mirror_pod(pod: JsonObject) -> bool:
 
 def is_tied_to_node(pod: JsonObject) -> bool:
     """Return whether a pod is a DaemonSet or static pod, which exists only for its node and never moves."""
-    is_custom_daemon_pod = (get_controller_ref(pod) or {}).get("kind") == "DaemonSet"  # such as OpenKruise's
+    # Other projects, such as OpenKruise, have their own kind named DaemonSet, which works in the same way.
+    is_custom_daemon_pod = (get_controller_ref(pod) or {}).get("kind") == "DaemonSet"
     return is_daemon_pod(pod) or is_custom_daemon_pod or is_mirror_pod(pod)
+
+
+def is_running_task(pod: JsonObject) -> bool:
+    """Return whether a pod is running and is meant to finish, as the pod of a Job is."""
+    return bool(pod["status"].get("phase") == "Running" and pod["spec"].get("restartPolicy", "Always") != "Always")
+
+
+def is_running_but_unready(pod: JsonObject) -> bool:
+    return pod["status"].get("phase") == "Running" and bool(describe_startup_problem(pod))
+
+
+def describe_startup_problem(pod: JsonObject, warning: str = "") -> str:
+    """Return why a bound pod has neither become ready nor succeeded, or "". `warning` is its latest Warning event."""
+    status = pod["status"]
+    if status.get("phase") == "Succeeded" or is_ready(pod) or is_running_task(pod):
+        return ""
+    if status.get("reason"):
+        return f"{status['reason']}: {status.get('message', '')}"
+    for container in list_container_statuses(status):
+        waiting = get_nested(container, "state.waiting") or {}
+        if waiting.get("message"):
+            return f"{waiting.get('reason')}: {waiting['message']}"
+    if status.get("phase") == "Running" and pod["spec"].get("readinessGates"):
+        return "no simulated controller sets its readiness gates"
+    return warning or ("it would fail" if is_finished(pod) else "it would not become ready")
+
+
+def list_budgets(store: Store, pod: JsonObject) -> list[StoredObject]:
+    """Return the PodDisruptionBudgets that select a pod."""
+    return [
+        budget
+        for budget in store.list(BUDGETS, pod["metadata"]["namespace"])
+        if compile_label_selector(budget.get_object().get("spec", {}).get("selector")).matches(get_labels(pod))
+    ]

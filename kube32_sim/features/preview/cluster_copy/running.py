@@ -20,13 +20,15 @@ from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
-from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, list_container_statuses
-from kube32_sim.apiserver.admission.request import AdmissionRequest, WebhookStandIn
+from kube32_sim.apiserver.admission.request import AdmissionRequest
+from kube32_sim.apiserver.admission.webhook.configuration import Webhook, WebhookStandIn
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.client.runtime.controller import Emit
+from kube32_sim.features.preview.cluster_copy.admission import InferredAdmission
+from kube32_sim.features.preview.cluster_copy.backends import Backend, Backends
 from kube32_sim.features.preview.cluster_copy.change_log import (
     ChangeLog,
     ObservedScheduler,
@@ -35,6 +37,7 @@ from kube32_sim.features.preview.cluster_copy.change_log import (
 )
 from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneFactory, ControlPlaneSpec
 from kube32_sim.features.preview.cluster_copy.loading import StateLoader, find_start_time, is_indexed_pod
+from kube32_sim.features.preview.cluster_copy.notes import Notes
 from kube32_sim.features.preview.cluster_copy.scope import RunScope
 from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, select_cluster_profile
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
@@ -46,16 +49,23 @@ from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.storage.gc_pause import pause_gc
 from kube32_sim.storage.objects import Event, StoredObject
 
-MAX_PODS = 50_000  # new pods per preview; makes a huge replica count fail instead of hang
-MAX_FAILED_PODS = 5  # per controller, which would otherwise replace pods that a kubelet rejects forever
+# A preview creates at most this many pods, so that a huge replica count causes an error instead of a hang.
+MAX_PODS = 50_000
+# A controller gets no further pods once this many have failed. Otherwise, it would forever replace pods that a kubelet
+# rejects.
+MAX_FAILED_PODS = 5
 # All durations are in simulated seconds.
 SETTLE_LIMIT = 7200.0
 STEP = 5.0
-QUIET_PERIOD = 20.0  # without a change; longer than the interval of any controller
-RETRY_PERIOD = 65.0  # longer than a controller's backoff after an error
-STARTUP_PERIOD = 600.0  # for a pod to become ready or to stop; a Deployment's default progress deadline
+# The copy has settled if nothing changes for this long. No controller has a longer interval between its steps.
+QUIET_PERIOD = 20.0
+# After an error, the copy waits this long instead, which exceeds the longest backoff of a controller.
+RETRY_PERIOD = 65.0
+# A pod gets this long to become ready or to stop. It is the default progress deadline of a Deployment.
+STARTUP_PERIOD = 600.0
 
-_CLAIM_STATUS_FIELDS = ("resourceClaimStatuses", "extendedResourceClaimStatus")  # Controllers write these.
+# A trial that restarts a pod keeps these parts of its status, because a controller writes them and not the kubelet.
+_CLAIM_STATUS_FIELDS = ("resourceClaimStatuses", "extendedResourceClaimStatus")
 
 UNSETTLED_MESSAGE = f"the simulation did not settle within {format_duration(SETTLE_LIMIT)} of simulated time"
 
@@ -66,7 +76,7 @@ class Experiment:
 
     Attributes:
         undo: The first version of each object that has changed, or None if it did not exist.
-        notes: The objects to which each warning applies, by the text that precedes their names.
+        outages: The names of the backends that have lost their last ready pod at some time.
         failed_pods: The number of failed pods, by the UID of their controller, or by their key if it is absent.
         next_numbers: The number in the next generated pod name, by namespace and prefix.
         is_settled: No run has reached `SETTLE_LIMIT`.
@@ -74,17 +84,11 @@ class Experiment:
 
     log: ChangeLog
     undo: dict[tuple[GroupResource, str], StoredObject | None] = field(default_factory=dict)
-    notes: dict[str, dict[str, None]] = field(default_factory=lambda: defaultdict(dict))
+    notes: Notes = field(default_factory=Notes)
+    outages: set[str] = field(default_factory=set)
     failed_pods: Counter[str] = field(default_factory=Counter)
     next_numbers: Counter[tuple[str, str]] = field(default_factory=Counter)
     is_settled: bool = True
-
-    def note(self, text: str, subject: str) -> None:
-        """Add a subject to the warning that starts with `text`."""
-        self.notes[text][subject] = None
-
-    def list_warnings(self) -> list[str]:
-        return [f"{text} {format_names(subjects)}" for text, subjects in self.notes.items()]
 
 
 class _PodHook(KindHook):
@@ -97,7 +101,8 @@ class _PodHook(KindHook):
         return resource_type.group_resource == PODS
 
     def prepare(self, write: Write) -> None:
-        write.managed = True  # No answer depends on them, and they make every later write of the pod slower.
+        # Skip the computation of `managedFields`. No answer depends on them, and they slow down every write of the pod.
+        write.managed = True
         if write.old is not None:
             return
         experiment = self._cluster.experiment
@@ -112,22 +117,28 @@ class ClusterCopy:
     """A temporary cluster. Except in a trial that watches them, containers run no scripts, and only hooks finish.
 
     Attributes:
-        scope: The part that runs. It is available after `load`.
+        scope: The part that runs. Like `loaded` and `backends`, it is available after `load`.
         reserved_names: The (namespace, name) pairs that generated pod names must avoid.
         on_webhook: Answers in place of each matching admission webhook.
         on_pod_created: Called with 1 for each new pod.
     """
 
     def __init__(
-        self, state: ClusterState, profile: str, factory: ControlPlaneFactory, max_pods: int = MAX_PODS
+        self,
+        state: ClusterState,
+        profile: str,
+        factory: ControlPlaneFactory,
+        admission: InferredAdmission,
+        max_pods: int,
     ) -> None:
         self.state = state
         self.profile = profile
         self.max_pods = max_pods
         self.cluster_profile = select_cluster_profile(state, profile)
         self.factory = factory
+        self.admission = admission
         self.reserved_names: set[tuple[str, str]] = set()
-        self.on_webhook: WebhookStandIn = lambda name, request, is_mutating: None
+        self.on_webhook: WebhookStandIn = lambda webhook, request, is_mutating: None
         self.on_pod_created: Callable[[int], object] = int
         self.scheduler = ObservedScheduler(create_algorithm(profile, state.scheduler_config), self._observe_attempt)
         spec = ControlPlaneSpec(
@@ -135,6 +146,7 @@ class ClusterCopy:
             scheduler=self.scheduler,
             binds_daemon_pods=profile == state.server_scheduler and not self.scheduler.algorithm.event_driven,
             is_simulator=bool(state.server_profile),
+            admission=admission,
             start_time=find_start_time(state),
             pod_hook=_PodHook(self),
             on_webhook=self._answer_webhook,
@@ -180,23 +192,30 @@ class ClusterCopy:
         self.scope = RunScope(self.store, self.loaded, {manifest.kind for manifest in manifests}, hooks=set())
         self.store.subscribe(cache.observe, [NODES, PODS], [NODES])
         self.store.subscribe(self._observe)
+        self.backends = Backends(self.store, self.state, self._has_kubelet, self._record_outage)
         self.registry.ids.name_override = self._generate_name
         self.reserved_names.update((pod["metadata"]["namespace"], pod["metadata"]["name"]) for pod in self.state.pods)
         for stored in self.scope.list_active(PODS):
-            if stored.owners or stored.deleting:  # Nothing waits for another pod to start.
+            # Wait only for pods that a controller or a drain depends on. A standalone pod that is starting blocks
+            # nothing.
+            if stored.owners or stored.deleting:
                 self._track_pod(stored, is_gone=False)
 
     async def close(self) -> None:
         await self._stop()
         await self._control_plane.close()
-        # The copy is full of reference cycles. Spare the collector its largest part.
+        # The copy has many reference cycles, so only the garbage collector can free it. Drop the state, which is its
+        # largest part, so that reference counting frees that at once.
         self.state = ClusterState((), ())
 
-    def start_experiment(self, *, details: bool = False, limit: int = 0) -> Experiment:
-        """Start new bookkeeping for the changes that follow. Unlike those of a trial, they are not undone."""
+    def start_experiment(self, *, details: bool = False, limit: int = 0, notes: Notes | None = None) -> Experiment:
+        """Start new bookkeeping for the changes that follow. Unlike those of a trial, they are not undone.
+
+        Pass `notes` to merge the assumptions of several experiments. See `ChangeLog` for the other arguments.
+        """
         previous = self.experiment
         log = ChangeLog(self.store, self.scheduler.algorithm, details, limit)
-        self._experiments[-1] = Experiment(log, undo=previous.undo, next_numbers=previous.next_numbers)
+        self._experiments[-1] = Experiment(log, previous.undo, notes or Notes(), next_numbers=previous.next_numbers)
         return self.experiment
 
     @asynccontextmanager
@@ -214,16 +233,20 @@ class ClusterCopy:
         outer = self.scope
         self.scope = replace(outer, failed_nodes=failed_nodes, watched_pods=watched_pods)
         self._experiments.append(experiment)
+        experiment.outages.update(backend.name for backend in self.backends if not self.backends.is_available(backend))
         for key in watched_pods:
             if (stored := self.store.get(PODS, key)) is not None:
                 pod = stored.copy()
                 claims = {name: value for name, value in pod["status"].items() if name in _CLAIM_STATUS_FIELDS}
                 await self.put(PODS, key, {**pod, "status": {"phase": "Pending", **claims}})
-        await self.catch_up()  # The controllers must see the trial's changes as events.
+        # Start the controllers before the caller changes anything. When they start, they ignore objects at rest, so
+        # they notice a change only through its watch event.
+        await self.catch_up()
         yield experiment
         await self._stop()
         self.scope = outer
-        # Give the undoing writes their own bookkeeping, so that they count for neither experiment.
+        # Restoring the objects causes store events too. Record them in a temporary experiment, so that they appear
+        # neither in the trial's results nor in those of the enclosing experiment.
         self._experiments[-1] = Experiment(replace(log, created={}, deleted={}, failed_creates={}, replacements={}))
         await self._restore(experiment.undo)
         self._experiments.pop()
@@ -231,7 +254,8 @@ class ClusterCopy:
         self._deferred.clear()
 
     async def _restore(self, undo: dict[tuple[GroupResource, str], StoredObject | None]) -> None:
-        # Boards come last and are always written, because a report includes only the pods with older revisions.
+        # Write nodes after pods, and rewrite each board whose pods are restored. The scheduler assumes that a board's
+        # reported free resources account only for the pods that have an older revision than the board.
         versions = dict(undo)
         for (group_resource, _), old in undo.items():
             name = old.get_field_value("spec.nodeName") if old and group_resource == PODS else ""
@@ -280,7 +304,7 @@ class ClusterCopy:
             },
         )
 
-    # Running
+    # Running the copy
 
     async def catch_up(self) -> None:
         """Let the controllers and kubelets do what needs no time."""
@@ -331,14 +355,23 @@ class ClusterCopy:
                 await self._deferred.pop(next(iter(self._deferred)))()
             await self._wake_worker.wait()
 
+    def _has_kubelet(self, node: str) -> bool:
+        # Look up the scope on every call, because each trial replaces it.
+        return self.scope.has_kubelet(node)
+
     async def _start_kubelet(self, node: str) -> None:
-        if self.scope.has_kubelet(node):
+        if self._has_kubelet(node):
             await self._control_plane.start_kubelet(node)
 
-    # What the control plane asks and reports
+    # Callbacks from the control plane
 
-    def _answer_webhook(self, name: str, request: AdmissionRequest, is_mutating: bool) -> list[JsonObject] | None:
-        return self.on_webhook(name, request, is_mutating)
+    def _answer_webhook(
+        self, webhook: Webhook, request: AdmissionRequest, is_mutating: bool
+    ) -> list[JsonObject] | None:
+        return self.on_webhook(webhook, request, is_mutating)
+
+    def _record_outage(self, backend: Backend) -> None:
+        self.experiment.outages.add(backend.name)
 
     def _generate_name(self, group_resource: GroupResource, obj: JsonObject) -> str:
         """Name a pod after its workload and a sequence number, so that the names are reproducible."""
@@ -379,7 +412,9 @@ class ClusterCopy:
         if group_resource == NODES:
             spec = stored.get_object().get("spec")
             if event.previous is not None and event.previous.get_object().get("spec") == spec:
-                return  # Kubelets report their status forever.
+                # Ignore a change to a node's status alone. Kubelets send those periodically, so the copy would never
+                # settle.
+                return
         elif group_resource == PODS:
             self._observe_pod(event)
         elif group_resource[0] == "apps":

@@ -17,15 +17,17 @@ from kube32_sim.apis.core.pod.state import is_terminating, list_container_status
 from kube32_sim.apis.sim.annotations import FOREVER, RUN_SECONDS
 from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload
 from kube32_sim.features.preview.cluster_copy.gaps import LoadedState
+from kube32_sim.features.preview.cluster_copy.pod_roles import is_running_task
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
 from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
-MAX_RESTARTS = 3  # after which a container counts as crash-looping
+# A container counts as crash-looping after this many restarts.
+MAX_RESTARTS = 3
 
-# These controllers affect no pod, act only because time passes, or would delete objects that a partial export lacks
-# the context for.
+# The copy does not run these controllers. They affect no pod, or act only because time passes, or would delete objects
+# whose namespace or node is merely missing from a partial export. The package `accounting` warns where that matters.
 _OMITTED_CONTROLLERS = (
     "cronjob",
     "csrcleaner",
@@ -43,7 +45,9 @@ _OMITTED_CONTROLLERS = (
     "serviceaccount-token",
     "ttl-after-finished",
 )
-_KINDS_BY_CONTROLLER = {  # Without an object of these kinds, the controller has no use for existing pods and nodes.
+# The kinds that each controller manages. If the cluster and the manifests have none of them, the controller is not
+# given the existing pods and nodes, which saves time on a large cluster.
+_KINDS_BY_CONTROLLER = {
     "daemonset": ("DaemonSet",),
     "deployment": ("Deployment",),
     "disruption": ("PodDisruptionBudget",),
@@ -52,7 +56,9 @@ _KINDS_BY_CONTROLLER = {  # Without an object of these kinds, the controller has
     "replicationcontroller": ("ReplicationController",),
     "statefulset": ("StatefulSet",),
 }
-_INDEXED_RESOURCES = ("nodes", "volumeattachments")  # Controllers learn of these only from their watches.
+# Controllers keep their own index of these resources, which they fill from watch events. They must therefore be given
+# all existing objects at the start, even those at rest.
+_INDEXED_RESOURCES = ("nodes", "volumeattachments")
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,11 +85,14 @@ class RunScope:
         return controller != "node-lifecycle" or bool(self.failed_nodes)
 
     def may_reconcile(self, controller: str, key: str) -> bool:
-        if controller == "node-lifecycle":  # Most nodes have no kubelet, and therefore send no heartbeats.
+        # Most nodes of the copy have no kubelet and send no heartbeats. The controller would mark all of them as
+        # unreachable, so it may look only at the nodes that are meant to fail.
+        if controller == "node-lifecycle":
             return key in self.failed_nodes
         if controller == "node-taint":
             return key in self.failed_nodes or key not in self.loaded.unhealthy_nodes
-        if controller == "garbage-collector":  # An owner that was not loaded still exists.
+        # Keep the dependents of an owner that was not loaded, because that owner still exists in the real cluster.
+        if controller == "garbage-collector":
             stored = self.store.get_by_uid(key)
             return stored is None or stored.deleting or self.loaded.unknown_owners.isdisjoint(stored.owners)
         return (controller, *key.split("/")[:2]) not in self.loaded.paused_workloads
@@ -97,9 +106,12 @@ class RunScope:
         """
         if group_resource == PODS and not self._needs_pods(controller):
             return ()
-        if group_resource == NODES and controller == "node-lifecycle":  # It must know how many nodes are healthy.
+        # The node lifecycle controller needs all nodes, because its eviction rate depends on the share of healthy ones.
+        if group_resource == NODES and controller == "node-lifecycle":
             return self.store.list(NODES)
-        if group_resource == PODS and is_trigger:  # The controller has missed the creation of the first such pod.
+        # Such a controller starts only after the first pod that needs it has been created, and so has missed that
+        # event. Give it the pending pods as well.
+        if group_resource == PODS and is_trigger:
             indexed = self._list(PODS, self.loaded.indexed_pods)
             pending = (pod for pod in indexed if pod.get_field_value("status.phase") == "Pending")
             return chain(self.list_active(PODS), pending)
@@ -138,10 +150,11 @@ class RunScope:
             return get_pod_key(pod) not in self.watched_pods or _keeps_failing(pod)
         if is_terminating(pod):
             return pod["metadata"]["uid"] in self.loaded.stuck_pods or self.is_overdue_task(pod)
-        # kube32 moves a pod without changing its UID, and the pod must then start on its new node.
+        # Compare the node too. kube32 moves a pod without changing its UID, and it must then start on its new node.
         if self.loaded.frozen_pods.get(pod["metadata"]["uid"]) == pod["spec"].get("nodeName", ""):
             return True
-        # A pod that keeps failing would never settle. Nobody knows when a task will finish, so it keeps its resources.
+        # Freeze a pod that keeps failing, because its restarts would keep the copy from settling. Also freeze a running
+        # task: the copy cannot know when it ends, so it keeps its resources.
         return _keeps_failing(pod) or self._is_running_task(pod)
 
     def is_overdue_task(self, pod: JsonObject) -> bool:
@@ -149,8 +162,7 @@ class RunScope:
         return self._is_running_task(pod) and get_annotations(pod).get(RUN_SECONDS) != FOREVER
 
     def _is_running_task(self, pod: JsonObject) -> bool:
-        is_running = pod["status"].get("phase") == "Running" and pod["spec"].get("restartPolicy") != "Always"
-        return is_running and find_workload(self.store, pod) not in self.hooks
+        return is_running_task(pod) and find_workload(self.store, pod) not in self.hooks
 
 
 def _keeps_failing(pod: JsonObject) -> bool:

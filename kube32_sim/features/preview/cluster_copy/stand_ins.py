@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+from copy import deepcopy
 from functools import partial
 
 from kube32_controllers.common.util.pod_control import get_controller_ref
 
-from kube32_sim.apimachinery.group_resources import AUTOSCALERS, EVENTS, LEASES, PODS
-from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_nested, set_condition
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.group_resources import AUTOSCALERS, EVENTS, LEASES, PODS, SERVICES
+from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_name, get_nested, set_condition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import FOREVER, RUN_SECONDS
 from kube32_sim.apiserver.admission.request import AdmissionRequest
+from kube32_sim.apiserver.admission.webhook.configuration import Webhook
+from kube32_sim.apiserver.admission.webhook.review import build_webhook_failure_error
+from kube32_sim.client import PODS as POD_RESOURCE
 from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload, without_node
 from kube32_sim.features.preview.cluster_copy.injection import UNKNOWN_WEBHOOK, repeat_injection
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
@@ -18,6 +23,8 @@ from kube32_sim.features.preview.cluster_copy.running import MAX_FAILED_PODS, Cl
 from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
+
+_WEBHOOK_KINDS = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
 
 
 class StandIns:
@@ -33,9 +40,15 @@ class StandIns:
         for stored in cluster.scope.list_active(PODS):
             self._prolong_if_interrupted(stored)
 
-    def _answer_webhook(self, name: str, request: AdmissionRequest, is_mutating: bool) -> list[JsonObject] | None:
-        """Note that a webhook was not called, and return the JSON Patch that it presumably would have."""
+    def _answer_webhook(
+        self, webhook: Webhook, request: AdmissionRequest, is_mutating: bool
+    ) -> list[JsonObject] | None:
+        """Note that a webhook was not called, and return the JSON Patch that it presumably would have.
+
+        Raises ApiError if the call would fail because no pod of the webhook is ready.
+        """
         cluster = self._cluster
+        notes = cluster.experiment.notes
         group_resource = request.resource_type.group_resource
         if request.subresource == "status" or group_resource in (EVENTS, LEASES):
             return None
@@ -45,16 +58,56 @@ class StandIns:
         subject = f"the pods of {workload[1]}" if is_replica else f"{request.resource_type.kind}/{request.name}"
         if request.subresource:
             subject = f"the {request.subresource} of {subject}"
-        if name != UNKNOWN_WEBHOOK:
-            cluster.experiment.note(f'admission webhook "{name}" was not called, and may change or reject', subject)
+        if not webhook.fail_open and "service" in webhook.client_config:
+            self._check_reachable(webhook, subject)
+        if webhook.name != UNKNOWN_WEBHOOK:
+            notes.add_skipped_webhook(webhook.name, subject)
         sample = cluster.loaded.samples.get(workload)
         if sample is None or not is_mutating or request.old is not None:
             return None
         spec = repeat_injection(sample, obj["spec"], is_pinned=is_tied_to_node(obj))
         if spec == obj["spec"]:
             return None
-        cluster.experiment.note("assuming that admission adds the same as to the running pods to", subject)
+        notes.add_injection(subject)
         return [{"op": "replace", "path": "/spec", "value": spec}]
+
+    def _check_reachable(self, webhook: Webhook, subject: str) -> None:
+        """Raise the API server's error if a webhook's Service has no ready pod, or warn if that is only likely."""
+        cluster = self._cluster
+        state = cluster.state
+        reference = webhook.client_config["service"]
+        namespace = reference["namespace"]
+        name = reference["name"]
+        key = f"{namespace}/{name}"
+        backend = cluster.backends.find_service(key)
+        if backend is not None and not cluster.backends.is_available(backend):
+            problem = f"its Service {key} has no ready pod"
+            reason = f'no endpoints available for service "{name}"'
+            is_known = cluster.backends.was_ever_available(backend) or self._is_known_to_be_down(webhook, namespace)
+        elif cluster.store.get(SERVICES, key) is None and state.has_listed("Service", namespace):
+            problem = f"its Service {key} does not exist"
+            reason = f'service "{name}" not found'
+            is_known = (state.is_live or state.is_complete) and self._is_known_to_be_down(webhook, namespace)
+        else:
+            return
+        text = f'while {problem}, admission webhook "{webhook.name}" {"would" if is_known else "may"} reject'
+        cluster.experiment.notes.add(text, subject)
+        if is_known:
+            raise build_webhook_failure_error(webhook.name, reason)
+
+    def _is_known_to_be_down(self, webhook: Webhook, namespace: str) -> bool:
+        """Return whether a webhook that has had no ready pod in the copy has none in the real cluster either.
+
+        A simulator may route the calls to a local program. An export may lack the pods of the webhook's namespace. And
+        if the manifests install the webhook, the real order of its start and of the other requests is unknown.
+        """
+        state = self._cluster.state
+        configurations = (obj for kind in _WEBHOOK_KINDS for obj in state.objects.get(kind, ()))
+        if state.server_profile or all(get_name(obj) != webhook.key[0] for obj in configurations):
+            return False
+        return (
+            state.is_live or state.is_complete or any(pod["metadata"]["namespace"] == namespace for pod in state.pods)
+        )
 
     def _observe(self, event: Event) -> None:
         stored = event.stored
@@ -93,17 +146,30 @@ class StandIns:
             if not (is_displaced and cluster.requeues_standalone_pods):
                 return
         elif cluster.has_absent_controller(pod) and not is_tied_to_node(pod):
-            cluster.experiment.note("assuming that deleted pods are replaced by", f"{owner['kind']}/{owner['name']}")
+            cluster.experiment.notes.add(
+                "assuming that deleted pods are replaced by", f"{owner['kind']}/{owner['name']}"
+            )
         else:
             return
         cluster.defer("replacement", get_pod_key(pod), partial(self._recreate, pod))
 
     async def _recreate(self, pod: JsonObject) -> None:
         key = get_pod_key(pod)
-        failed_pods = self._cluster.experiment.failed_pods
-        failed_pods[key] += 1  # Something may delete every replacement at once.
-        if self._cluster.store.get(PODS, key) is None and failed_pods[key] <= MAX_FAILED_PODS:
-            await self._cluster.create_unchecked(PODS, build_twin(pod))
+        cluster = self._cluster
+        failed_pods = cluster.experiment.failed_pods
+        failed_pods[key] += 1  # Without a limit, a taint that evicts every replacement would cause an endless loop.
+        if cluster.store.get(PODS, key) is not None or failed_pods[key] > MAX_FAILED_PODS:
+            return
+        if cluster.is_upstream and get_controller_ref(pod) is not None:
+            try:
+                await cluster.client.create(POD_RESOURCE, pod["metadata"]["namespace"], deepcopy(build_twin(pod)))
+                return
+            except ApiError as error:
+                # The real operator would send its own version of the pod and retry, so this error is only a hint. Warn
+                # about it, and assume that the pod is created anyway.
+                if error.reason != "Invalid":
+                    cluster.experiment.notes.add(f"admission may deny a replacement ({error.message}) for", key)
+        await cluster.create_unchecked(PODS, build_twin(pod))
 
     async def _set_readiness_gates(self, key: str) -> None:
         cluster = self._cluster
@@ -114,7 +180,9 @@ class StandIns:
         gates = {gate["conditionType"] for gate in pod["spec"]["readinessGates"]} & cluster.loaded.working_gates - known
         for gate in sorted(gates):
             set_condition(pod["status"], {"type": gate, "status": "True"})
-            cluster.experiment.note("assuming that a controller sets, as on the running pods, the readiness gate", gate)
+            cluster.experiment.notes.add(
+                "assuming that a controller sets, as on the running pods, the readiness gate", gate
+            )
         if gates:
             await cluster.put(PODS, key, pod)
 

@@ -8,20 +8,19 @@ from dataclasses import dataclass
 from kube32_controllers.common.util.pod_control import get_controller_ref
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.group_resources import BUDGETS
-from kube32_sim.apimachinery.meta import get_labels, get_name
-from kube32_sim.apimachinery.selectors import compile_label_selector, parse_label_selector
+from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.selectors import parse_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod.state import is_active, is_finished, is_terminating
 from kube32_sim.client import NODES, PODS
-from kube32_sim.features.preview.cluster_copy.pod_roles import is_mirror_pod, is_tied_to_node
+from kube32_sim.features.preview.cluster_copy.notes import Notes
+from kube32_sim.features.preview.cluster_copy.pod_roles import is_mirror_pod, is_tied_to_node, list_budgets
 from kube32_sim.features.preview.cluster_copy.running import UNSETTLED_MESSAGE, ClusterCopy
 from kube32_sim.features.preview.questions.apply.placements import explain_missing_pods
-from kube32_sim.features.preview.questions.survive import find_stranded_pods
+from kube32_sim.features.preview.questions.displacement import DisplacementCheck
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.scheduler.cache import get_pod_key
-from kube32_sim.storage.objects import StoredObject
 
 _NO_CONTROLLER = "the pod has no controller, so kubectl drain requires --force, which deletes it for good"
 
@@ -69,12 +68,21 @@ def select_nodes(cluster: ClusterCopy, text: str) -> list[str]:
 
 
 async def drain_nodes(
-    cluster: ClusterCopy, nodes: Sequence[str], progress: Callable[[int], object] = int
+    cluster: ClusterCopy, nodes: Sequence[str], notes: Notes, progress: Callable[[int], object] = int
 ) -> DrainResult:
-    """Cordon all nodes, and then drain each in turn. `progress` is called with 1 after each node."""
-    experiment = cluster.start_experiment()
+    """Cordon all nodes, and then drain each in turn. Assumptions are added to `notes`.
+
+    `progress` is called with 1 after each node.
+
+    Raises PreviewError if admission rejects a cordon, at which kubectl stops too.
+    """
+    experiment = cluster.start_experiment(notes=notes)
+    check = DisplacementCheck(cluster)
     for node in nodes:
-        await cluster.client.patch(NODES, "", node, {"spec": {"unschedulable": True}})
+        try:
+            await cluster.client.patch(NODES, "", node, {"spec": {"unschedulable": True}})
+        except ApiError as error:
+            raise PreviewError(f"--drain: node {node} could not be cordoned: {error.message}") from None
     await cluster.settle()
     evicted: list[JsonObject] = []
     blocked: list[BlockedPod] = []
@@ -82,8 +90,10 @@ async def drain_nodes(
         pods = [pod.get_object() for pod in cluster.store.list_by_field(PODS.group_resource, "spec.nodeName", node)]
         pods = list(filter(_is_selected, pods))
         if refused := [pod for pod in pods if not get_controller_ref(pod) and not is_finished(pod)]:
-            # kubectl then evicts nothing from this node. A trial shows what else would block it.
-            async with cluster.trial():
+            # If a node has a pod without a controller, kubectl evicts nothing from it. Evict the other pods in a trial,
+            # which is undone, to show what else would block the drain.
+            async with cluster.trial() as trial:
+                trial.notes = notes
                 others = await _evict_all(cluster, node, [pod for pod in pods if pod not in refused])
             blocked += [*(_describe_refusal(cluster, node, pod) for pod in refused), *others]
         else:
@@ -93,9 +103,10 @@ async def drain_nodes(
         progress(1)
     displaced = [pod for pod in evicted if is_active(pod) and not is_tied_to_node(pod)]
     for pod in filter(_has_local_storage, displaced):
-        experiment.note("kubectl drain requires --delete-emptydir-data for", get_pod_key(pod))
-    stranded = find_stranded_pods(cluster, displaced, nodes)
-    warnings = experiment.list_warnings()
+        notes.add("kubectl drain requires --delete-emptydir-data for", get_pod_key(pod))
+    named = [*map(get_pod_key, evicted), *(item.pod for item in blocked)]
+    stranded = await check.find_stranded_pods(displaced, nodes, named)
+    warnings = list(check.warnings)
     if not experiment.is_settled:
         warnings.append(UNSETTLED_MESSAGE)
     if stranded:
@@ -111,9 +122,14 @@ def _is_selected(pod: JsonObject) -> bool:
 
 
 async def _evict_all(cluster: ClusterCopy, node: str, pods: Sequence[JsonObject]) -> list[BlockedPod]:
-    """Evict pods, and retry those that got a 429 for as long as others succeed. Return the pods that remain."""
+    """Evict pods, and retry the denied evictions for as long as others succeed. Return the pods that remain.
+
+    kubectl itself retries only after a 429. After another error, such as that of a webhook, its user runs it again.
+    """
     denials: dict[str, tuple[JsonObject, ApiError]] = {}
-    waiting = [pod for pod in pods if not is_terminating(pod)]
+    # kubectl evicts all pods at once. The worst order is that in which the pods of webhooks stop first.
+    serving = {key for backend in cluster.backends for key in backend.ready_pods}
+    waiting = sorted((pod for pod in pods if not is_terminating(pod)), key=lambda pod: get_pod_key(pod) not in serving)
     while waiting:
         has_progressed = False
         for pod in waiting:
@@ -125,7 +141,7 @@ async def _evict_all(cluster: ClusterCopy, node: str, pods: Sequence[JsonObject]
         if not has_progressed:
             break
         await cluster.settle()
-        waiting = [pod for pod, error in denials.values() if error.code == 429]
+        waiting = [pod for pod, _ in denials.values()]
     blocked = [_describe_denial(cluster, node, pod, error) for pod, error in denials.values()]
     for pod in pods:
         stored = cluster.store.get_by_uid(pod["metadata"]["uid"])
@@ -155,12 +171,13 @@ def _describe_refusal(cluster: ClusterCopy, node: str, pod: JsonObject) -> Block
 
 def _describe_denial(cluster: ClusterCopy, node: str, pod: JsonObject, error: ApiError) -> BlockedPod:
     message = "; ".join(cause["message"] for cause in (error.details or {}).get("causes") or ()) or error.message
-    budgets = _find_budgets(cluster, pod) if error.code == 429 or "PodDisruptionBudget" in message else []
+    budgets = list_budgets(cluster.store, pod) if error.code == 429 or "PodDisruptionBudget" in message else []
     if not budgets:
         return BlockedPod(get_pod_key(pod), node, "", message)
     names = ", ".join(budget.key for budget in budgets)
     for budget in budgets:
-        if owner := get_controller_ref(budget.get_object()):  # Operators relax their budgets for a cordoned node.
+        # Some operators relax their budget when they see a cordoned node, for example after a database switchover.
+        if owner := get_controller_ref(budget.get_object()):
             message += f"; its controller {owner['kind']}/{owner['name']} is not simulated, and may unblock the drain"
     return BlockedPod(get_pod_key(pod), node, names, f"PodDisruptionBudget {names}: {message}")
 
@@ -171,14 +188,6 @@ def _explain_terminating(cluster: ClusterCopy, pod: JsonObject) -> str:
     if finalizers := pod["metadata"].get("finalizers"):
         return f"the pod would remain Terminating until a controller removes the finalizers {', '.join(finalizers)}"
     return f"the pod would remain Terminating; it should have stopped by {pod['metadata']['deletionTimestamp']}"
-
-
-def _find_budgets(cluster: ClusterCopy, pod: JsonObject) -> list[StoredObject]:
-    return [
-        budget
-        for budget in cluster.store.list(BUDGETS, pod["metadata"]["namespace"])
-        if compile_label_selector(budget.get_object().get("spec", {}).get("selector")).matches(get_labels(pod))
-    ]
 
 
 def _has_local_storage(pod: JsonObject) -> bool:

@@ -3,32 +3,40 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from itertools import count, cycle, groupby, islice
+from itertools import count, cycle, groupby, islice, zip_longest
 from typing import NamedTuple
 
 from kube32_controllers.common.util.unbinding import is_daemon_pod
 
 from kube32_sim.apimachinery.group_resources import NODES, PODS
+from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.preview.cluster_copy.change_log import PodRecord
 from kube32_sim.features.preview.cluster_copy.new_nodes import NodeTemplate, add_nodes, list_node_templates
+from kube32_sim.features.preview.cluster_copy.notes import Notes
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
-from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
-from kube32_sim.features.preview.cluster_copy.running import UNSETTLED_MESSAGE, ClusterCopy
+from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, is_tied_to_node
+from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.apply.containers import find_container_problems
 from kube32_sim.features.preview.questions.apply.placements import (
     PlacementReporter,
-    describe_startup_problem,
     list_reasons,
 )
-from kube32_sim.features.preview.questions.apply.prediction import predict
-from kube32_sim.features.preview.results import Placement, Prediction
+from kube32_sim.features.preview.questions.apply.prediction import Application, predict
+from kube32_sim.features.preview.results import Placement, PreviewError
 from kube32_sim.storage.objects import StoredObject
 
-MAX_NODES = 2048  # after which the search gives up
+# The search gives up at this many new nodes.
+MAX_NODES = 2048
+_ADD_NODES_FIRST = "add the nodes before applying the manifests; otherwise the first pods take the wrong nodes, and"
+_ADD_NODES_LAST = (
+    "add the nodes after applying the manifests, or add more; otherwise the scheduler spreads the first pods over them "
+    "and leaves no room for"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,65 +74,142 @@ class _Gain(NamedTuple):
 
 
 async def count_needed_nodes(
-    cluster: ClusterCopy, manifests: Sequence[Manifest], prediction: Prediction, progress: Callable[[int], object] = int
+    cluster: ClusterCopy, manifests: Sequence[Manifest], progress: Callable[[int], object] = int
 ) -> NodesNeeded:
-    """Add nodes until all pods fit, after `manifests` have been applied. `progress` gets 1 for each trial."""
-    new_nodes: dict[str, NodeTemplate] = {}
-    warnings: list[str] = []
-    # Without `ignored_failures`, this includes the pods that existing workloads cannot create.
-    denied = [item for item in PlacementReporter(cluster, {}).list_placements() if _is_absent(cluster, item)]
-    for _ in range(len(manifests) + 1):
-        pending = _list_pending(cluster)
-        added = await _NodeSearch(cluster, progress).run() if _has_movable_pod(pending) else {}
-        new_nodes |= added
-        experiment = cluster.start_experiment()
-        if added:
-            await add_nodes(cluster, added)
-        warnings += experiment.list_warnings()
-        if not added or not prediction.is_interrupted:
-            break
-        # A hook was waiting for a node, so the rest of the release is still to come.
-        prediction = await predict(cluster, manifests)
-        warnings += [*prediction.rejections, *prediction.warnings]
+    """Apply the manifests, and find the fewest nodes with which all pods run. `progress` gets 1 for each trial.
 
+    The nodes first arrive after the pods, as those of an autoscaler do. The pods that fit are then already placed,
+    and their positions can waste room or violate the affinity of the others. If that may be the case, the search is
+    repeated with the nodes added first, and the better result is returned with a warning about the order.
+
+    Raises PreviewError if a manifest is rejected.
+    """
+    new_nodes: dict[str, NodeTemplate] = {}
+    application, pending = await _apply_and_add_nodes(cluster, manifests, new_nodes, progress)
+    result = await _describe(cluster, application, pending, new_nodes)
+    if not _may_depend_on_order(cluster, result, new_nodes):
+        return result
+
+    async with open_copy(cluster.state, cluster.profile, cluster.factory, manifests) as fresh:
+        if result.unplaced:
+            # Take the types of node from the first copy, because they are told apart by what its pending pods select.
+            templates = [template for template in list_node_templates(cluster) if template.name not in new_nodes]
+            found = await _NodeSearch(fresh, templates, progress, manifests).run()
+            problem = f"there is no room for {format_names(result.unplaced)}"
+        else:
+            async with fresh.trial():
+                await add_nodes(fresh, new_nodes)
+                failing = (await predict(fresh, manifests, scripts=False)).list_failing_pods()
+            if failing:
+                return replace(result, warnings=[*result.warnings, f"{_ADD_NODES_LAST} {format_names(failing)}"])
+            if not _has_spare_node(cluster, new_nodes):
+                return result
+            templates = [template for template in new_nodes.values() if template.name not in new_nodes]
+            found = await _NodeSearch(fresh, templates, progress, manifests).reduce(new_nodes)
+            if len(found) >= len(new_nodes):
+                return result
+            problem = f"you need {len(new_nodes)}"
+        better = await _add_nodes_and_apply(fresh, manifests, found) if found else result
+    if better.unplaced or better is result:
+        return result
+    return replace(better, warnings=[f"{_ADD_NODES_FIRST} {problem}", *better.warnings])
+
+
+async def _add_nodes_and_apply(
+    cluster: ClusterCopy, manifests: Sequence[Manifest], new_nodes: Mapping[str, NodeTemplate]
+) -> NodesNeeded:
+    pending = _list_pending(cluster)
+    notes = cluster.start_experiment().notes
+    await add_nodes(cluster, new_nodes)
+    application = Application(cluster, manifests, notes, expects_room=True)
+    await application.run()
+    return await _describe(cluster, application, pending, new_nodes)
+
+
+async def _apply_and_add_nodes(
+    cluster: ClusterCopy,
+    manifests: Sequence[Manifest],
+    new_nodes: dict[str, NodeTemplate],
+    progress: Callable[[int], object],
+) -> tuple[Application, list[StoredObject]]:
+    """Apply the manifests, and add nodes to the copy and to `new_nodes`. Also return the pods that waited for them."""
+    notes = Notes()
+    while True:
+        application = Application(cluster, manifests, notes, expects_room=True)
+        await application.run()
+        if application.rejections:
+            raise PreviewError("\n".join(application.rejections))
+        pending = _list_pending(cluster)
+        if not _has_movable_pod(pending):
+            return application, pending
+        if added := await _NodeSearch(cluster, list_node_templates(cluster), progress).run():
+            new_nodes |= added
+            await add_nodes(cluster, added)
+        # If a hook was waiting for a node, the rest of the release is still to come.
+        if not added or not application.is_interrupted or len(new_nodes) >= MAX_NODES:
+            return application, pending
+
+
+async def _describe(
+    cluster: ClusterCopy,
+    application: Application,
+    pending: Iterable[StoredObject],
+    new_nodes: Mapping[str, NodeTemplate],
+) -> NodesNeeded:
+    """Describe the copy as it is with the new nodes. `pending` holds the pods that waited for them."""
+    prediction = await application.describe()
     reporter = PlacementReporter(cluster, {})
-    retried = filter(None, (cluster.store.get_by_uid(pod.uid) for pod in pending))
-    latest = [*map(reporter.describe_existing, retried), *reporter.list_placements()]
-    placements = {item.pod.key: item for item in (*denied, *prediction.placements, *latest)}
+    # The prediction lacks the pods that other workloads were already unable to create.
+    denied = [item for item in reporter.list_placements() if _is_absent(cluster, item)]
+    # It also lacks the pods of other workloads that were pending before the manifests were applied.
+    described = {item.pod.key for item in prediction.placements}
+    others = (cluster.store.get_by_uid(pod.uid) for pod in pending if pod.key not in described)
+    retried = list(map(reporter.describe_existing, filter(None, others)))
+    placements = {item.pod.key: item for item in (*denied, *retried, *prediction.placements)}
     failing = {key: item for key, item in placements.items() if not item.would_run}
-    failures = list(
-        prediction.failures if new_nodes else replace(prediction, placements=(), unstarted=0).list_problems()
-    )
-    started = [item.pod.obj for item in latest if item.pod.key not in failing and not is_tied_to_node(item.pod.obj)]
-    for problem in await find_container_problems(cluster, started):
+    failures = replace(prediction, placements=(), unstarted=0).list_problems()
+    warnings = [*prediction.warnings, *list_reasons(failing.values()), *cluster.experiment.notes.list_warnings()]
+    for problem in await find_container_problems(cluster, [item.pod.obj for item in retried if item.would_run]):
         (failures if problem.is_fatal else warnings).append(str(problem))
-    if not experiment.is_settled:
-        failures.append(UNSETTLED_MESSAGE)
     unhelped = [pod.key for pod in _list_pending(cluster) if _has_movable_pod([pod])]
     if unhelped and len(new_nodes) >= MAX_NODES:
         warnings.append(f"the search stopped at {len(new_nodes)} nodes")
         unhelped = []
-    # Pods of one size fill the nodes alike in any order.
-    if new_nodes and not failing and len({item.pod.workload for item in prediction.placements}) > 1:
-        warnings += await _check_adding_nodes_first(cluster, manifests, new_nodes)
-    return NodesNeeded(
-        _summarize(cluster, new_nodes), list(failing), unhelped, failures, [*warnings, *list_reasons(failing.values())]
-    )
+    return NodesNeeded(_summarize(cluster, new_nodes), list(failing), unhelped, failures, warnings)
 
 
-async def _check_adding_nodes_first(
-    cluster: ClusterCopy, manifests: Sequence[Manifest], new_nodes: Mapping[str, NodeTemplate]
-) -> list[str]:
-    """Return a warning if the nodes suffice only when they arrive as an autoscaler's do, after the pods."""
-    async with open_copy(cluster.state, cluster.profile, cluster.factory, manifests) as fresh:
-        await add_nodes(fresh, new_nodes)
-        failing = (await predict(fresh, manifests, scripts=False)).list_failing_pods()
-    if not failing:
-        return []
-    return [
-        "add the nodes after applying the manifests, or add more; otherwise the scheduler spreads the first pods "
-        f"over them and leaves no room for {format_names(failing)}"
-    ]
+def _may_depend_on_order(cluster: ClusterCopy, result: NodesNeeded, new_nodes: Mapping[str, NodeTemplate]) -> bool:
+    """Return whether the result could differ if the nodes existed before the manifests were applied."""
+    records = cluster.experiment.log.created.values()
+    has_affinity = any(get_nested(record.admitted, "spec.affinity.podAffinity") for record in records)
+    if result.unplaced:
+        return has_affinity and bool(result.unhelped)
+    # Without affinity, the pods of one workload fill the nodes alike in any order.
+    workloads = {record.workload for record in records if not _is_for_new_node(record, new_nodes)}
+    return bool(new_nodes) and (has_affinity or len(workloads) > 1)
+
+
+def _is_for_new_node(record: PodRecord, new_nodes: Collection[str]) -> bool:
+    return is_tied_to_node(record.admitted) and record.latest.get_field_value("spec.nodeName") in new_nodes
+
+
+def _has_spare_node(cluster: ClusterCopy, new_nodes: Iterable[str]) -> bool:
+    """Return whether the other nodes together have enough free resources for the pods of one of the new nodes."""
+    cache = cluster.scheduler.cache
+    nodes = cache.table.nodes
+    for name in new_nodes:
+        pods = cluster.store.list_by_field(PODS, "spec.nodeName", name)
+        entries = filter(None, (cache.get_assigned_pod(pod.key) for pod in pods if _has_movable_pod([pod])))
+        requested = _sum_amounts(entry.spec.request.amounts for entry in entries)
+        free = _sum_amounts(node.free for node in nodes.values() if node.name != name)
+        if all(amount <= available for amount, available in zip(requested, free, strict=False)):
+            return True
+    return False
+
+
+def _sum_amounts(rows: Iterable[Sequence[int]]) -> list[int]:
+    """Return the total of each resource. An overcommitted node has a negative amount, which counts as 0."""
+    return [sum(max(amount, 0) for amount in column) for column in zip_longest(*rows, fillvalue=0)]
 
 
 def _summarize(cluster: ClusterCopy, new_nodes: Mapping[str, NodeTemplate]) -> list[NodeAddition]:
@@ -149,13 +234,32 @@ def _has_movable_pod(pods: Iterable[StoredObject]) -> bool:
 
 
 class _NodeSearch:
-    """The search for the fewest nodes of the smallest types. A trial adds all nodes of a candidate at once."""
+    """The search for the fewest nodes of the smallest types. A trial adds all nodes of a candidate at once.
 
-    def __init__(self, cluster: ClusterCopy, progress: Callable[[int], object]) -> None:
+    Args:
+        templates: The types of node, smallest first.
+        manifests: If given, each trial applies them after it has added the nodes.
+    """
+
+    def __init__(
+        self,
+        cluster: ClusterCopy,
+        templates: Iterable[NodeTemplate],
+        progress: Callable[[int], object],
+        manifests: Sequence[Manifest] = (),
+    ) -> None:
         self._cluster = cluster
         self._progress = progress
-        self._templates = {template.name: template for template in list_node_templates(cluster)}
-        self._gains: dict[frozenset[tuple[str, int]], _Gain] = {frozenset(): _Gain()}
+        self._manifests = manifests
+        self._templates = {template.name: template for template in templates}
+        # Without manifests, a trial without nodes would change nothing.
+        self._gains: dict[frozenset[tuple[str, int]], _Gain] = {} if manifests else {frozenset(): _Gain()}
+
+    async def reduce(self, nodes: Mapping[str, NodeTemplate]) -> dict[str, NodeTemplate]:
+        """Return as few of the nodes as possible, given that all pods run with all of them."""
+        counts = Counter(template.name for template in nodes.values())
+        self._gains[frozenset(counts.items())] = _Gain(all_run=True)
+        return self._name_nodes(await self._prune(counts))
 
     async def run(self) -> dict[str, NodeTemplate]:
         """Return the nodes that achieve the most, by name. Unless there are `MAX_NODES`, no further node helps."""
@@ -225,18 +329,24 @@ class _NodeSearch:
         if key not in self._gains:
             async with self._cluster.trial():
                 await add_nodes(self._cluster, self._name_nodes(counts))
-                self._gains[key] = self._measure()
+                is_complete = True
+                if self._manifests:
+                    prediction = await predict(self._cluster, self._manifests, scripts=False)
+                    is_complete = not prediction.list_problems()
+                self._gains[key] = self._measure(is_complete=is_complete)
             self._progress(1)
         return self._gains[key]
 
-    def _measure(self) -> _Gain:
+    def _measure(self, *, is_complete: bool) -> _Gain:
+        """Return the gain of the current trial. Without `is_complete`, pods may be missing rather than pending."""
         log = self._cluster.experiment.log
         bound = (stored.get_object() for stored in map(self._cluster.store.get_by_uid, log.decisions) if stored)
         scheduled = [pod for pod in bound if pod["spec"].get("nodeName") and not is_tied_to_node(pod)]
         running = sum(not describe_startup_problem(pod) for pod in scheduled)
         pending = _list_pending(self._cluster)
         # A node that is too small for its own DaemonSet pods does not count as a solution.
-        if running < len(scheduled) or _has_movable_pod(pending) or any(pod.uid in log.created for pod in pending):
+        is_waiting = _has_movable_pod(pending) or any(pod.uid in log.created for pod in pending)
+        if running < len(scheduled) or is_waiting or not is_complete:
             return _Gain(running=running, scheduled=len(scheduled))
         return _Gain(all_run=True)
 

@@ -6,26 +6,26 @@ remains in the cluster throughout. DaemonSet pods and static pods are lost with 
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 
 from kube32_controllers.common.util.pod_control import get_controller_ref
 
-from kube32_sim.apimachinery.group_resources import JOBS, PODS
-from kube32_sim.apimachinery.meta import get_conditions, get_labels, get_name
+from kube32_sim.apimachinery.group_resources import PODS
+from kube32_sim.apimachinery.meta import get_labels, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod.state import is_active
-from kube32_sim.features.preview.cluster_copy.change_log import find_workload
-from kube32_sim.features.preview.cluster_copy.owners import REVISION_LABEL
+from kube32_sim.features.preview.accounting.control_plane_hosts import ControlPlaneHosts
+from kube32_sim.features.preview.accounting.new_pods import is_attached_to_one_node, list_persistent_volumes
+from kube32_sim.features.preview.cluster_copy.notes import Notes
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import RETRY_PERIOD, UNSETTLED_MESSAGE, ClusterCopy
-from kube32_sim.features.preview.questions.apply.placements import describe_startup_problem, explain_missing_pods
+from kube32_sim.features.preview.questions.apply.placements import explain_missing_pods
+from kube32_sim.features.preview.questions.displacement import DisplacementCheck
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.scheduler.cache import ZONE_LABEL, get_pod_key
-from kube32_sim.storage.objects import StoredObject
 
 NODE = "node"
 DETECTION_PERIOD = 120.0  # seconds within which a silent node is tainted, even at the slowest eviction rate
@@ -33,6 +33,10 @@ MAX_TOLERATION = 3600  # seconds; a pod that tolerates a failed node for longer 
 _FENCING_WARNING = (
     "these pods are replaced only after their failed node is deleted or tainted node.kubernetes.io/out-of-service, "
     "which the preview assumes:"
+)
+_DETACH_WARNING = (
+    "assuming that Kubernetes forces a volume to detach from the failed node, which delays by about 6 minutes the "
+    "replacement of"
 )
 _QUOTA_DELAY_WARNING = "a quota still counts the lost pods at first, which can delay their replacements by minutes"
 
@@ -105,29 +109,54 @@ def find_worst_failure(failures: Sequence[DomainFailure]) -> DomainFailure | Non
 
 
 async def analyze_failures(
-    cluster: ClusterCopy, domain_type: str, progress: Callable[[int], object] = int
+    cluster: ClusterCopy, domain_type: str, notes: Notes, progress: Callable[[int], object] = int
 ) -> FailureAnalysis:
-    """Fail each node or zone in turn. `progress` is called with the number of nodes after each failure."""
+    """Fail each node or zone in turn, and add the assumptions of all failures to `notes`.
+
+    `progress` is called with the number of nodes after each failure.
+    """
     domains, warnings = find_failure_domains(cluster.capture_state(), domain_type)
-    summary = cluster.start_experiment()
+    cluster.start_experiment(notes=notes)
+    check = DisplacementCheck(cluster)
+    control_plane = ControlPlaneHosts(cluster)
     failures: list[DomainFailure] = []
     for domain, nodes in domains.items():
         pods = list_movable_pods(cluster, nodes)
         stranded = []
-        if pods:
+        lost_components = control_plane.list_lost_components(nodes)
+        if lost_components:
+            names = ", ".join(lost_components)
+            notes.add(f"the control plane ({names}) would stop, so that no pod is replaced, on losing", domain)
+            stranded = list(map(get_pod_key, pods))
+        elif pods or _hosts_whole_backend(cluster, nodes):
             async with cluster.trial(frozenset(nodes)) as experiment:
-                experiment.notes = summary.notes  # One warning names the subjects of all failures.
+                experiment.notes = notes
+                _note_attached_volumes(cluster, pods)
                 warnings += await _wait_for_recovery(cluster, nodes, pods)
-                stranded = find_stranded_pods(cluster, pods, nodes)
-                if stranded and not any(failure.stranded for failure in failures):  # One is enough to show the cause.
+                stranded = await check.find_stranded_pods(pods, nodes)
+                # Explain only the first failure that strands pods. The others usually repeat its cause.
+                if stranded and not any(failure.stranded for failure in failures):
                     warnings += explain_missing_pods(cluster)
+        if not lost_components and control_plane.loses_all_nodes(nodes):
+            notes.add("assuming that the control plane keeps running, although all its nodes are lost with", domain)
         for pod in pods if cluster.is_upstream else ():
             if get_controller_ref(pod) is None and get_pod_key(pod) in stranded:
-                summary.note("pods without a controller are not recreated:", get_pod_key(pod))
+                notes.add("pods without a controller are not recreated:", get_pod_key(pod))
         failures.append(DomainFailure(domain, nodes, len(pods), tuple(stranded)))
         progress(len(nodes))
-    warnings += summary.list_warnings()
+    warnings += check.warnings
     return FailureAnalysis(domain_type, tuple(failures), find_worst_failure(failures), warnings=tuple(warnings))
+
+
+def _hosts_whole_backend(cluster: ClusterCopy, nodes: Collection[str]) -> bool:
+    """Return whether all ready pods of a backend are on the `nodes`, even if they belong to a DaemonSet."""
+    return any(item.ready_pods and set(item.ready_pods.values()) <= set(nodes) for item in cluster.backends)
+
+
+def _note_attached_volumes(cluster: ClusterCopy, pods: Iterable[JsonObject]) -> None:
+    for pod in pods:
+        if any(is_attached_to_one_node(cluster.store, item) for item in list_persistent_volumes(cluster.store, pod)):
+            cluster.experiment.notes.add(_DETACH_WARNING, get_pod_key(pod))
 
 
 def list_movable_pods(cluster: ClusterCopy, nodes: Iterable[str]) -> list[JsonObject]:
@@ -142,13 +171,14 @@ async def _wait_for_recovery(cluster: ClusterCopy, nodes: Collection[str], pods:
     tolerated = (item.get("tolerationSeconds") or 0 for pod in pods for item in pod["spec"].get("tolerations") or ())
     longest = min(max(tolerated, default=0), MAX_TOLERATION)
     await cluster.settle(DETECTION_PERIOD + longest, until=lambda: not list_movable_pods(cluster, nodes))
-    # Without a kubelet, an evicted pod terminates forever. Most controllers do not wait for it.
+    # An evicted pod on a failed node stays Terminating, because no kubelet confirms that it has stopped. A ReplicaSet
+    # replaces it anyway. For the controllers that wait, delete it, as an administrator would.
     for pod in pods:
         stored = cluster.store.get_by_uid(pod["metadata"]["uid"])
         if stored is not None and stored.deleting and _waits_for_deletion(cluster, pod):
             await cluster.store.delete(PODS, stored.key, lambda current: None)
             if (get_controller_ref(pod) or {}).get("kind") not in (None, "ReplicaSet"):
-                experiment.note(_FENCING_WARNING, stored.key)
+                experiment.notes.add(_FENCING_WARNING, stored.key)
     if experiment.log.denied_by_quota:
         # A quota stops charging for a terminating pod when its grace period ends.
         grace_periods = (pod["spec"].get("terminationGracePeriodSeconds", 30) for pod in pods)
@@ -170,62 +200,3 @@ def _waits_for_deletion(cluster: ClusterCopy, pod: JsonObject) -> bool:
         or reference["kind"] == "StatefulSet"
         or owner.get_object()["spec"].get("podReplacementPolicy") == "Failed"
     )
-
-
-def find_stranded_pods(cluster: ClusterCopy, displaced: Sequence[JsonObject], nodes: Collection[str]) -> list[str]:
-    """Return the pods that left `nodes`, or were preempted, in the current experiment and that nothing replaces.
-
-    Caveats about the replacements are noted in the experiment.
-    """
-    store = cluster.store
-    log = cluster.experiment.log
-    _note_caveats(cluster, displaced, nodes)
-    were_unready = {find_workload(store, pod) for pod in displaced if _is_running_but_unready(pod)}
-
-    def is_running_elsewhere(stored: StoredObject | None) -> bool:
-        if stored is None or stored.deleting or stored.get_field_value("spec.nodeName") in ("", *nodes):
-            return False
-        pod = stored.get_object()
-        is_no_worse = _is_running_but_unready(pod) and find_workload(store, pod) in were_unready
-        return is_no_worse or not describe_startup_problem(pod)
-
-    running = [record for uid, record in log.created.items() if is_running_elsewhere(store.get_by_uid(uid))]
-    same_names = {record.latest.key for record in running}
-    lost = {pod["metadata"]["uid"]: pod for pod in displaced}
-    lost |= {uid: pod for uid, pod in log.deleted.items() if uid in log.preemptors and uid not in log.created}
-    lost_names = set(map(get_pod_key, lost.values()))
-    replacements = Counter(record.workload for record in running if record.latest.key not in lost_names)
-    stranded = []
-    for uid, pod in lost.items():
-        # kube32 moves the pod itself, and a StatefulSet reuses its name.
-        if is_running_elsewhere(store.get_by_uid(uid)) or get_pod_key(pod) in same_names:
-            continue
-        workload = find_workload(store, pod)
-        replacements[workload] -= 1
-        if replacements[workload] < 0:
-            stranded.append(get_pod_key(pod))
-    return stranded
-
-
-def _is_running_but_unready(pod: JsonObject) -> bool:
-    return pod["status"].get("phase") == "Running" and bool(describe_startup_problem(pod))
-
-
-def _note_caveats(cluster: ClusterCopy, displaced: Sequence[JsonObject], nodes: Collection[str]) -> None:
-    """Note what the user should know about the replacements, beyond whether they run."""
-    experiment = cluster.experiment
-    for record in experiment.log.created.values():
-        is_back = not record.is_deleted and record.latest.get_field_value("spec.nodeName") in nodes
-        if is_back and not is_tied_to_node(record.admitted):
-            experiment.note("replacements would return to the same nodes for", record.workload[1])
-    for pod in displaced:
-        key = get_pod_key(pod)
-        if _is_running_but_unready(pod):
-            experiment.note("assuming that a replacement becomes ready, unlike", key)
-        successor = cluster.store.get(PODS, key)
-        if successor is not None and successor.labels.get(REVISION_LABEL) != get_labels(pod).get(REVISION_LABEL):
-            experiment.note("assuming that the newer template of its StatefulSet works for the replacement of", key)
-        owner = cluster.store.get_by_uid((get_controller_ref(pod) or {}).get("uid", ""))
-        for condition in get_conditions(owner.get_object()) if owner and owner.group_resource == JOBS else ():
-            if condition["type"] in ("FailureTarget", "Failed"):
-                experiment.note(f"a Job would fail with {condition.get('reason')} on losing", key)

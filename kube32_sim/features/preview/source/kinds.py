@@ -13,9 +13,11 @@ from kube32_sim.apimachinery.group_resources import (
 )
 from kube32_sim.apis import sim
 from kube32_sim.client import (
+    API_SERVICES,
     AUTOSCALERS,
     CONTAINER_BEHAVIORS,
     CONTROLLER_REVISIONS,
+    CRON_JOBS,
     RESOURCE_CLAIM_TEMPLATES,
     SERVICE_ACCOUNTS,
     Resource,
@@ -39,16 +41,20 @@ SCHEDULING_KINDS = {
 DYNAMIC_ADMISSION_KINDS = {
     "MutatingWebhookConfiguration": Resource(_ADMISSION, "v1", "mutatingwebhookconfigurations"),
     "ValidatingWebhookConfiguration": Resource(_ADMISSION, "v1", "validatingwebhookconfigurations"),
-    "MutatingAdmissionPolicy": Resource(_ADMISSION, "v1beta1", "mutatingadmissionpolicies"),
-    "MutatingAdmissionPolicyBinding": Resource(_ADMISSION, "v1beta1", "mutatingadmissionpolicybindings"),
+    "MutatingAdmissionPolicy": Resource(_ADMISSION, "v1", "mutatingadmissionpolicies"),
+    "MutatingAdmissionPolicyBinding": Resource(_ADMISSION, "v1", "mutatingadmissionpolicybindings"),
     "ValidatingAdmissionPolicy": Resource(_ADMISSION, "v1", "validatingadmissionpolicies"),
     "ValidatingAdmissionPolicyBinding": Resource(_ADMISSION, "v1", "validatingadmissionpolicybindings"),
 }
+BETA_KINDS = ("MutatingAdmissionPolicy", "MutatingAdmissionPolicyBinding")
+"""The kinds that Kubernetes 1.34 and 1.35 serve only as v1beta1, with the same fields as v1."""
 CLUSTER_WIDE_KINDS = {
     **{kind: Resource(group, "v1", plural) for kind, (group, plural) in SCHEDULING_KINDS.items()},
     **DYNAMIC_ADMISSION_KINDS,
+    "APIService": API_SERVICES,
     "ContainerBehavior": CONTAINER_BEHAVIORS,
     "ControllerRevision": CONTROLLER_REVISIONS,
+    "CronJob": CRON_JOBS,
     "HorizontalPodAutoscaler": AUTOSCALERS,
     "ResourceClaimTemplate": RESOURCE_CLAIM_TEMPLATES,
     "ServiceAccount": SERVICE_ACCOUNTS,

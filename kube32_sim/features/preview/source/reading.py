@@ -24,6 +24,7 @@ from kube32_sim.client.manifests import Manifest, decode_manifests, parse_manife
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.decoding import RESOURCE_TYPES, decode_existing, describe_unknown_kind
 from kube32_sim.features.preview.source.kinds import (
+    BETA_KINDS,
     CLUSTER_WIDE_KINDS,
     CRD_KIND,
     WORKLOAD_KINDS,
@@ -72,8 +73,7 @@ def plan_extra_lists(manifests: Sequence[Manifest], policies: Iterable[JsonObjec
     requests = []
     for manifest in manifests:
         requests.append(ListRequest(manifest.api_version, manifest.kind, manifest.namespace))
-        for reference in iter_references(find_pod_spec(manifest.obj)):
-            requests.append(ListRequest(reference.api_version, reference.kind, manifest.namespace))
+        requests += _iter_pod_lists(find_pod_spec(manifest.obj), manifest.namespace)
     for policy in policies:
         if parameters := policy.get("spec", {}).get("paramKind"):
             requests.append(ListRequest(parameters.get("apiVersion", ""), parameters.get("kind", ""), ""))
@@ -92,10 +92,16 @@ def _plan_replacement_lists(
     requests = [ListRequest(owner["apiVersion"], owner["kind"], "") for owner in owners if owner.get("controller")]
     for kind in WORKLOAD_KINDS:
         for workload in objects.get(kind, ()):
-            requests += (
-                ListRequest(item.api_version, item.kind, "") for item in iter_references(find_pod_spec(workload))
-            )
+            requests += _iter_pod_lists(find_pod_spec(workload), "")
     return _complete_lists(requests)
+
+
+def _iter_pod_lists(spec: JsonObject, namespace: str) -> Iterator[ListRequest]:
+    """Yield the lists that show whether the objects that a pod spec refers to exist."""
+    for reference in iter_references(spec):
+        yield ListRequest(reference.api_version, reference.kind, namespace)
+    if spec.get("imagePullSecrets"):
+        yield ListRequest("v1", "Secret", namespace)
 
 
 def _complete_lists(requests: list[ListRequest]) -> list[ListRequest]:
@@ -159,7 +165,8 @@ async def read_cluster(
             with suppress(ApiError):  # Only a simulator has a Clock.
                 clock = await client.get(CLOCKS, "", "cluster")
             options = read_options(clock)
-            if options.get("strict"):  # Strict kubelets load the pods' modules.
+            # With `serve --strict`, kubelets check each pod's WebAssembly module, which is stored in a Blob.
+            if options.get("strict"):
                 await _list_if_allowed(client, builder, ListRequest(sim.API_VERSION, "Blob", ""), BLOBS)
         except ApiError as error:
             raise PreviewError(f"cannot read the cluster at {access.server}: {error.message}") from error
@@ -167,9 +174,11 @@ async def read_cluster(
             raise PreviewError(f"cannot reach the cluster: {error}; to preview without one, pass --nodes") from error
     builder.listed.add(("Pod", ""))
     settings = get_labels(clock)
-    builder.warnings.sort()  # The responses arrive in any order.
+    # The lists were requested concurrently, so sort their warnings to make the output reproducible.
+    builder.warnings.sort()
     return replace(
         builder.build(nodes.items, pods.items),
+        is_live=True,
         server_profile=settings.get(sim.PROFILE_LABEL, ""),
         server_scheduler=settings.get(sim.SCHEDULER_LABEL, ""),
         server_options=options,
@@ -182,12 +191,15 @@ async def _list_if_allowed(client: HttpClient, builder: StateBuilder, request: L
     except ApiError as error:
         if error.code != 404:
             builder.add_failure(resource.plural, error.message)
+        elif request.kind in BETA_KINDS and resource.version == "v1":
+            await _list_if_allowed(client, builder, request, Resource(resource.group, "v1beta1", resource.plural))
 
 
 async def _discover_and_list(client: HttpClient, builder: StateBuilder, request: ListRequest) -> None:
     group, _, version = request.api_version.rpartition("/")
     if not all(part.replace(".", "").replace("-", "").isalnum() for part in request.api_version.split("/")):
-        return  # It cannot be part of a path. Applying the manifest reports the error.
+        # An apiVersion with other characters is not safe in a URL path. Applying the manifest reports it as invalid.
+        return
     try:
         discovery = await client.request("GET", f"/apis/{group}/{version}" if group else f"/api/{version}")
     except ApiError as error:
@@ -242,19 +254,22 @@ def _parse_file(path: str) -> tuple[JsonObject, list[Manifest]]:
     data = read_bytes(path)
     lines = split_json_lines(data)
     if lines is not None:
-        with suppress(orjson.JSONDecodeError):  # The general parser describes the error.
+        # After an error, fall through to the general parser, which reports the position.
+        with suppress(orjson.JSONDecodeError):
             values = [(orjson.loads(line), f"{name}, line {number}") for number, line in enumerate(lines, 1) if line]
             if len(values) > 1:
                 header = values.pop(0)[0] if _is_header(values[0][0]) else {}
                 return header, parse_manifests(values)
-    if len(data) > LARGE_EXPORT_BYTES:  # The parser for manifests limits the size of a document.
+    # The general parser limits the size of a document, so parse a large export as plain JSON.
+    if len(data) > LARGE_EXPORT_BYTES:
         with suppress(orjson.JSONDecodeError):
             return {}, parse_manifests([(orjson.loads(data), f"{name}, document 1")])
     first, separator, rest = data.removeprefix(b"---\n").partition(b"\n---\n")
     if separator and b"\nkind: Snapshot\n" in first:
         import yaml  # slow to import
 
-        with suppress(yaml.YAMLError):  # The general parser describes the error.
+        # After an error, fall through to the general parser, which reports the position.
+        with suppress(yaml.YAMLError):
             if _is_header(header := yaml.safe_load(first)):
                 return header, decode_manifests(name, b"---\n" + rest)
     return {}, decode_manifests(name, data)
@@ -331,7 +346,7 @@ class _FileCollector(StateBuilder):
         kind = get_kind_key(manifest.api_version, manifest.kind)
         if kind in _IRRELEVANT_KINDS:
             return
-        obj = manifest.obj
+        obj = {**manifest.obj, "apiVersion": f"{manifest.group}/v1"} if kind in BETA_KINDS else manifest.obj
         if resource_type := RESOURCE_TYPES.get(kind):
             if manifest.api_version != resource_type.api_version:
                 raise PreviewError(f"{manifest.display_name}: {describe_unknown_kind(manifest)}")

@@ -114,6 +114,11 @@ def test_replacement_gets_what_a_matching_or_unknown_webhook_added(preview_files
     assert drain(preview_files, *existing, resident, *webhooks)[0] == code
 
 
+def test_repeated_injection_is_named(preview_files):
+    existing = replicas({}, "a", initContainers=requesting("1", name="proxy", restartPolicy="Always"))
+    assert "adds the same as to the running pods to the pods of ReplicaSet/web" in drain(preview_files, *existing)[2]
+
+
 def test_new_template_gets_the_sidecar_but_keeps_its_own_requests(preview_files):
     sidecar = requesting("1", name="proxy", restartPolicy="Always")
     existing = replicas({"containers": requesting("500m")}, "a", initContainers=sidecar, containers=requesting("100m"))
@@ -191,8 +196,9 @@ def test_replacement_does_not_start_without_a_secret_that_was_deleted(capsys):
 
 def test_new_node_runs_the_pod_of_a_custom_daemon_set(preview_files):
     agent = owned_pod("agent", "a", "DaemonSet", "apps.kruise.io/v1alpha1", containers=requesting("1"))
-    status = preview_files([machine("a"), agent], [web(7, containers=requesting("1"))], "--nodes-needed")[1]
+    _, status, err = preview_files([machine("a"), agent], [web(7, containers=requesting("1"))], "--nodes-needed")
     assert status["nodesNeeded"]["total"] == 2
+    assert "each new node runs a pod like agent" in err
 
 
 @pytest.mark.parametrize(("nodes", "is_named"), [("ab", True), ("a", False)])

@@ -276,3 +276,41 @@ def test_nodes_needed_warns_if_the_nodes_must_come_after_the_pods(preview_files,
     manifests.append(named_pod("large", containers=requesting(cpu)))
     _, status, err = preview_files([machine("a")], manifests, "--nodes-needed")
     assert (status["nodesNeeded"]["total"], "no room for default/large" in err) == (1, is_warned)
+
+
+@pytest.mark.parametrize("has_owner", [True, False])
+def test_drain_leaves_a_mirror_pod_alone(preview_files, has_owner):
+    mirror = named_pod("static-a", nodeName="a")
+    mirror["metadata"]["annotations"] = {"kubernetes.io/config.mirror": "1"}
+    owner = {"apiVersion": "v1", "kind": "Node", "name": "a", "uid": "node-a", "controller": True}
+    mirror["metadata"]["ownerReferences"] = [owner] if has_owner else []
+    code, status, _ = preview_files([*MACHINES, mirror], [web(2)], "--drain", "a")
+    drain = status["drain"]
+    assert (code, drain["evicted"], drain["blocked"], drain["stranded"]) == (0, ["default/web-1"], [], [])
+
+
+def test_nodes_needed_finds_that_fewer_suffice_if_they_come_first(preview_files):
+    # Two small pods leave no room for a large one on the existing node, but spread out if the new nodes exist.
+    small = [named_pod(f"small-{n}", containers=requesting("1")) for n in range(3)]
+    large = [named_pod(f"large-{n}", containers=requesting("3")) for n in range(3)]
+    code, status, err = preview_files([machine("a")], [*small, *large], "--nodes-needed")
+    assert (code, status["nodesNeeded"]["total"]) == (0, 2)
+    assert "add the nodes before applying the manifests" in err
+    assert "you need 3" in err
+
+
+def test_nodes_needed_finds_a_node_for_pods_that_must_share_one(preview_files):
+    resident = named_pod("resident", nodeName="a", containers=requesting("3"))
+    affinity = {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [WEB]}}
+    app = web(3, containers=requesting("1"), affinity=affinity)
+    code, status, err = preview_files([machine("a"), resident], [app], "--nodes-needed")
+    assert (code, status["nodesNeeded"]["total"], "add the nodes before" in err) == (0, 1, True)
+
+
+def test_nodes_needed_warns_only_about_the_cluster_with_the_new_nodes(preview_files):
+    urgent = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": {"name": "urgent"}, "value": 9}
+    existing = [machine("a"), urgent, web(1, containers=requesting("3"))]
+    pod = named_pod("p", containers=requesting("3"), priorityClassName="urgent")
+    assert "preempted pods would get no new node" in preview_files(existing, [pod])[2]
+    code, status, err = preview_files(existing, [pod], "--nodes-needed")
+    assert (code, status["nodesNeeded"]["total"], "no new node" in err) == (0, 1, False)

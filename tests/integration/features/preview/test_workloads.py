@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.integration.features.preview.helpers import machine, named_pod, nodes_of
+from tests.integration.features.preview.helpers import machine, named_pod, nodes_of, requesting
 from tests.integration.features.preview.preview_objects import CONTAINER, manifest, pod, template, workload
 from tests.support import objects
 
@@ -161,6 +161,9 @@ def test_exported_pod_can_be_previewed(run):
     assert nodes_of(run(exported)[1]) == ["a"]
 
 
-def test_mixed_workload_kinds_warn_about_creation_order(run):
-    assert "controllers may create pods in any order" in run(workload("Job", "a"), workload("Deployment", "b"))[2]
-    assert not run(workload("Job", "a"), workload("Job", "b"))[2]
+def test_mixed_workload_kinds_warn_about_creation_order_if_room_is_scarce(run):
+    large = {"containers": requesting("3")}
+    job = workload("Job", "a", pod=large)
+    assert "controllers may create pods in any order" in run(job, workload("Deployment", "b", pod=large))[2]
+    assert not run(job, workload("Job", "b", pod=large))[2]
+    assert not run(workload("Job", "a"), workload("Deployment", "b"))[2]

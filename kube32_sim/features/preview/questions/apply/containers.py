@@ -6,20 +6,34 @@ and then fails.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
+from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod.state import is_ready, list_container_statuses
 from kube32_sim.apis.sim.annotations import is_job_or_hook_pod
+from kube32_sim.client import CONTAINER_BEHAVIORS
 from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload
+from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem
 from kube32_sim.features.preview.cluster_copy.running import STARTUP_PERIOD, ClusterCopy
 from kube32_sim.features.preview.cluster_copy.scope import MAX_RESTARTS
-from kube32_sim.features.preview.questions.apply.placements import describe_startup_problem
+from kube32_sim.features.preview.source.references import iter_references
 from kube32_sim.scheduler.cache import get_pod_key
+from kube32_sim.storage.objects import StoredObject
+
+MAX_WATCHED_PODS = 32  # per workload
+_HANDLERS = ("startupProbe", "readinessProbe", "livenessProbe", "lifecycle.postStart")
+# Matches a word of a command that names a shell or a script file, or that refers to a variable as in `$(NAME)`.
+_SCRIPT_WORD = re.compile(r"(^|/)(ba|da|a)?sh$|\.sh$|\$\(")
+# A pod whose JSON contains one of these strings lets its scripts find out on which node they run.
+_NODE_FIELDS = (b'"spec.nodeName"', b'"status.hostIP', b'"hostPath"')
 
 
 class ContainerProblem(NamedTuple):
@@ -34,29 +48,102 @@ class ContainerProblem(NamedTuple):
 
 
 async def find_container_problems(cluster: ClusterCopy, pods: Iterable[JsonObject]) -> list[ContainerProblem]:
-    """Start one bound pod of each workload again, with its scripts, and watch it for `STARTUP_PERIOD`."""
+    """Start bound pods again, with their scripts, and watch them for `STARTUP_PERIOD`.
+
+    Of the pods of a workload that a script cannot tell apart, only one is started.
+    """
     store = cluster.store
-    samples: dict[Workload, str] = {}
+    by_workload: dict[Workload, list[StoredObject]] = defaultdict(list)
     for pod in pods:
-        if store.get(PODS, get_pod_key(pod)) is not None:
-            samples.setdefault(find_workload(store, pod), get_pod_key(pod))
-    if not samples:
+        if (stored := store.get(PODS, get_pod_key(pod))) is not None:
+            by_workload[find_workload(store, pod)].append(stored)
+    problems: list[ContainerProblem] = []
+    watched: dict[Workload, list[str]] = {}
+    for workload, members in by_workload.items():
+        keys = _select_distinct_pods(cluster, members)
+        watched[workload] = keys[:MAX_WATCHED_PODS]
+        if skipped := keys[MAX_WATCHED_PODS:]:
+            text = f"assuming that its scripts also work in the pods that were not run: {format_names(skipped)}"
+            problems.append(ContainerProblem(workload, text, is_fatal=False))
+    if not watched:
         return []
 
-    problems: list[ContainerProblem] = []
-    async with cluster.trial(watched_pods=frozenset(samples.values())) as experiment:
+    async with cluster.trial(watched_pods=frozenset(chain.from_iterable(watched.values()))):
         await cluster.clock.advance(STARTUP_PERIOD)
-        for workload, key in samples.items():
-            stored = store.get(PODS, key)
-            assert stored is not None  # No controller runs in this trial.
-            warning = experiment.log.pod_warnings.get(stored.uid, "")
-            problems += _iter_problems(workload, stored.get_object(), warning, is_hook=workload in cluster.scope.hooks)
+        for workload, keys in watched.items():
+            problems += _collect_problems(cluster, workload, keys)
     return problems
+
+
+async def check_replacements(cluster: ClusterCopy, pods: Iterable[JsonObject]) -> list[str]:
+    """Return warnings about new pods of existing workloads whose scripts fail, for example with a changed ConfigMap.
+
+    These are not failures, because the old pods ran the same scripts, perhaps with the help of files that the copy
+    lacks. Pods that are known to read such files, from a claim or from an object that was not read, are skipped.
+    """
+
+    def has_known_input(pod: JsonObject) -> bool:
+        namespace = pod["metadata"]["namespace"]
+        return not any(
+            item.kind == "PersistentVolumeClaim"
+            or (item.kind in ("ConfigMap", "Secret") and (item.kind, namespace, item.name) in assumed)
+            for item in iter_references(pod["spec"])
+        )
+
+    assumed = cluster.loaded.assumed_objects
+    selected = [pod for pod in pods if runs_script(cluster, pod["spec"]) and has_known_input(pod)]
+    problems = await find_container_problems(cluster, selected)
+    return [f"a replacement may fail: {problem}" for problem in problems]
+
+
+def runs_script(cluster: ClusterCopy, spec: JsonObject) -> bool:
+    """Return whether what a pod's containers do may depend on its name, its node or its files."""
+    if cluster.store.count(CONTAINER_BEHAVIORS.group_resource):
+        return True
+    for container in (*(spec.get("initContainers") or ()), *spec["containers"]):
+        words = [*(container.get("command") or ()), *(container.get("args") or ())]
+        words += (word for handler in _HANDLERS for word in get_nested(container, f"{handler}.exec.command") or ())
+        mounts = tuple(f"{mount['mountPath'].rstrip('/')}/" for mount in container.get("volumeMounts") or ())
+        if any(_SCRIPT_WORD.search(word) or f"{word}/".startswith(mounts) for word in words):
+            return True
+    return False
+
+
+def _select_distinct_pods(cluster: ClusterCopy, pods: Sequence[StoredObject]) -> list[str]:
+    """Return the key of one pod for each way in which the scripts of a workload's pods can run."""
+    first = pods[0].get_object()
+    spec = first["spec"]
+    if not runs_script(cluster, spec):
+        return [pods[0].key]
+    if "hostname" in spec:  # The controllers of StatefulSets and indexed Jobs give each pod an identity.
+        return [pod.key for pod in pods]
+    if spec.get("hostNetwork") or any(field in pods[0].raw for field in _NODE_FIELDS):
+        return list({pod.get_field_value("spec.nodeName"): pod.key for pod in pods}.values())
+    # Pods that share a claim can get in each other's way, for example with a lock file.
+    shares_files = any("persistentVolumeClaim" in volume for volume in spec.get("volumes") or ())
+    return [pod.key for pod in pods[: 2 if shares_files else 1]]
+
+
+def _collect_problems(cluster: ClusterCopy, workload: Workload, keys: Sequence[str]) -> list[ContainerProblem]:
+    """Return the problems of a workload's watched pods. A problem that only some of them have names those."""
+    names: dict[ContainerProblem, list[str]] = defaultdict(list)
+    for key in keys:
+        stored = cluster.store.get(PODS, key)
+        # No controller runs in this trial, so nothing can have deleted the pod.
+        assert stored is not None
+        warning = cluster.experiment.log.pod_warnings.get(stored.uid, "")
+        for problem in _iter_problems(workload, stored.get_object(), warning, is_hook=workload in cluster.scope.hooks):
+            names[problem].append(stored.name)
+    return [
+        problem if len(pods) == len(keys) else problem._replace(text=f"{problem.text} (in {format_names(pods)})")
+        for problem, pods in names.items()
+    ]
 
 
 def _iter_problems(workload: Workload, pod: JsonObject, warning: str, *, is_hook: bool) -> Iterator[ContainerProblem]:
     status = pod["status"]
-    # The deadline may suit the real program, which the simulated container does not run.
+    # Do not report an exceeded `activeDeadlineSeconds`. The real program may finish in time, whereas the simulated
+    # container keeps running.
     if status.get("phase") == "Succeeded" or status.get("reason") == "DeadlineExceeded":
         return
     # Neither kubectl nor Helm waits for the result of a task that is not a hook.
@@ -79,7 +166,8 @@ def _iter_problems(workload: Workload, pod: JsonObject, warning: str, *, is_hook
         yield ContainerProblem(workload, text, is_fatal=True)
     elif not has_exited and (problem := describe_startup_problem(pod, warning)):
         yield ContainerProblem(workload, f"a pod would not start: {problem}", is_fatal=True)
-    # The runtime treats any other pod as a server, whose containers run until they are stopped.
+    # A hook that is still ready has not finished. That shows a problem only for the pods that the runtime expects to
+    # exit. It keeps the containers of all other pods running, as if they were servers.
     elif is_hook and is_job_or_hook_pod(pod["metadata"]) and is_ready(pod):
         yield ContainerProblem(workload, f"the hook would still be running after {period}", is_fatal=True)
 

@@ -5,11 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import cached_property
+from itertools import chain
 from typing import Any
 
 import orjson
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.group_resources import API_SERVICES
 from kube32_sim.apimachinery.meta import get_annotations, get_nested, get_object_key
 from kube32_sim.apimachinery.patch.strategic import DIRECTIVE, ORDER_PREFIX, PatchMeta, lookup_patch_meta
 from kube32_sim.apimachinery.resources import ResourceType
@@ -18,6 +21,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 from kube32_sim.client import Resource
 from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.preview.cluster_copy.admission import translate_project_selector
 from kube32_sim.features.preview.cluster_copy.change_log import Workload
 from kube32_sim.features.preview.cluster_copy.loading import assume_ready, without_conversion_webhook
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
@@ -31,7 +35,20 @@ HELM_HOOK = "helm.sh/hook"
 ARGO_HOOK = "argocd.argoproj.io/hook"
 _HELM_RELEASE = "meta.helm.sh/release-name"
 _WEIGHT_ANNOTATIONS = ("helm.sh/hook-weight", "argocd.argoproj.io/sync-wave")
-_POD_FIELDS = frozenset(("containers", "image", "replicas", "resources", "podTemplate"))
+# A custom resource with one of these fields probably makes its operator create or scale pods.
+_POD_FIELDS = frozenset(
+    (
+        "containers",
+        "image",
+        "imageName",
+        "instances",
+        "nodeSets",
+        "podTemplate",
+        "replicas",
+        "resources",
+        "scaleTargetRef",
+    )
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,8 +142,9 @@ class Applier:
     async def apply(self, manifests: Iterable[Manifest]) -> None:
         unprepared: set[str] = set()
         for manifest in manifests:
-            # Real controllers prepare a new namespace, quota or CRD before kubectl can send its next request. They
-            # run here only when it matters, because they also create the pods of the workloads applied so far.
+            # In a real cluster, controllers prepare a new namespace, quota or CRD (for example, by creating the default
+            # ServiceAccount) before kubectl's next request arrives. Run them only when this manifest depends on that,
+            # because they also create the pods of the workloads so far, before the later manifests exist.
             if manifest.namespace in unprepared or (CRD_KIND in unprepared and is_custom_group(manifest.group)):
                 await self._cluster.catch_up()
                 unprepared.clear()
@@ -145,6 +163,10 @@ class Applier:
 
     async def _apply(self, manifest: Manifest) -> None:
         resource_type = self.find_type(manifest)
+        api_service = self._cluster.store.get(API_SERVICES, f"{manifest.version}.{manifest.group}")
+        if resource_type is None and api_service is not None and get_nested(api_service.get_object(), "spec.service"):
+            self.warnings.append(f"{manifest.display_name}: not checked, because an aggregated API server handles it")
+            return
         self.warnings += self._iter_custom_resource_warnings(manifest, resource_type)
         if resource_type is None:
             if is_custom_group(manifest.group) and not self._cluster.state.has_listed(CRD_KIND):
@@ -180,7 +202,10 @@ class Applier:
         else:
             obj["metadata"].pop("namespace", None)
         if manifest.kind == "Job" and "uid" in manifest.obj["metadata"] and get_nested(obj, "spec.selector"):
-            obj["spec"]["manualSelector"] = True  # The generated selector of an exported Job contains its old UID.
+            # An exported Job has a generated selector with its old UID, which validation accepts only as a manual one.
+            obj["spec"]["manualSelector"] = True
+        if manifest.kind == "Namespace" and not self._cluster.state.server_profile:
+            return translate_project_selector(obj)
         return without_conversion_webhook(obj) if manifest.kind == CRD_KIND else obj
 
     def _find_original(self, manifest: Manifest, current: JsonObject) -> JsonObject:
@@ -189,7 +214,8 @@ class Applier:
         with suppress(KeyError, orjson.JSONDecodeError):
             if isinstance(original := orjson.loads(annotations[LAST_APPLIED]), dict):
                 return strip_server_fields(replace(manifest, obj={"metadata": {}, **original}))
-        # Helm keeps its manifests elsewhere, and a handwritten object is its own manifest.
+        # Without kubectl's annotation, the previous manifest is unknown. For a workload from Helm, or one that was
+        # handwritten or reconstructed from its pods, assume that it set the whole current pod spec.
         is_handwritten = any(
             "uid" not in obj["metadata"] and obj["metadata"]["name"] == manifest.name
             for obj in self._cluster.state.objects.get(manifest.kind, ())
@@ -200,13 +226,20 @@ class Applier:
             return {"spec": {"template": template if is_assumed else {"spec": template["spec"]}}}
         return {}
 
+    @cached_property
+    def _pod_owner_kinds(self) -> set[str]:
+        """The kinds that own a pod or a workload in the cluster."""
+        state = self._cluster.state
+        owned = chain(state.pods, *(state.objects.get(kind, ()) for kind in WORKLOAD_KINDS))
+        return {owner.get("kind", "") for obj in owned for owner in obj["metadata"].get("ownerReferences") or ()}
+
     def _iter_custom_resource_warnings(self, manifest: Manifest, resource_type: ResourceType | None) -> Iterator[str]:
         if not is_custom_group(manifest.group):
             return
         state = self._cluster.state
         if resource_type is None and not state.has_listed(CRD_KIND):
             yield f"{manifest.display_name}: not checked, because its {CRD_KIND} was not exported or read"
-        if _has_any_key(manifest.obj.get("spec"), _POD_FIELDS):
+        if _has_any_key(manifest.obj.get("spec"), _POD_FIELDS) or manifest.kind in self._pod_owner_kinds:
             yield f"{manifest.display_name}: its controller is not simulated, so any pods that it creates are ignored"
         for crd in state.objects.get(CRD_KIND, ()) if resource_type is not None else ():
             is_own = (
@@ -247,7 +280,8 @@ def build_patch(original: Any, modified: JsonObject, current: Any, schema_key: s
         meta = fields.get(name, PatchMeta())
         before = original.get(name)
         if name == "strategy" and value != before and isinstance(value, dict) and value and meta.key:
-            # A strategy is a union, so kubectl also removes the members that the server defaulted.
+            # Only one member of a strategy may be set. When it changes, kubectl also removes those that the server
+            # defaulted, such as `rollingUpdate` after a switch to Recreate.
             before = {**dict.fromkeys(current.get(name) or ()), **(before if isinstance(before, dict) else {})}
         if isinstance(value, dict) and not meta.replace:
             patch[name] = build_patch(before, value, current.get(name), meta.key)
@@ -274,7 +308,8 @@ def _build_list_patch(original: Any, modified: list[JsonObject], current: Any, m
     for item in modified:
         key = item[meta.merge_key]
         previous = before.get(key, {})
-        if meta.key.endswith(".Volume"):  # A volume has one source, so kubectl removes the others.
+        # A volume may have only one source, so kubectl removes the old one even if no earlier apply set it.
+        if meta.key.endswith(".Volume"):
             previous = {**dict.fromkeys(live.get(key, ())), **previous}
         patch.append(build_patch(previous, item, live.get(key), meta.key))
     return patch + [{meta.merge_key: key, DIRECTIVE: "delete"} for key in before if key not in index(modified)]

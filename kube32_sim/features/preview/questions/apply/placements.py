@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.meta import get_labels, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names, pluralize
-from kube32_sim.apis.core.pod.state import is_active, is_finished, is_ready, list_container_statuses
+from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.change_log import (
     SchedulingRecord,
@@ -20,6 +20,7 @@ from kube32_sim.features.preview.cluster_copy.change_log import (
     list_workload_pods,
     without_node,
 )
+from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem
 from kube32_sim.features.preview.cluster_copy.running import MAX_FAILED_PODS, ClusterCopy
 from kube32_sim.features.preview.results import CandidatePod, Placement, Victim
 from kube32_sim.features.preview.scheduling.node_results import get_skip_reason
@@ -137,12 +138,17 @@ class PlacementReporter:
                 self.warnings.append(f"the scheduler {pod['spec'].get('schedulerName')} is not simulated")
             return SchedulingRecord("", None, get_skip_reason(pod, scheduler.cache.model))
         message = scheduler.algorithm.schedule(info).message or get_scheduled_condition(pod).get("message", "")
+        # Without a message, a node fits. Then the binding is rejected, or a volume or device is not provisioned.
+        if not message and (error := self._cluster.list_controller_errors().get(("scheduler", key))):
+            # Controllers blank the first quoted name in the errors that they keep, so drop the empty quotes.
+            message = "the binding would fail: " + error.replace(' ""', "", 1)
         return self._log.evaluate(info, "", None, message or "the pod's volumes or devices would not be provisioned")
 
     def _describe_victim(self, victim: JsonObject) -> Victim:
         log = self._log
         uid = original = victim["metadata"]["uid"]
-        while uid in log.replacements:  # A replacement can be preempted too.
+        # Follow the chain to the last replacement, because a replacement can be preempted too.
+        while uid in log.replacements:
             uid = log.replacements[uid]
         is_deleted = uid == original or log.created[uid].is_deleted
         node = "" if is_deleted else log.created[uid].latest.get_field_value("spec.nodeName")
@@ -163,7 +169,8 @@ class PlacementReporter:
     def _check_startup(self, pod: JsonObject) -> str:
         """Return why a bound pod is not running, or ""."""
         uid = pod["metadata"]["uid"]
-        while uid in self._log.replacements:  # A Job may succeed on a retry.
+        # A Job replaces a failed pod. If its last pod succeeded, the earlier failures do not count.
+        while uid in self._log.replacements:
             uid = self._log.replacements[uid]
         retry = self._log.created.get(uid)
         if retry is not None and retry.latest.get_field_value("status.phase") == "Succeeded":
@@ -193,7 +200,9 @@ class PlacementReporter:
         pods = [pod for pod in list_workload_pods(self._store, owner) if is_active(pod.get_object())]
         missing = _count_desired_pods(kind, obj) - len(pods)
         message = message.removeprefix("Error creating: ")
-        if missing <= 0 and kind in ("DaemonSet", "Deployment"):  # It may need a surge pod.
+        # The workload has all its replicas, so the denied pod was an extra one for a rolling update. It has no row of
+        # its own, and gets a warning instead.
+        if missing <= 0 and kind in ("DaemonSet", "Deployment"):
             self.warnings.append(f"{workload[1]} could not create a pod: {message}")
         prefix = workload[1].partition("/")[2]
         first = get_nested(obj, "spec.ordinals.start") or 0
@@ -216,23 +225,6 @@ def list_reasons(placements: Iterable[Placement]) -> list[str]:
     """Return why the pods of each workload would not run, for answers that do not show the placements."""
     reasons = {item.pod.workload: item.note or item.message for item in placements if not item.would_run}
     return [f"a pod of {name} would not run: {reason}" for (_, name), reason in islice(reasons.items(), _MAX_REASONS)]
-
-
-def describe_startup_problem(pod: JsonObject, warning: str = "") -> str:
-    """Return why a bound pod has neither become ready nor succeeded, or "". `warning` is its latest Warning event."""
-    status = pod["status"]
-    is_task = pod["spec"].get("restartPolicy", "Always") != "Always"
-    if status.get("phase") == "Succeeded" or is_ready(pod) or (is_task and status.get("phase") == "Running"):
-        return ""
-    if status.get("reason"):
-        return f"{status['reason']}: {status.get('message', '')}"
-    for container in list_container_statuses(status):
-        waiting = get_nested(container, "state.waiting") or {}
-        if waiting.get("message"):
-            return f"{waiting.get('reason')}: {waiting['message']}"
-    if status.get("phase") == "Running" and pod["spec"].get("readinessGates"):
-        return "no simulated controller sets its readiness gates"
-    return warning or ("it would fail" if is_finished(pod) else "it would not become ready")
 
 
 def _count_desired_pods(kind: str, workload: JsonObject) -> int:

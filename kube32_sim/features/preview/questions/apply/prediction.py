@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from kube32_sim.apimachinery.meta import get_conditions, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.preview.accounting.audit import Audit
+from kube32_sim.features.preview.accounting.census import take_census
 from kube32_sim.features.preview.cluster_copy.change_log import Workload, list_workload_pods
 from kube32_sim.features.preview.cluster_copy.loading import remove_deadline
+from kube32_sim.features.preview.cluster_copy.notes import Notes
 from kube32_sim.features.preview.cluster_copy.running import UNSETTLED_MESSAGE, ClusterCopy
 from kube32_sim.features.preview.questions.apply.containers import find_container_problems
 from kube32_sim.features.preview.questions.apply.manifests import (
@@ -32,6 +35,7 @@ from kube32_sim.features.preview.questions.apply.warnings import (
 )
 from kube32_sim.features.preview.results import Placement, Prediction, PreviewError, WorkloadOutcome
 from kube32_sim.features.preview.source.kinds import CRD_KIND
+from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.storage.objects import StoredObject
 
 _QUOTA_DELAY_MESSAGE = (
@@ -79,38 +83,50 @@ def check_manifests(manifests: Sequence[Manifest], nodes: int, max_pods: int) ->
 
 
 async def predict(
-    cluster: ClusterCopy, manifests: Sequence[Manifest], *, details: bool = False, limit: int = 0, scripts: bool = True
+    cluster: ClusterCopy,
+    manifests: Sequence[Manifest],
+    *,
+    details: bool = False,
+    limit: int = 0,
+    scripts: bool = True,
+    notes: Notes | None = None,
 ) -> Prediction:
     """Apply manifests to the copy, which keeps the result, and describe what happened.
 
     With `details`, each placement has the results of all nodes, or of the best `limit` nodes if that is not 0.
-    With `scripts`, the containers of one new pod of each workload are run to see whether they fail.
+    With `scripts`, the containers of the new pods are run to see whether they fail.
+    With `notes`, the assumptions are added to them instead of to the warnings, for an answer that has further steps.
 
     Raises:
         PreviewError: The scheduling algorithm does not support a node or pod.
     """
-    initial_warnings = list(iter_initial_warnings(cluster))
-    application = _Application(cluster, manifests)
-    cluster.start_experiment(details=details, limit=limit)
-    await application.run()
-    prediction = await application.describe()
-    problems = await find_container_problems(cluster, _list_started_pods(cluster, prediction)) if scripts else []
-    warnings = [*initial_warnings, *prediction.warnings, *(str(item) for item in problems if not item.is_fatal)]
-    failures = [*prediction.failures, *(str(item) for item in problems if item.is_fatal)]
-    return replace(prediction, warnings=list(dict.fromkeys(warnings)), failures=failures)
+    application = Application(cluster, manifests, notes)
+    await application.run(details=details, limit=limit)
+    return await application.describe(scripts=scripts)
 
 
-def _list_started_pods(cluster: ClusterCopy, prediction: Prediction) -> list[JsonObject]:
+def _list_started_pods(cluster: ClusterCopy, placements: Iterable[Placement]) -> list[JsonObject]:
     """Return the new pods that run, other than hooks, whose containers have already been checked."""
-    pods = (item.pod for item in prediction.placements if item.would_run)
+    pods = (item.pod for item in placements if item.would_run)
     return [pod.obj for pod in pods if pod.workload not in cluster.scope.hooks]
 
 
-class _Application:
+class Application:
     """The application of manifests. It records the state of the copy at its creation, to tell what has changed."""
 
-    def __init__(self, cluster: ClusterCopy, manifests: Sequence[Manifest]) -> None:
+    def __init__(
+        self,
+        cluster: ClusterCopy,
+        manifests: Sequence[Manifest],
+        notes: Notes | None = None,
+        *,
+        expects_room: bool = False,
+    ) -> None:
+        """See `predict` for `notes`, and `Audit` for `expects_room`."""
+        self._notes = notes
         self._cluster = cluster
+        self._initial_warnings = list(iter_initial_warnings(cluster))
+        self._audit = Audit(cluster, expects_room=expects_room)
         self._manifests = manifests
         self._applier = Applier(cluster)
         self._existing = _find_existing_workloads(cluster, self._applier, manifests)
@@ -118,9 +134,19 @@ class _Application:
         self._earlier_errors = set(cluster.list_controller_errors())
         self._hook_failures: list[str] = []
 
-    async def run(self) -> None:
-        """Apply the manifests between their hooks. A hook that fails ends the release."""
+    @property
+    def is_interrupted(self) -> bool:
+        """Whether a hook has stopped the release, so that later manifests were not applied."""
+        return bool(self._hook_failures)
+
+    @property
+    def rejections(self) -> Sequence[str]:
+        return self._applier.rejections
+
+    async def run(self, *, details: bool = False, limit: int = 0) -> None:
+        """Start an experiment, and apply the manifests between their hooks. See `predict` for the arguments."""
         cluster = self._cluster
+        cluster.start_experiment(details=details, limit=limit, notes=self._notes)
         applier = self._applier
         own_objects = (item for item in self._manifests if item.kind not in ("Namespace", CRD_KIND))
         release = plan_release(self._manifests, is_upgrade=any(map(applier.find_existing, own_objects)))
@@ -131,12 +157,14 @@ class _Application:
         await cluster.catch_up()
         await applier.apply(release.main)
         await _remove_job_deadlines(cluster, applier, release.main)
-        # A controller that was already being denied may not retry for a while.
+        # Carry over the errors of controllers that could not create pods before the change. They may be in a long
+        # backoff, and would otherwise not report the error again in time.
         cluster.experiment.log.failed_creates |= self._earlier_failed_creates
         await cluster.settle()
         self._hook_failures = await _run_hooks(cluster, applier, release.after)
 
-    async def describe(self) -> Prediction:
+    async def describe(self, *, scripts: bool = True) -> Prediction:
+        """Describe how the copy now differs from the one to which the manifests were applied."""
         cluster = self._cluster
         applier = self._applier
         workloads = {identify(obj): manifest for manifest, obj in applier.applied if is_workload(manifest)}
@@ -145,35 +173,49 @@ class _Application:
         updated = [item for item in self._existing if item.manifest in workloads.values()]
         outcomes = [_summarize_update(cluster, item, placements) for item in updated]
         quota_stalls, quota_delays = _describe_quota_delays(cluster, outcomes)
+        self._audit.report(take_census(cluster), _list_reported_pods(placements, outcomes), cluster.experiment.notes)
         warnings = [
+            *self._initial_warnings,
             *await collect_scheduler_warnings(cluster, placements),
             *applier.warnings,
             *iter_manifest_warnings(cluster, applier.applied, placements, [item.manifest for item in updated]),
-            *iter_placement_warnings(cluster, placements),
+            *iter_placement_warnings(cluster, placements, workloads),
             *reporter.warnings,
-            *cluster.experiment.list_warnings(),
+            *(() if self._notes else cluster.experiment.notes.list_warnings()),
             *iter_unready_warnings(outcomes),
             *quota_delays,
         ]
         failures = list(self._hook_failures)
         if not cluster.experiment.is_settled:
             failures.append(UNSETTLED_MESSAGE)
-        # An error can hide pods that would be needed. If pods are missing anyway, their messages explain it.
+        # A controller that keeps failing may not have created all its pods, so the placements could wrongly look
+        # complete. If a pod is already reported as not placed, its message gives the cause.
         if all(placement.node for placement in placements):
             failures += _iter_controller_errors(cluster, workloads.values(), self._earlier_errors)
         failures += _iter_missing_controllers(cluster, workloads.values())
         failures += quota_stalls
         if cluster.is_upstream and not any(outcome.stuck for outcome in outcomes):
             failures += _iter_rollout_races(cluster)
+        for problem in (
+            await find_container_problems(cluster, _list_started_pods(cluster, placements)) if scripts else ()
+        ):
+            (failures if problem.is_fatal else warnings).append(str(problem))
         return Prediction(
             placements,
             outcomes=outcomes,
-            warnings=warnings,
+            warnings=list(dict.fromkeys(warnings)),
             rejections=applier.rejections,
             failures=failures,
             unstarted=reporter.unstarted,
-            is_interrupted=bool(self._hook_failures),
         )
+
+
+def _list_reported_pods(placements: Sequence[Placement], outcomes: Iterable[WorkloadOutcome]) -> set[str]:
+    """Return the keys of the pods that a prediction accounts for."""
+    keys = {placement.pod.key for placement in placements}
+    keys.update(victim.pod for placement in placements for victim in placement.victims)
+    keys.update(get_pod_key(pod) for outcome in outcomes for pod in outcome.deleted)
+    return keys
 
 
 def _describe_quota_delays(cluster: ClusterCopy, outcomes: Iterable[WorkloadOutcome]) -> tuple[list[str], list[str]]:
@@ -248,7 +290,7 @@ async def _run_hooks(cluster: ClusterCopy, applier: Applier, hooks: Iterable[Man
         if stored is None or not _has_run(stored.get_object()):
             return [message]
         pods = [pod.get_object() for pod in list_workload_pods(cluster.store, stored)]
-        # A failed pod means that the hook succeeded on a retry.
+        # The hook has completed, so any failed pod was followed by a successful retry and can be ignored.
         pods = [pod for pod in pods if pod["status"].get("phase") != "Failed"]
         problems = await find_container_problems(cluster, pods)
         if fatal := [str(problem) for problem in problems if problem.is_fatal]:
@@ -265,7 +307,8 @@ def _summarize_update(cluster: ClusterCopy, old: _ExistingWorkload, placements: 
     manifest = old.manifest
     name = f"{manifest.kind}/{manifest.name}"
     log = cluster.experiment.log
-    # The pods that a Deployment adds with its old template count as existing ones.
+    # A Deployment that is scaled and updated at once first adds pods with its old template. Count them among the old
+    # pods that the rollout must replace.
     added = [uid for uid, pod in log.created.items() if pod.is_outdated and pod.workload == (manifest.namespace, name)]
     uids = {*(pod.uid for pod in old.pods), *added}
     current = cluster.store.get_by_uid(old.owner.uid) or old.owner

@@ -15,18 +15,17 @@ from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.preview.cluster_copy.change_log import Workload
+from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import list_autoscalers
 from kube32_sim.features.preview.questions.apply.manifests import (
     identify,
     is_workload,
 )
-from kube32_sim.features.preview.questions.apply.placements import describe_startup_problem
 from kube32_sim.features.preview.questions.board_overhead import collect_overhead_warnings
 from kube32_sim.features.preview.results import Placement, WorkloadOutcome
 from kube32_sim.features.preview.scheduling.kestrel_input import PREEMPTION_WARNING, iter_pod_limit_warnings
 from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, collect_kube32_warnings, create_dry_run
-from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 
 UPSTREAM_ONLY_KINDS = ("StatefulSet", "ReplicaSet", "ReplicationController", "HorizontalPodAutoscaler")
@@ -40,7 +39,7 @@ async def collect_scheduler_warnings(cluster: ClusterCopy, placements: Sequence[
         return list(collect_kube32_warnings(state.nodes))
     if cluster.profile != KestrelAlgorithm.name:
         return ()
-    # The DaemonSet controller may bind its pods itself.
+    # Leave out the DaemonSet pods that their controller has bound itself, because Kestrel never sees them.
     pods = [
         item.pod
         for item in placements
@@ -56,13 +55,16 @@ async def collect_scheduler_warnings(cluster: ClusterCopy, placements: Sequence[
     return warnings
 
 
-def iter_initial_warnings(cluster: ClusterCopy) -> Iterator[str]:
+def iter_initial_warnings(cluster: ClusterCopy, explained_pod: str = "") -> Iterator[str]:
     """Yield the warnings about the cluster as it was read. Call this before starting another experiment."""
     yield from cluster.state.warnings
     yield from cluster.loaded.warnings
     first = [key for key in cluster.loaded.active[PODS] if _was_scheduled(cluster, key)]
     first += [record.latest.key for record in cluster.experiment.log.created.values() if not record.is_deleted]
-    if first:
+    # If the real scheduler has rejected such a pod, either the cluster has changed since or the copy lacks a rule.
+    if rejected := [key for key in first if key in cluster.loaded.unschedulable_pods]:
+        yield f"the cluster's scheduler found no node for pods that fit in the preview: {format_names(rejected)}"
+    if first := [key for key in first if key != explained_pod]:
         yield f"pending or missing pods of existing workloads are scheduled first: {format_names(first)}"
 
 
@@ -88,22 +90,45 @@ def iter_manifest_warnings(
             yield f"{manifest.display_name}: creates no pods{_explain_no_pods(obj)}"
         elif manifest in updated and cluster.is_upstream and (reason := find_rollout_hold(obj["spec"])):
             yield f"{manifest.display_name}: existing pods keep their template and a new one is not tried: {reason}"
+        if manifest in updated and manifest.kind != "Pod" and (owner := get_controller_ref(obj)):
+            controller = f"{owner.get('kind')}/{owner.get('name')}"
+            yield f"{manifest.display_name}: its controller {controller} may undo the change"
     workloads = {identify(obj) for manifest, obj in applied if is_workload(manifest)}
     workloads |= {placement.pod.workload for placement in placements}
     for workload in sorted(workloads):
         yield from _iter_autoscaler_warnings(cluster, workload)
 
 
-def iter_placement_warnings(cluster: ClusterCopy, placements: Sequence[Placement]) -> Iterator[str]:
-    yield from _iter_lost_pod_warnings(cluster)
+def iter_placement_warnings(
+    cluster: ClusterCopy, placements: Sequence[Placement], workloads: Collection[Workload]
+) -> Iterator[str]:
+    """Yield warnings about the order and the nodes of the new pods. `workloads` are those of the manifests."""
     for record in cluster.experiment.log.created.values():
         if record.is_outdated:
             yield f"{record.workload[1]} scales up with its old template before the rollout starts"
-    owners = (item.pod.owner for item in placements if item.pod.workload not in cluster.scope.hooks)
-    kinds = list(dict.fromkeys(owner.partition("/")[0] for owner in owners if owner))
-    if len(kinds) > 1:
+    competing = [item for item in placements if item.pod.workload in workloads and item.pod.owner]
+    competing = [item for item in competing if item.pod.workload not in cluster.scope.hooks]
+    kinds = list(dict.fromkeys(item.pod.owner.partition("/")[0] for item in competing))
+    if len(kinds) > 1 and _may_depend_on_order(cluster, competing):
         yield f"controllers may create pods in any order; this preview assumes the order {', '.join(kinds)}"
     yield from _collect_board_warnings(cluster, placements)
+
+
+def _may_depend_on_order(cluster: ClusterCopy, placements: Sequence[Placement]) -> bool:
+    """Return whether the pods compete for room or depend on each other's nodes."""
+    if any(not item.node or item.victims for item in placements):
+        return True
+    for item in {item.pod.workload: item for item in placements}.values():
+        if get_nested(item.pod.obj, "spec.affinity.podAffinity.requiredDuringSchedulingIgnoredDuringExecution"):
+            return True
+    # If each pod would fit on its node a second time, a different order is unlikely to leave one without room.
+    cache = cluster.scheduler.cache
+    for item in placements:
+        entry = cache.get_assigned_pod(item.pod.key)
+        pairs = zip(entry.spec.request.amounts, cache.table.nodes[item.node].free, strict=False) if entry else ()
+        if any(amount > max(free, 0) for amount, free in pairs):
+            return True
+    return False
 
 
 def find_rollout_hold(spec: JsonObject) -> str:
@@ -137,18 +162,6 @@ def iter_unready_warnings(outcomes: Iterable[WorkloadOutcome]) -> Iterator[str]:
     for outcome in outcomes:
         if unready := [pod["metadata"]["name"] for pod in outcome.kept if describe_startup_problem(pod)]:
             yield f"{outcome.name} keeps pods that are not ready: {format_names(unready)}"
-
-
-def _iter_lost_pod_warnings(cluster: ClusterCopy) -> Iterator[str]:
-    """Yield a warning about standalone pods that the change evicts, for example with a taint."""
-    log = cluster.experiment.log
-    lost = [
-        get_pod_key(pod)
-        for uid, pod in log.deleted.items()
-        if uid not in log.created and uid not in log.preemptors and not get_controller_ref(pod)
-    ]
-    if lost := [key for key in lost if cluster.store.get(PODS, key) is None]:
-        yield f"pods without a controller would be deleted for good: {format_names(lost)}"
 
 
 def _collect_board_warnings(cluster: ClusterCopy, placements: Sequence[Placement]) -> list[str]:

@@ -12,7 +12,10 @@ from itertools import islice
 
 from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.features.preview.accounting.audit import Audit
+from kube32_sim.features.preview.accounting.census import take_census
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.questions.apply.warnings import iter_initial_warnings
 from kube32_sim.features.preview.questions.explain.node_changes import (
     propose_node_additions,
     propose_node_fixes,
@@ -35,8 +38,10 @@ from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.scheduler.cache import get_pod_key
 
-MAX_SUGGESTIONS = 3  # for each of: uncordon a node, make a node Ready, delete a pod
-_MAX_ATTEMPTS = 12  # candidates verified per kind; most of them pass
+# The limit applies separately to uncordoning a node, making a node Ready and deleting a pod.
+MAX_SUGGESTIONS = 3
+# At most this many candidates of each kind are tried in the copy. Most of them work, so more are rarely needed.
+_MAX_ATTEMPTS = 12
 _MAX_PAIRS = 20
 
 
@@ -81,14 +86,16 @@ async def explain_placement(cluster: ClusterCopy, placement: Placement) -> Expla
     """
     candidate = placement.pod
     stored = cluster.store.get(PODS, candidate.key)
-    if stored is None:  # It would not be created, or it is a hook that has been deleted.
+    # The pod is absent if admission denied it, or if it belongs to a hook that has been deleted again.
+    if stored is None:
         return Explanation(placement, cluster.profile, is_created=False)
     # The scheduler finds the claims that were generated for a pod through its status.
     claims = stored.get_object()["status"].get("resourceClaimStatuses")
     pod = {**candidate.obj, "status": {"resourceClaimStatuses": claims} if claims else {}}
     state = cluster.capture_state()
     state = replace(state, pods=[other for other in state.pods if get_pod_key(other) != candidate.key])
-    state = release_pods(state, [stored.get_object()])  # A board's report includes the pod if it is running.
+    # If the pod runs on a board, add its requests back to the free resources that the board reports.
+    state = release_pods(state, [stored.get_object()])
     scheduler = create_dry_run(state, cluster.profile, [replace(candidate, obj=pod)])
     explanation = Explanation(placement, cluster.profile, warnings=scheduler.warnings)
     if placement.would_run:
@@ -97,6 +104,17 @@ async def explain_placement(cluster: ClusterCopy, placement: Placement) -> Expla
     if changes := await search.find_single_changes():
         return replace(explanation, changes=tuple(sorted(changes, key=lambda change: change.sort_key)))
     return replace(explanation, change_pair=await search.find_pair())
+
+
+def list_pending_pod_warnings(cluster: ClusterCopy, placement: Placement) -> list[str]:
+    """Return what the explanation of an existing pending pod leaves out, given a copy that has only settled."""
+    notes = cluster.experiment.notes
+    census = take_census(cluster)
+    audit = Audit(cluster)
+    audit.report(census, {placement.pod.key, *(victim.pod for victim in placement.victims)}, notes)
+    if not placement.node:  # Any suggestion takes room that other pods may need, or that they may soon release.
+        audit.report_full_cluster(census, notes)
+    return [*iter_initial_warnings(cluster, explained_pod=placement.pod.key), *notes.list_warnings()]
 
 
 def iter_headroom(scheduler: DryRunScheduler, pod: JsonObject) -> Iterator[RequestHeadroom]:

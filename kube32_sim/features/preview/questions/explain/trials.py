@@ -44,26 +44,33 @@ class SuggestionTrials:
         self._pod = pod
 
     async def run(self, changes: Sequence[ProposedChange]) -> Placement | None:
-        """Return the pod's placement after the changes, or None if it does not run or another new pod is pending."""
+        """Return the pod's placement after the changes, or None if it does not run or the changes do harm.
+
+        They do harm if another new pod stays pending, or if a backend such as the cluster's DNS loses its last pod.
+        """
         cluster = self._cluster
         down_nodes = set(cluster.loaded.down_nodes)
-        async with cluster.trial():
-            with suppress(ApiError):  # The pod stays pending or is gone.
+        async with cluster.trial() as experiment:
+            earlier_outages = set(experiment.outages)
+            # If admission rejects a change, the pod does not run, and the check below discards the suggestion.
+            with suppress(ApiError):
                 await self._make_changes(changes)
             await cluster.settle()
             stored = cluster.store.get(PODS, get_pod_key(self._pod))
             placement = stored and PlacementReporter(cluster, {}).describe_existing(stored)
-            has_side_effects = self._has_side_effects(changes)
+            has_side_effects = self._has_side_effects(changes) or experiment.outages != earlier_outages
         cluster.loaded.down_nodes |= down_nodes
         return placement if placement and placement.would_run and not has_side_effects else None
 
     def _has_side_effects(self, changes: Sequence[ProposedChange]) -> bool:
         cluster = self._cluster
         log = cluster.experiment.log
-        # A StatefulSet scales down by its last pod, and brings back any other.
+        # A deletion is useless if the pod comes back. Scaling down a StatefulSet removes only its last pod, and any
+        # other deleted pod is recreated.
         if any(change.deleted_pod and cluster.store.get(PODS, get_pod_key(change.deleted_pod)) for change in changes):
             return True
-        # The workload may go on to create more pods like this one, and victims are reported with the suggestion.
+        # Look for new pods that are left pending. Two kinds do not count: further pods of the explained pod's own
+        # workload, and the replacements of preempted pods, which the suggestion already names.
         own = find_workload(cluster.store, self._pod)
         return any(
             record.latest.key in cluster.scheduler.cache.waiting

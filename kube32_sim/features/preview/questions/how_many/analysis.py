@@ -13,8 +13,13 @@ from kube32_sim.apimachinery.group_resources import QUOTAS
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.preview.accounting.audit import Audit
+from kube32_sim.features.preview.accounting.census import take_census
+from kube32_sim.features.preview.accounting.new_pods import NewPodChecks
+from kube32_sim.features.preview.cluster_copy.notes import Notes
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import get_scale_target, list_autoscalers
+from kube32_sim.features.preview.questions.apply.containers import find_container_problems, runs_script
 from kube32_sim.features.preview.questions.apply.manifests import Applier, is_workload, list_hook_events
 from kube32_sim.features.preview.questions.apply.prediction import count_requested_pods, predict
 from kube32_sim.features.preview.questions.how_many.capacity import (
@@ -30,13 +35,19 @@ from kube32_sim.features.preview.results import CandidatePod, Placement, Predict
 from kube32_sim.features.preview.source.decoding import POD, decode_existing
 from kube32_sim.features.preview.source.kinds import DYNAMIC_ADMISSION_KINDS
 
-ALWAYS_CONFIRMED = 250  # pods; a larger count is simulated only if something besides the scheduler may limit it
+# Up to this many pods are always created in the copy to confirm the count. More are created only if something besides
+# the scheduler, such as a quota, may limit them.
+ALWAYS_CONFIRMED = 250
 MAX_CONFIRMED = 4000  # pods
 _QUOTA_ERROR = "exceeded quota"
 
 
 class CapacityAnalysis:
-    """The analysis of how many more pods of the manifests' workloads fit. Call `prepare` first."""
+    """The analysis of how many more pods of the manifests' workloads fit. Call `prepare` first.
+
+    Attributes:
+        warnings, notes: What the user must know about the count.
+    """
 
     def __init__(self, cluster: ClusterCopy, progress: Callable[[int], object] = int) -> None:
         self._cluster = cluster
@@ -44,6 +55,9 @@ class CapacityAnalysis:
         self._workloads: list[Manifest] = []
         self._templates: list[Template] = []
         self._has_other_limits = False
+        self._has_run_scripts = False
+        self._new_pod_checks = NewPodChecks(cluster)
+        self.notes = Notes()
         self._state = cluster.state
         self.warnings: list[str] = []
 
@@ -61,10 +75,11 @@ class CapacityAnalysis:
         ]
         self._workloads = list(filter(is_workload, manifests))
         requested = _resolve_counts(self._workloads, counts)
-        others = await predict(self._cluster, [item for item in manifests if not is_workload(item)])
+        others = await predict(self._cluster, [item for item in manifests if not is_workload(item)], notes=self.notes)
         if others.rejections:
             raise PreviewError("\n".join(others.rejections))
         self.warnings += others.warnings
+        Audit(self._cluster).report_full_cluster(take_census(self._cluster), self.notes)
         self._state = self._cluster.capture_state()
         for manifest, count in zip(self._workloads, requested, strict=True):
             self._templates.append(Template(_get_template_name(manifest), await self._create_sample(manifest), count))
@@ -84,7 +99,7 @@ class CapacityAnalysis:
     async def _create_sample(self, manifest: Manifest) -> CandidatePod:
         (sample,) = self._scale(manifest, 1)
         async with self._cluster.trial():
-            prediction = await predict(self._cluster, [sample])
+            prediction = await predict(self._cluster, [sample], notes=self.notes)
         if any(_QUOTA_ERROR not in line for line in prediction.rejections):
             raise PreviewError("\n".join(prediction.rejections))
         self.warnings += [*prediction.failures, *prediction.warnings]
@@ -97,7 +112,8 @@ class CapacityAnalysis:
             raise PreviewError("\n".join(prediction.rejections or prediction.warnings))
         spec = pod.obj["spec"]
         volumes = spec.get("volumes") or []
-        # Each replica may get its own claims, so the search must leave them to the simulation.
+        # Remove the claims from the pod that the scheduler-only search repeats. Each real replica may get its own
+        # claim, which only the simulation can create.
         others = [item for item in volumes if "persistentVolumeClaim" not in item and "ephemeral" not in item]
         self._has_other_limits |= (
             bool(prediction.list_problems() or prediction.rejections or spec.get("resourceClaims"))
@@ -113,7 +129,8 @@ class CapacityAnalysis:
         name = manifest.name.rstrip("-")
         if Applier(self._cluster).find_existing(manifest) is not None:
             name = f"{name}-more"
-            # Webhooks would treat the additional pods like the running ones.
+            # The additional pods belong to a renamed copy of the workload. Give it the same sample, so that they get
+            # what webhooks added to the running pods.
             samples = self._cluster.loaded.samples
             if sample := samples.get((manifest.namespace, f"{manifest.kind}/{manifest.name}")):
                 samples[manifest.namespace, f"{manifest.kind}/{name}"] = sample
@@ -133,9 +150,20 @@ class CapacityAnalysis:
     async def _create(self, counts: Sequence[int]) -> tuple[list[int], StopReason | None]:
         """Create pods in the current trial. Return how many of each template run, and why the first other does not."""
         scaled = [self._scale(manifest, count) for manifest, count in zip(self._workloads, counts, strict=True)]
-        prediction = await predict(
-            self._cluster, [manifest for manifests in scaled for manifest in manifests], scripts=False
+        # The sample has run the scripts already, but each pod of these kinds has an identity that they can depend on.
+        has_identities = any(
+            manifest.kind in ("StatefulSet", "Job") and runs_script(self._cluster, template.pod.obj["spec"])
+            for manifest, template in zip(self._workloads, self._templates, strict=True)
         )
+        everything = [manifest for manifests in scaled for manifest in manifests]
+        prediction = await predict(self._cluster, everything, scripts=False)
+        if has_identities and not self._has_run_scripts:
+            self._has_run_scripts = True
+            pods = [item.pod.obj for item in prediction.placements if item.would_run]
+            self.warnings += map(str, await find_container_problems(self._cluster, pods))
+        # The sample was on one node only, and the other nodes may lack what these pods need.
+        for text, subject in self._new_pod_checks.iter_doubts(take_census(self._cluster)):
+            self.notes.add(text, subject)
         running = []
         reason = None
         for template, manifests, count in zip(self._templates, scaled, counts, strict=True):
@@ -200,10 +228,13 @@ class CapacityAnalysis:
             self.warnings.append(f"failures were simulated only with {upper * sum(planner.per_round)} more pods")
 
         async def simulate(rounds: int) -> FailureAnalysis:
+            # Each attempt gets its own notes, because the user should see only those of the attempt that is returned.
+            notes = Notes()
             async with self._cluster.trial():
                 await self._create([rounds * count for count in planner.per_round])
-                analysis = await analyze_failures(self._cluster, domain_type, self._progress)
-            return replace(analysis, rounds=rounds, warnings=(*found.warnings, *analysis.warnings))
+                analysis = await analyze_failures(self._cluster, domain_type, notes, self._progress)
+            warnings = (*found.warnings, *analysis.warnings, *notes.list_warnings())
+            return replace(analysis, rounds=rounds, warnings=warnings)
 
         failing = await simulate(upper)
         if failing.is_survivable:

@@ -18,6 +18,7 @@ from kube32_sim.apimachinery.validation.meta import validate_metadata
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig, build_chain
 from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.preview.cluster_copy.admission import list_restricting_annotations
 from kube32_sim.features.preview.results import CandidatePod, PreviewError
 from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, select_cluster_profile
 from kube32_sim.features.preview.source.decoding import POD, decode_strictly, select_pod_strategy, strip_server_fields
@@ -62,6 +63,8 @@ def admit_pods(
         return None
     if any(state.objects.get(kind) for kind in (*DYNAMIC_ADMISSION_KINDS, "ContainerBehavior")):
         return None
+    if any(map(list_restricting_annotations, state.objects.get("Namespace", ()))):
+        return None
     if any(needs_scheduling(pod, schedules_all_pods=True) or is_terminating(pod) for pod in state.pods):
         return None
     lenient = select_cluster_profile(state, KestrelAlgorithm.name) == DEFAULT_PROFILE
@@ -99,7 +102,8 @@ def _admit(
     if not _has_references(pod, state, lenient=lenient):
         return None
 
-    if namespace == "default":  # It exists even if a file omits it.
+    # The namespace `default` exists in every cluster, even if an export omits it.
+    if namespace == "default":
         config = replace(config, require_namespace=False)
     strategy = select_pod_strategy(lenient)
     plugins = build_chain(POD, "create", "", config)
@@ -130,7 +134,8 @@ def _has_references(pod: JsonObject, state: ClusterState, *, lenient: bool) -> b
     if lenient:  # kube32's kubelets do not wait for the sources of volumes.
         spec = {**spec, "volumes": []}
     for reference in iter_references(spec):
-        if reference.kind == "PriorityClass":  # Admission checks it, and knows the built-in ones.
+        # Leave PriorityClasses to the admission plugin, which also knows the built-in ones that an export may lack.
+        if reference.kind == "PriorityClass":
             continue
         namespace = "" if reference.kind in CLUSTER_SCOPED_KINDS else pod["metadata"]["namespace"]
         obj = state.index_objects(reference.kind).get((namespace, reference.name))

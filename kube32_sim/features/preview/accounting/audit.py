@@ -1,0 +1,117 @@
+"""Turn the census of an experiment into warnings, so that no pod changes or is left out without being reported."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from kube32_controllers.common.util.pod_control import get_controller_ref
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.terminal import format_names
+from kube32_sim.features.preview.accounting.census import Census, Fate
+from kube32_sim.features.preview.accounting.new_pods import NewPodChecks, list_persistent_volumes
+from kube32_sim.features.preview.accounting.omissions import Risk, list_omitted_pods
+from kube32_sim.features.preview.accounting.room import list_future_pods, select_without_room
+from kube32_sim.features.preview.cluster_copy.backends import CSI_CONTROLLER, DNS
+from kube32_sim.features.preview.cluster_copy.change_log import find_workload
+from kube32_sim.features.preview.cluster_copy.notes import Notes
+from kube32_sim.features.preview.cluster_copy.pod_roles import list_budgets
+from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.scheduler.cache import get_pod_key
+from kube32_sim.storage.objects import StoredObject
+
+
+class Audit:
+    """The check of what an answer leaves out. Create it before the change, so that it can ignore older problems.
+
+    With `expects_room`, a lack of room for future pods is reported even if the change did not cause it.
+    """
+
+    def __init__(self, cluster: ClusterCopy, *, expects_room: bool = False) -> None:
+        self._cluster = cluster
+        self._new_pod_checks = NewPodChecks(cluster)
+        self._available = {backend.name for backend in cluster.backends if cluster.backends.is_available(backend)}
+        self._future_pods = list_future_pods(cluster, list_omitted_pods(cluster, Risk.NEEDS_ROOM))
+        without_room = [] if expects_room else select_without_room(cluster, self._future_pods)
+        self._without_room = {(future.text, future.subject) for future in without_room}
+
+    def report(self, census: Census, reported: Collection[str], notes: Notes) -> None:
+        """Add to `notes` what the user must know beyond the answer, which names the pods whose keys are `reported`."""
+        self._report_backends(census, notes)
+        # An answer names a pod that fails or is preempted, and lets it stand for its replacements.
+        replacements = set(self._cluster.experiment.log.replacements.values())
+        for uid, (pod, fate) in census.affected.items():
+            is_reported = uid in replacements or get_pod_key(pod) in reported
+            if fate in (Fate.NOT_PLACED, Fate.MOVED, Fate.LOST) and not is_reported:
+                notes.add(_describe_side_effect(pod, fate), get_pod_key(pod))
+        self._report_omissions(census, notes)
+        for future in select_without_room(self._cluster, list_future_pods(self._cluster, census.left_out.values())):
+            if (future.text, future.subject) not in self._without_room:
+                notes.add(future.text, future.subject)
+        for text, subject in self._new_pod_checks.iter_doubts(census):
+            notes.add(text, subject)
+
+    def report_full_cluster(self, census: Census, notes: Notes) -> None:
+        """Add to `notes` what else competes for room, for an answer that uses up all of it."""
+        for future in self._future_pods:
+            if (future.text, future.subject) not in self._without_room:
+                notes.add(future.text, future.subject)
+        for pod, omission in census.left_out.values():
+            if omission.risk is Risk.HOLDS_ROOM:
+                notes.add(omission.text, pod.key)
+
+    def _report_omissions(self, census: Census, notes: Notes) -> None:
+        if not census.left_out:
+            return
+        store = self._cluster.store
+        departed = census.list_pods(Fate.MOVED, Fate.LOST)
+        changed = {find_workload(store, pod) for pod in (*departed, *census.list_pods(Fate.PLACED, Fate.NOT_PLACED))}
+        budgets = {budget.key for pod in departed for budget in list_budgets(store, pod)}
+        lacks_room = any(not pod["spec"].get("nodeName") for pod in census.list_pods(Fate.NOT_PLACED))
+
+        def has_changed_workload(pod: StoredObject) -> bool:
+            return bool(pod.owners) and find_workload(store, pod.get_object()) in changed
+
+        def shares_budget(pod: StoredObject) -> bool:
+            return bool(budgets) and any(budget.key in budgets for budget in list_budgets(store, pod.get_object()))
+
+        for pod, omission in census.left_out.values():
+            if omission.risk is Risk.COUNTS_AS_READY:
+                matters = has_changed_workload(pod) or shares_budget(pod)
+            elif omission.risk is Risk.HOLDS_ROOM:
+                # A StatefulSet also waits for a terminating pod, because the replacement needs its name.
+                matters = lacks_room or (pod.deleting and has_changed_workload(pod))
+            else:
+                matters = omission.risk is Risk.ALWAYS  # `select_without_room` decides about the pods that need room.
+            if matters:
+                notes.add(omission.text, pod.key)
+
+    def _report_backends(self, census: Census, notes: Notes) -> None:
+        cluster = self._cluster
+        new_pods = census.list_pods(Fate.PLACED)
+        failed_nodes = sorted(cluster.scope.failed_nodes)
+        cause = f" after losing {format_names(failed_nodes, 1)}" if failed_nodes else ""
+        for backend in cluster.backends:
+            is_available = cluster.backends.is_available(backend)
+            if backend.name in self._available:
+                if not is_available:
+                    notes.add_component("no ready pod would remain for", f"{backend}{cause}")
+                elif backend.name in cluster.experiment.outages:
+                    notes.add_component(
+                        "until a replacement has started, no pod would be ready for", f"{backend}{cause}"
+                    )
+            elif not is_available and cluster.state.has_listed("Pod"):
+                # A webhook or API that is already down is reported when a request needs it.
+                needs_volumes = any(list_persistent_volumes(cluster.store, pod) for pod in new_pods)
+                if (DNS in backend.roles and new_pods) or (CSI_CONTROLLER in backend.roles and needs_volumes):
+                    notes.add_component("the new pods may not work, because no pod is ready for", str(backend))
+
+
+def _describe_side_effect(pod: JsonObject, fate: Fate) -> str:
+    if fate is Fate.NOT_PLACED:
+        return "these pods would also not run:"
+    if fate is Fate.MOVED:
+        return "these pods would also be replaced:"
+    if get_controller_ref(pod) is None:
+        return "pods without a controller would be deleted for good:"
+    return "these pods would also be deleted, and nothing would run in their place:"

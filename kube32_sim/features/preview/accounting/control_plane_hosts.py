@@ -1,0 +1,46 @@
+"""Find the nodes that the real control plane runs on. That of the copy runs on none, and so never fails."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection
+
+from kube32_sim.apimachinery.group_resources import NODES, PODS
+from kube32_sim.apis.core.pod.state import is_ready
+from kube32_sim.features.preview.cluster_copy.admission import get_component
+from kube32_sim.features.preview.cluster_copy.new_nodes import CONTROL_PLANE_LABEL
+from kube32_sim.features.preview.cluster_copy.pod_roles import is_mirror_pod
+from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+
+_ETCD = "etcd"
+_COMPONENTS = (_ETCD, "kube-apiserver", "kube-controller-manager", "kube-scheduler")
+
+
+class ControlPlaneHosts:
+    """The nodes of the control plane's static pods, and the nodes that have its role. A managed cluster has neither."""
+
+    def __init__(self, cluster: ClusterCopy) -> None:
+        self._nodes: dict[str, set[str]] = defaultdict(set)
+        self._healthy_nodes: dict[str, set[str]] = defaultdict(set)
+        for stored in cluster.store.list(PODS, "kube-system"):
+            pod = stored.get_object()
+            if is_mirror_pod(pod) and (component := get_component(pod)) in _COMPONENTS:
+                node = stored.get_field_value("spec.nodeName")
+                self._nodes[component].add(node)
+                if is_ready(pod) and node not in cluster.loaded.down_nodes:
+                    self._healthy_nodes[component].add(node)
+        nodes = () if cluster.state.server_profile else cluster.store.list(NODES)
+        self._labeled_nodes = {node.name for node in nodes if CONTROL_PLANE_LABEL in node.labels}
+
+    def list_lost_components(self, failed_nodes: Collection[str]) -> list[str]:
+        """Return the components that stop if these nodes fail. etcd needs a majority, and the others need one pod."""
+        lost = []
+        for component, healthy in sorted(self._healthy_nodes.items()):
+            needed = len(self._nodes[component]) // 2 + 1 if component == _ETCD else 1
+            if len(healthy) >= needed > len(healthy.difference(failed_nodes)):
+                lost.append(component)
+        return lost
+
+    def loses_all_nodes(self, failed_nodes: Collection[str]) -> bool:
+        """Return whether every node with the role fails. This is the only sign if no pod shows the components."""
+        return bool(self._labeled_nodes) and self._labeled_nodes.issubset(failed_nodes)

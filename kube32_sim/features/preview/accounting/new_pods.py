@@ -1,0 +1,276 @@
+"""Find reasons why a new pod that runs in the copy might be rejected or fail to start in the real cluster."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator
+from functools import cached_property
+
+from kube32_controllers.common.util.pod_control import resolve_int_or_percent
+
+from kube32_sim.apimachinery.group_resources import (
+    CLAIMS,
+    CSI_DRIVERS,
+    CSI_NODES,
+    DEPLOYMENTS,
+    NAMESPACES,
+    NODES,
+    PODS,
+    SECRETS,
+    VOLUME_ATTACHMENTS,
+    VOLUMES,
+)
+from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name, get_nested
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.node_state import reports_free_resources
+from kube32_sim.apis.core.pod.state import is_ready
+from kube32_sim.apiserver.admission.plugins.placement import list_resource_tolerations
+from kube32_sim.apiserver.admission.plugins.pod_security import list_forbidden_reasons
+from kube32_sim.features.preview.accounting.census import Census, Fate
+from kube32_sim.features.preview.cluster_copy.admission import (
+    OPENSHIFT_NODE_SELECTOR,
+    PLUGINS_BY_ANNOTATION,
+    list_restricting_annotations,
+    read_component_flags,
+)
+from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload, without_node
+from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem
+from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.scheduler.cache import get_pod_key
+from kube32_sim.storage.interface import Store
+
+_UID_RANGE = "openshift.io/sa.scc.uid-range"
+# Every node has its own version of these paths, so a pod that mounts one does not expect the files of another node.
+_SYSTEM_PATHS = ("/dev/", "/etc/", "/lib/", "/proc/", "/run/", "/sys/", "/usr/", "/var/log/", "/var/run/")
+
+
+class NewPodChecks:
+    """The checks of the pods that experiments place. One instance serves all experiments of a question."""
+
+    def __init__(self, cluster: ClusterCopy) -> None:
+        self._cluster = cluster
+        self._store = cluster.store
+
+    def iter_doubts(self, census: Census) -> Iterator[tuple[str, str]]:
+        """Yield the start of a warning and its subject for each doubt about the new pods."""
+        predecessors: dict[Workload, list[JsonObject]] = defaultdict(list)
+        for pod in census.list_pods(Fate.MOVED, Fate.LOST):
+            predecessors[find_workload(self._store, pod)].append(pod)
+        # The pods of a workload are alike, so one for each node is enough.
+        samples: dict[Workload, dict[str, JsonObject]] = defaultdict(dict)
+        for record in self._cluster.experiment.log.created.values():
+            if not record.is_deleted:
+                samples[record.workload][record.latest.get_field_value("spec.nodeName")] = record.latest.get_object()
+        for workload, pods_by_node in samples.items():
+            pod = next(iter(pods_by_node.values()))
+            texts = [*self._check_admission(pod), *self._check_pull_secrets(pod)]
+            for name, pod in pods_by_node.items():
+                if node := self._cluster.registry.lookup.get(NODES, "", name):
+                    texts += self._check_images(pod, node)
+                    texts += self._check_volumes(pod, workload, predecessors[workload])
+                else:
+                    texts += self._check_resource_taints(pod)
+            yield from ((text, workload[1]) for text in texts)
+            for other in (*predecessors[workload], *self._unready_pods.get(workload, ())):
+                if _is_failing(other) and _list_images(other) == _list_images(pod):
+                    yield "assuming that a replacement becomes ready, unlike", get_pod_key(other)
+
+    @cached_property
+    def _unready_pods(self) -> dict[Workload, list[JsonObject]]:
+        """The existing pods that the copy keeps in their failing state, by workload."""
+        pods = defaultdict(list)
+        loaded = self._cluster.loaded
+        for stored in filter(None, (self._store.get(PODS, key) for key in loaded.unusual_pods)):
+            if stored.uid in loaded.frozen_pods and stored.get_field_value("spec.nodeName") not in loaded.down_nodes:
+                pods[find_workload(self._store, stored.get_object())].append(stored.get_object())
+        return pods
+
+    # Admission and scheduling
+
+    def _check_admission(self, pod: JsonObject) -> Iterator[str]:
+        cluster = self._cluster
+        admission = cluster.admission
+        name = pod["metadata"]["namespace"]
+        namespace = cluster.registry.lookup.get(NAMESPACES, "", name) or {"metadata": {}}
+        annotations = list_restricting_annotations(namespace)
+        if OPENSHIFT_NODE_SELECTOR in annotations:  # The copy has repeated it in the annotation of PodNodeSelector.
+            annotations = [OPENSHIFT_NODE_SELECTOR]
+        for annotation in annotations:
+            plugin = PLUGINS_BY_ANNOTATION[annotation]
+            subject = f"the annotation {annotation} of namespace {name}"
+            if plugin in admission.assumed:
+                yield f"assuming that an admission plugin like {plugin} applies {subject} to"
+            elif plugin not in cluster.registry.admission_plugins:
+                yield f"the admission plugin {plugin} is not enabled, so {subject} does not apply to"
+        for plugin in sorted(admission.unsimulated):
+            yield f"the admission plugin {plugin} is not simulated, and may reject the pods of"
+        has_level = "pod-security.kubernetes.io/enforce" in get_labels(namespace)
+        if admission.has_config_file and not has_level and list_forbidden_reasons(pod["spec"], "baseline"):
+            yield "a default Pod Security level in the API server's --admission-control-config-file may reject"
+        if (uid_range := get_annotations(namespace).get(_UID_RANGE)) and _needs_privileges(pod["spec"], uid_range):
+            yield "SecurityContextConstraints are not simulated, and may deny the user ID or the privileges of"
+        if self._has_unknown_scheduler_config:
+            yield "kube-scheduler has a --config file; without it as --scheduler-config, the nodes may differ for"
+
+    @cached_property
+    def _has_unknown_scheduler_config(self) -> bool:
+        state = self._cluster.state
+        return state.scheduler_config is None and "config" in read_component_flags(state.pods, "kube-scheduler")
+
+    def _check_resource_taints(self, pod: JsonObject) -> Iterator[str]:
+        """Yield a doubt if a pending pod would tolerate more nodes with a plugin that many cloud providers enable."""
+        if self._cluster.state.server_profile:
+            return
+        for toleration in list_resource_tolerations(pod["spec"]):
+            key = toleration["key"]
+            taints = (taint for node in self._cluster.state.nodes for taint in get_nested(node, "spec.taints") or ())
+            is_tolerated = any(item.get("key") == key for item in pod["spec"].get("tolerations") or ())
+            if not is_tolerated and any(taint.get("key") == key for taint in taints):
+                yield f"if the admission plugin ExtendedResourceToleration is enabled, the taint {key} does not repel"
+
+    # Images
+
+    def _check_pull_secrets(self, pod: JsonObject) -> Iterator[str]:
+        namespace = pod["metadata"]["namespace"]
+        state = self._cluster.state
+        if state.server_profile or not state.has_listed("Secret", namespace):  # A simulator pulls no images.
+            return
+        for reference in pod["spec"].get("imagePullSecrets") or ():
+            if (name := reference.get("name")) and self._store.get(SECRETS, f"{namespace}/{name}") is None:
+                yield f"the image pull secret {namespace}/{name} does not exist, so a node may be unable to start"
+
+    def _check_images(self, pod: JsonObject, node: JsonObject) -> Iterator[str]:
+        if reports_free_resources(node):  # A WebAssembly module runs on any board.
+            return
+        for container in _list_containers(pod["spec"]):
+            image = container.get("image", "")
+            if container.get("imagePullPolicy") == "Never" and not self._cluster.state.server_profile:
+                names = (name for item in get_nested(node, "status.images") or () for name in item.get("names") or ())
+                if not any(name.endswith((image, f"{image}:latest")) for name in names):
+                    yield f"the image {image} has imagePullPolicy Never, and is not listed on the node chosen for"
+            if self._is_unproven_platform(pod, image, platform := _get_platform(node)):
+                yield f"assuming that the images support {platform}, the platform of a node chosen for"
+
+    def _is_unproven_platform(self, pod: JsonObject, image: str, platform: str) -> bool:
+        """Return whether a pod landed by chance on a platform on which its image may not run."""
+        if len(self._platform_counts) < 2 or platform == "/":
+            return False
+        proven = self._platforms_by_image.get(_get_repository(image)) or {self._platform_counts.most_common(1)[0][0]}
+        if platform in proven:
+            return False
+        has_proven_os = any(other.partition("/")[0] == platform.partition("/")[0] for other in proven)
+        label = "kubernetes.io/arch" if has_proven_os else "kubernetes.io/os"
+        return label not in f"{pod['spec'].get('nodeSelector')} {pod['spec'].get('affinity')}"
+
+    @cached_property
+    def _platform_counts(self) -> Counter[str]:
+        return Counter(platform for node in self._cluster.state.nodes if (platform := _get_platform(node)) != "/")
+
+    @cached_property
+    def _platforms_by_image(self) -> dict[str, set[str]]:
+        """The platforms on which some version of each image was running when the cluster was read."""
+        state = self._cluster.state
+        by_node = {get_name(node): _get_platform(node) for node in state.nodes}
+        platforms = defaultdict(set)
+        for pod in filter(is_ready, state.pods):
+            for image in _list_images(pod):
+                platforms[_get_repository(image)].add(by_node.get(pod["spec"].get("nodeName"), "/"))
+        return platforms
+
+    # Volumes
+
+    def _check_volumes(self, pod: JsonObject, workload: Workload, predecessors: list[JsonObject]) -> Iterator[str]:
+        spec = pod["spec"]
+        if not spec.get("volumes"):
+            return
+        old_nodes = {other["spec"].get("nodeName") for other in predecessors} - {None}
+        persistent = list_persistent_volumes(self._store, pod)
+        for source in (*spec["volumes"], *(volume["spec"] for volume in persistent)):
+            path = get_nested(source, "hostPath.path")
+            has_moved = old_nodes and spec["nodeName"] not in old_nodes
+            if path and has_moved and "nodeAffinity" not in source and not f"{path}/".startswith(_SYSTEM_PATHS):
+                yield f"the files under the hostPath {path} do not move to the new node of"
+            if (driver := get_nested(source, "csi.driver")) and self._lacks_driver(spec["nodeName"], driver):
+                yield f"the CSI driver {driver} is not registered on a node that must mount a volume of"
+        is_attached = any(is_attached_to_one_node(self._store, volume) for volume in persistent)
+        if is_attached and self._needs_same_node(workload, bool(predecessors)) and self._has_other_node(pod):
+            yield "the scheduler may choose another node, where a ReadWriteOnce volume cannot be attached, for"
+
+    def _lacks_driver(self, node: str, driver: str) -> bool:
+        csi_node = self._store.get(CSI_NODES, node)
+        # The copy also uses CSI volumes for other provisioners, such as rancher.io/local-path. Only these have a slash.
+        if csi_node is None or "/" in driver or self._cluster.state.server_profile:
+            return False
+        return all(item.get("name") != driver for item in get_nested(csi_node.get_object(), "spec.drivers") or ())
+
+    def _needs_same_node(self, workload: Workload, is_update: bool) -> bool:
+        """Return whether a workload is a Deployment that has to run two pods at once."""
+        kind, _, name = workload[1].partition("/")
+        deployment = self._cluster.registry.lookup.get(DEPLOYMENTS, workload[0], name) if kind == "Deployment" else None
+        if deployment is None:
+            return False
+        spec = deployment["spec"]
+        unavailable = get_nested(spec, "strategy.rollingUpdate.maxUnavailable")
+        starts_first = is_update and unavailable is not None and not resolve_int_or_percent(unavailable, 1, up=False)
+        return bool(spec.get("replicas", 1) > 1 or starts_first)
+
+    def _has_other_node(self, pod: JsonObject) -> bool:
+        """Return whether a node other than its own passes the scheduler's filters for a pod."""
+        algorithm = self._cluster.scheduler.algorithm
+        others = [node for name, node in algorithm.cache.table.nodes.items() if name != pod["spec"]["nodeName"]]
+        rejected = algorithm.run_filters(algorithm.cache.model.read_pod(without_node(pod), None).spec, others)
+        return any(not rejected.get(node.name) for node in others)
+
+
+def list_persistent_volumes(store: Store, pod: JsonObject) -> list[JsonObject]:
+    """Return the PersistentVolumes that are bound to the claims that a pod names."""
+    names = (get_nested(volume, "persistentVolumeClaim.claimName") for volume in pod["spec"].get("volumes") or ())
+    claims = filter(None, (store.get(CLAIMS, f"{pod['metadata']['namespace']}/{name}") for name in names if name))
+    volumes = (store.get(VOLUMES, claim.get_object()["spec"].get("volumeName", "")) for claim in claims)
+    return [volume.get_object() for volume in volumes if volume is not None]
+
+
+def is_attached_to_one_node(store: Store, volume: JsonObject) -> bool:
+    """Return whether a PersistentVolume must be attached to a node, and cannot be attached to a second one."""
+    if not {"ReadWriteMany", "ReadOnlyMany"}.isdisjoint(volume["spec"].get("accessModes") or ()):
+        return False
+    if driver := store.get(CSI_DRIVERS, get_nested(volume, "spec.csi.driver") or ""):
+        return get_nested(driver.get_object(), "spec.attachRequired") is not False
+    attachments = (stored.get_object() for stored in store.list(VOLUME_ATTACHMENTS))
+    return any(get_nested(item, "spec.source.persistentVolumeName") == get_name(volume) for item in attachments)
+
+
+def _is_failing(pod: JsonObject) -> bool:
+    """Return whether a pod has a problem that does not come from a lack of room."""
+    has_started = pod["status"].get("phase") == "Running" or pod["status"].get("containerStatuses")
+    return bool(has_started and describe_startup_problem(pod))
+
+
+def _needs_privileges(spec: JsonObject, uid_range: str) -> bool:
+    """Return whether OpenShift's default constraints would deny a pod. `uid_range` has the form `FIRST/COUNT`."""
+    first, _, count = uid_range.partition("/")
+    allowed = range(int(first), int(first) + int(count)) if first.isdecimal() and count.isdecimal() else range(0)
+    user_ids = [get_nested(item, "securityContext.runAsUser") for item in (spec, *_list_containers(spec))]
+    user_ids.append(get_nested(spec, "securityContext.fsGroup"))
+    has_other_user = any(user_id is not None and user_id not in allowed for user_id in user_ids)
+    return has_other_user or bool(list_forbidden_reasons(spec, "baseline"))
+
+
+def _list_containers(spec: JsonObject) -> list[JsonObject]:
+    return [*(spec.get("initContainers") or ()), *(spec.get("containers") or ())]
+
+
+def _list_images(pod: JsonObject) -> list[str]:
+    return sorted(container.get("image", "") for container in _list_containers(pod["spec"]))
+
+
+def _get_repository(image: str) -> str:
+    """Return an image's name without its tag and digest."""
+    registry, slash, name = image.partition("@")[0].rpartition("/")
+    return registry + slash + name.partition(":")[0]
+
+
+def _get_platform(node: JsonObject) -> str:
+    """Return a node's operating system and architecture, such as `linux/arm64`, or `/` if it has neither label."""
+    labels = get_labels(node)
+    return f"{labels.get('kubernetes.io/os', '')}/{labels.get('kubernetes.io/arch', '')}"

@@ -1,0 +1,84 @@
+"""Find out what becomes of the pods that `--drain` or `--survive` takes from their nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from kube32_controllers.common.util.pod_control import get_controller_ref
+
+from kube32_sim.apimachinery.group_resources import JOBS, PODS
+from kube32_sim.apimachinery.meta import get_conditions, get_labels
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.features.preview.accounting.audit import Audit
+from kube32_sim.features.preview.accounting.census import Census, Fate, take_census
+from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload
+from kube32_sim.features.preview.cluster_copy.owners import REVISION_LABEL
+from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
+from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.questions.apply.containers import check_replacements
+from kube32_sim.scheduler.cache import get_pod_key
+
+
+class DisplacementCheck:
+    """The check of one or more experiments that take nodes away. Create it before the first.
+
+    Attributes:
+        warnings: The problems of the replacements' scripts. Other caveats go into the notes of each experiment.
+    """
+
+    def __init__(self, cluster: ClusterCopy) -> None:
+        self._cluster = cluster
+        self._audit = Audit(cluster)
+        self._watched: set[Workload] = set()
+        self.warnings: list[str] = []
+
+    async def find_stranded_pods(
+        self, displaced: Sequence[JsonObject], nodes: Collection[str], evicted: Collection[str] = ()
+    ) -> list[str]:
+        """Return the keys of the pods that had to leave the `nodes`, or were preempted, and that nothing replaces.
+
+        `evicted` holds the keys of further pods that the answer names.
+        """
+        cluster = self._cluster
+        log = cluster.experiment.log
+        census = take_census(cluster, displaced, nodes)
+        uids = dict.fromkeys((*(pod["metadata"]["uid"] for pod in displaced), *log.preemptors))
+        entries = (census.affected[uid] for uid in uids if uid in census.affected)
+        stranded = [entry.pod for entry in entries if entry.fate is Fate.LOST]
+        # Two kinds of pod need no warning of their own: a pending replacement, because the answer lists the pod that it
+        # replaces as stranded, and a DaemonSet or static pod of a lost node, which is expected to stop.
+        workloads = {find_workload(cluster.store, pod) for pod in stranded}
+        reported = {*evicted, *map(get_pod_key, (*displaced, *stranded))}
+        for pod, fate in census.affected.values():
+            is_replacement = fate is Fate.NOT_PLACED and find_workload(cluster.store, pod) in workloads
+            if is_replacement or (is_tied_to_node(pod) and pod["spec"].get("nodeName") in nodes):
+                reported.add(get_pod_key(pod))
+        self._audit.report(census, reported, cluster.experiment.notes)
+        _note_caveats(cluster, displaced, nodes)
+        await self._watch_replacements(census)
+        return list(map(get_pod_key, stranded))
+
+    async def _watch_replacements(self, census: Census) -> None:
+        """Run the scripts of the new pods, unless an earlier experiment has run those of their workload."""
+        store = self._cluster.store
+        pods = [pod for pod in census.list_pods(Fate.PLACED) if find_workload(store, pod) not in self._watched]
+        self._watched.update(find_workload(store, pod) for pod in pods)
+        self.warnings += await check_replacements(self._cluster, pods)
+
+
+def _note_caveats(cluster: ClusterCopy, displaced: Sequence[JsonObject], nodes: Collection[str]) -> None:
+    """Note what the user should know about the replacements, beyond whether they run."""
+    notes = cluster.experiment.notes
+    for record in cluster.experiment.log.created.values():
+        is_back = not record.is_deleted and record.latest.get_field_value("spec.nodeName") in nodes
+        if is_back and not is_tied_to_node(record.admitted):
+            notes.add("replacements would return to the same nodes for", record.workload[1])
+    for pod in displaced:
+        key = get_pod_key(pod)
+        successor = cluster.store.get(PODS, key)
+        if successor is not None and successor.labels.get(REVISION_LABEL) != get_labels(pod).get(REVISION_LABEL):
+            notes.add("assuming that the newer template of its StatefulSet works for the replacement of", key)
+        owner = cluster.store.get_by_uid((get_controller_ref(pod) or {}).get("uid", ""))
+        for condition in get_conditions(owner.get_object()) if owner and owner.group_resource == JOBS else ():
+            if condition["type"] in ("FailureTarget", "Failed"):
+                notes.add(f"a Job would fail with {condition.get('reason')} on losing", key)

@@ -1,0 +1,380 @@
+"""Test that each assumption of a preview gets a warning if it can change the answer, and otherwise none."""
+
+import json
+import re
+from pathlib import Path
+
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.cli import main
+from tests.integration.features.preview.exports import (
+    LAST_WEEK,
+    NOW,
+    bound_claim,
+    control_plane,
+    mounting,
+    namespace,
+    node,
+    restarted,
+    running,
+    set_waiting,
+    workload,
+    write_export,
+)
+from tests.integration.features.preview.helpers import autoscaler, budget, named_pod, nodes_of, requesting
+from tests.support import objects
+
+NODES = [node("a"), node("b")]
+DRAIN = ("--drain", "a")
+SURVIVE = ("--survive", "node")
+LARGE = {"containers": requesting("3")}
+JOB_SPEC = {"template": objects.pod_template("task", restartPolicy="Never", **LARGE)}
+CRON_JOB = {
+    "apiVersion": "batch/v1",
+    "kind": "CronJob",
+    "metadata": {"name": "later"},
+    "spec": {"schedule": "@daily", "jobTemplate": {"spec": JOB_SPEC}},
+}
+
+
+def shell(script, **fields):
+    return [objects.container(command=["sh", "-c", script], **fields)]
+
+
+def on_tainted_node(key):
+    return [node("c", taints=[{"key": key, "effect": "NoSchedule"}]), *running("later", "c", **LARGE)]
+
+
+def test_every_warning_that_the_guide_quotes_is_tested():
+    folder = Path(__file__).parent
+    guide = (folder.parents[3] / "docs/how-to/preview.md").read_text()
+    rows = [line.split(" | ") for line in guide.splitlines() if line.startswith("| ") and "---" not in line]
+    quotes = [re.findall("`(.*?)`", row[2]) for row in rows if row[2] != "The warning says |"]
+    tests = "".join(path.read_text() for path in folder.glob("*.py"))
+    assert all(quotes)
+    assert [text for row in quotes for text in row if text not in tests] == []
+
+
+# Pods that may need room later
+
+FUTURE_PODS = {
+    "wait for a scheduling gate: default/later": [named_pod("later", schedulingGates=[{"name": "queue"}], **LARGE)],
+    "wait for another scheduler: default/later": [named_pod("later", schedulerName="volcano", **LARGE)],
+    "are being removed: default/later-0": on_tainted_node("ToBeDeletedByClusterAutoscaler"),
+    "under pressure may evict: default/later-0": on_tainted_node("node.kubernetes.io/disk-pressure"),
+    "CronJob default/later": [CRON_JOB],
+    "suspended Job default/later": [objects.manifest("Job", "later", spec={**JOB_SPEC, "suspend": True})],
+    "next pod of HorizontalPodAutoscaler default/web": [
+        node("c"),
+        *running("web", "c", **LARGE),
+        {**autoscaler(1, 2), "status": {"desiredReplicas": 1}},
+    ],
+}
+
+
+@pytest.mark.parametrize(("warning", "existing"), FUTURE_PODS.items(), ids=FUTURE_PODS)
+def test_future_pod_is_named_only_if_the_change_takes_its_room(preview_files, warning, existing):
+    on_a = {"nodeSelector": {"kubernetes.io/hostname": "a"}}
+    code, status, _ = preview_files([node("a"), *existing], [named_pod("p", containers=requesting("2"), **on_a)])
+    assert (code, [text.endswith(warning) for text in status["warnings"]]) == (0, [True])
+    assert "warnings" not in preview_files([node("a"), *existing], [named_pod("p", **on_a)])[1]
+
+
+@pytest.mark.parametrize("question", [DRAIN, SURVIVE, ("--how-many",), ("--nodes-needed",), ("--explain", "app-0")])
+def test_every_question_names_a_future_pod_without_room(preview_files, question):
+    replicas = 1 if question in (DRAIN, SURVIVE) else 2
+    code, _, err = preview_files([*NODES, CRON_JOB], [workload("app", replicas, **LARGE)], *question)
+    assert (code, "next run of CronJob default/later" in err) == (0, True)
+
+
+def test_future_pod_that_never_had_room_is_not_named(preview_files):
+    assert "Warning" not in preview_files([node("a"), *running("app", "a", **LARGE), CRON_JOB], [named_pod("p")])[2]
+
+
+# The states of existing pods
+
+
+def test_pod_whose_node_is_missing_is_named(preview_files):
+    assert "node was not found" in preview_files([*NODES, *running("app", "z")], [named_pod("p")])[2]
+
+
+def test_pod_that_tolerates_a_new_taint_only_for_a_while_is_named(preview_files):
+    existing = running("app", "a", tolerations=[{"key": "retired", "operator": "Exists", "tolerationSeconds": 3600}])
+    tainted = node("a", taints=[{"key": "retired", "effect": "NoExecute"}])
+    assert "NoExecute taint ends: default/app-0" in preview_files([*NODES, *existing], [tainted])[2]
+
+
+@pytest.mark.parametrize(
+    ("existing", "warning"),
+    [
+        (running("app", "a"), "these pods would also be replaced: default/app-0"),
+        (running("app", "ab", "DaemonSet"), "nothing would run in their place: default/app-0"),
+        ([named_pod("app", nodeName="a")], "pods without a controller would be deleted for good: default/app"),
+    ],
+)
+def test_pod_that_a_change_evicts_is_named(preview_files, existing, warning):
+    tainted = node("a", taints=[{"key": "retired", "effect": "NoExecute"}])
+    assert warning in preview_files([*NODES, *existing], [tainted])[2]
+
+
+@pytest.mark.parametrize(("cpu", "code"), [("2", 1), ("1", 0)])
+@pytest.mark.parametrize(
+    ("metadata", "spec", "warning"),
+    [
+        ({"deletionTimestamp": LAST_WEEK, "deletionGracePeriodSeconds": 30}, {}, "stay Terminating: default/old"),
+        ({}, {"restartPolicy": "Never"}, "although they may finish: default/old"),
+    ],
+)
+def test_pod_that_holds_room_is_named_only_if_room_is_lacking(preview_files, metadata, spec, warning, cpu, code):
+    old = named_pod("old", nodeName="a", **LARGE, **spec)
+    old["metadata"] |= metadata
+    actual, _, err = preview_files([node("a"), old], [named_pod("p", containers=requesting(cpu))])
+    assert (actual, warning in err) == (code, bool(code))
+
+
+@pytest.mark.parametrize(("created", "code"), [(LAST_WEEK, 1), (NOW, 0)])
+def test_starting_pod_counts_for_a_budget_only_if_it_is_young(preview_files, created, code):
+    web = running("web", "ab")
+    set_waiting(web[2], "ContainerCreating")
+    web[2]["metadata"]["creationTimestamp"] = created
+    actual, _, err = preview_files([*NODES, *web, budget(minAvailable=1)], [], *DRAIN)
+    assert (actual, "have not started yet become ready: default/web-1" in err) == (code, not code)
+    assert "Warning" not in preview_files([*NODES, *web], [named_pod("p")])[2]
+
+
+def test_stuck_pod_starts_if_a_manifest_provides_what_it_waits_for(preview_files):
+    web = running("web", "a", **mounting(configMap={"name": "c"}))
+    set_waiting(web[1], "ContainerCreating")
+    existing = [*NODES, objects.config_map_manifest("other"), *web]
+    assert "keeps pods that are not ready" in preview_files(existing, web[:1])[2]
+    assert "keeps pods that are not ready" not in preview_files(existing, [objects.config_map_manifest(), web[0]])[2]
+
+
+@pytest.mark.parametrize(("reason", "phase"), [("ImagePullBackOff", "Pending"), ("CrashLoopBackOff", "Running")])
+def test_failing_pod_is_named_if_its_replacement_has_the_same_image(preview_files, reason, phase):
+    deployment, pod = running("web", "a")
+    set_waiting(pod, reason, phase)
+    existing = [*NODES, deployment, pod]
+    warning = "becomes ready, unlike default/web-0"
+    assert warning in preview_files(existing, [], *DRAIN)[2]
+    assert warning in preview_files(existing, [restarted(deployment)])[2]
+    assert warning not in preview_files(existing, [workload("web", containers=[objects.container(image="fixed")])])[2]
+
+
+def test_explain_says_that_the_real_scheduler_disagrees(preview_files, tmp_path, capsys):
+    condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
+    pending = {**named_pod("p"), "status": {"phase": "Pending", "conditions": [condition]}}
+    assert "scheduled first: default/p" in preview_files([*NODES, pending], [named_pod("q")])[2]
+    assert main.run(["preview", "--nodes", str(tmp_path / "state.json"), "--explain", "p"]) == 0
+    assert "scheduler found no node for pods that fit in the preview: default/p" in capsys.readouterr().err
+
+
+# Operators
+
+
+def test_change_to_the_workload_of_an_operator_is_named(preview_files):
+    deployment, pod = running("web", "a")
+    update = restarted(workload("web"))
+    owner = {"apiVersion": "example.com/v1", "kind": "Shop", "name": "main", "uid": "1", "controller": True}
+    deployment["metadata"]["ownerReferences"] = [owner]
+    shop = {"apiVersion": "example.com/v1", "kind": "Shop", "metadata": {"name": "second"}, "spec": {"size": 3}}
+    err = preview_files([*NODES, deployment, pod], [update, shop])[2]
+    assert "its controller Shop/main may undo the change" in err
+    assert "any pods that it creates are ignored" in err
+
+
+def test_replacement_by_an_operator_passes_admission(preview_files):
+    pod = running("mq", "a")[1]
+    pod["metadata"]["ownerReferences"][0] |= {"apiVersion": "example.com/v1", "kind": "Broker"}
+    restricted = namespace("default", labels={"pod-security.kubernetes.io/enforce": "restricted"})
+    assert "may deny" not in preview_files([*NODES, pod], [], *DRAIN)[2]
+    assert "admission may deny a replacement" in preview_files([*NODES, pod, restricted], [], *DRAIN)[2]
+
+
+# Admission
+
+
+@pytest.mark.parametrize(
+    ("question", "code"),
+    [(DRAIN, 1), (SURVIVE, 1), (("--how-many",), 0), (("--nodes-needed",), 0), (("--explain", "web-0"), 0)],
+)
+def test_every_question_applies_the_node_selector_of_a_namespace(preview_files, question, code):
+    team = namespace("default", {"scheduler.alpha.kubernetes.io/node-selector": "pool=team"})
+    actual, status, err = preview_files(
+        [node("a", {"pool": "team"}), node("b"), team], [workload("web", **LARGE)], *question
+    )
+    assert (actual, "node-selector of namespace default" in err) == (code, True)
+    assert status.get("capacity", {"rounds": 1})["rounds"] == 1
+
+
+def test_tolerations_of_a_namespace_are_applied(preview_files):
+    tolerations = json.dumps([{"key": "team", "operator": "Exists"}])
+    team = namespace("default", {"scheduler.alpha.kubernetes.io/defaultTolerations": tolerations})
+    code, _, err = preview_files([node("a", taints=[{"key": "team", "effect": "NoSchedule"}]), team], [named_pod("p")])
+    assert (code, "PodTolerationRestriction applies" in err) == (0, True)
+
+
+@pytest.mark.parametrize(("plugins", "nodes"), [("PodNodeSelector", ["b"]), ("NodeRestriction", ["a"])])
+def test_flags_of_the_api_server_decide_about_a_plugin(preview_files, plugins, nodes):
+    server = control_plane("c", "kube-apiserver", "--etcd-servers=x", f"--enable-admission-plugins={plugins}")
+    team = namespace("default", {"scheduler.alpha.kubernetes.io/node-selector": "kubernetes.io/hostname=b"})
+    _, status, err = preview_files([*NODES, server, team], [named_pod("p")])
+    assert (nodes_of(status), "is not enabled" in err, "assuming" in err) == (nodes, nodes == ["a"], False)
+
+
+def test_simulator_without_the_plugin_gets_a_warning_about_the_annotation(tmp_path, capsys):
+    (tmp_path / "pod.json").write_text(json.dumps(named_pod("p")))
+    with Cluster(profile="kubernetes", clock="virtual") as cluster:
+        cluster.apply(namespace("team", {"scheduler.alpha.kubernetes.io/node-selector": "pool=team"}))
+        cluster.advance(5)
+        code = main.run(["preview", "--server", cluster.url, "-n", "team", "-f", str(tmp_path / "pod.json")])
+    assert (code, "PodNodeSelector is not enabled" in capsys.readouterr().err) == (0, True)
+
+
+@pytest.mark.parametrize("source", ["simulator", "v1beta1"])
+def test_mutating_admission_policy_is_applied(preview_files, tmp_path, capsys, source):
+    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}
+    expression = '[JSONPatch{op: "add", path: "/spec/nodeSelector", value: {"pool": "none"}}]'
+    specs = {
+        "MutatingAdmissionPolicy": {
+            "matchConstraints": {"resourceRules": [rule]},
+            "reinvocationPolicy": "Never",
+            "mutations": [{"patchType": "JSONPatch", "jsonPatch": {"expression": expression}}],
+        },
+        "MutatingAdmissionPolicyBinding": {"policyName": "pool"},
+    }
+    api_version = f"admissionregistration.k8s.io/{'v1' if source == 'simulator' else source}"
+    policy = [
+        {"apiVersion": api_version, "kind": kind, "metadata": {"name": "pool"}, "spec": spec}
+        for kind, spec in specs.items()
+    ]
+    if source != "simulator":
+        assert nodes_of(preview_files([*NODES, *policy], [named_pod("p")])[1]) == [None]
+        return
+    with Cluster(profile="kubernetes", clock="virtual") as cluster:
+        for obj in policy:
+            cluster.apply(obj)
+        cluster.advance(5)
+        main.run(["preview", "--server", cluster.url, "-f", write_export(tmp_path / "pod.json", [named_pod("p")])])
+    assert "didn't match Pod's node affinity/selector" in capsys.readouterr().out
+
+
+def api_server(flag):
+    return control_plane("a", "kube-apiserver", "--etcd-servers=x", flag)
+
+
+PROJECT = namespace("default", {"openshift.io/sa.scc.uid-range": "1000/100"})
+
+
+@pytest.mark.parametrize(
+    ("existing", "spec", "warning"),
+    [
+        (api_server("--enable-admission-plugins=ImagePolicyWebhook"), {}, "ImagePolicyWebhook is not simulated"),
+        (api_server("--admission-control-config-file=f"), {"hostNetwork": True}, "default Pod Security level"),
+        (api_server("--admission-control-config-file=f"), {}, ""),
+        (PROJECT, {"securityContext": {"runAsUser": 999}}, "SecurityContextConstraints"),
+        (PROJECT, {"securityContext": {"runAsUser": 1000}}, ""),
+        (control_plane("a", "kube-scheduler", "--config=f"), {}, "kube-scheduler has a --config file"),
+        (objects.manifest("Secret", "other"), {"imagePullSecrets": [{"name": "key"}]}, "image pull secret default/key"),
+        (objects.manifest("Secret", "key"), {"imagePullSecrets": [{"name": "key"}]}, ""),
+    ],
+)
+def test_doubt_about_a_new_pod_is_named(preview_files, existing, spec, warning):
+    code, status, _ = preview_files([*NODES, existing], [named_pod("p", **spec)])
+    assert (code, [warning in text for text in status.get("warnings", ())]) == (0, [True] if warning else [])
+
+
+@pytest.mark.parametrize("has_evidence", [True, False])
+def test_extended_resource_toleration_is_inferred_from_a_running_pod(preview_files, has_evidence):
+    gpu = node("a", taints=[{"key": "example.com/gpu", "effect": "NoSchedule"}])
+    gpu["status"]["allocatable"] |= {"example.com/gpu": "2"}
+    spec = {"containers": [objects.container(resources={"limits": {"example.com/gpu": "1"}})]}
+    deployment, pod = running("train", "a", **spec)
+    if has_evidence:
+        pod["spec"]["tolerations"] = [{"key": "example.com/gpu", "operator": "Exists", "effect": "NoSchedule"}]
+    code, _, err = preview_files([gpu, deployment, pod], [named_pod("p", **spec)])
+    assert (code, "ExtendedResourceToleration" in err) == (int(not has_evidence), not has_evidence)
+
+
+# Nodes
+
+
+@pytest.mark.parametrize(
+    ("arch", "spec", "is_named"),
+    [
+        ("arm64", {}, True),
+        ("amd64", {}, False),
+        ("arm64", {"nodeSelector": {"kubernetes.io/arch": "arm64"}}, False),
+    ],
+)
+def test_move_to_another_platform_is_named(preview_files, arch, spec, is_named):
+    nodes = [node("a", {"kubernetes.io/arch": "amd64"}), node("b", {"kubernetes.io/arch": arch})]
+    assert (
+        "the images support /arm64" in preview_files([*nodes, *running("web", "a", **spec)], [], *DRAIN)[2]
+    ) == is_named
+
+
+def test_image_that_is_never_pulled_is_not_named_if_the_node_lists_it(preview_files):
+    other = node("b")
+    other["status"]["images"] = [{"names": ["docker.io/library/local:1"]}]
+    web = running("web", "a", containers=[objects.container(image="local:1", imagePullPolicy="Never")])
+    assert "Warning" not in preview_files([node("a"), other, *web], [], *DRAIN)[2]
+
+
+@pytest.mark.parametrize(
+    ("existing", "is_named"),
+    [
+        (running("db", "a", **mounting(hostPath={"path": "/srv/db"})), True),
+        ([*bound_claim(hostPath={"path": "/srv/db"}), *running("db", "a", **mounting())], True),
+        (running("db", "a", **mounting(hostPath={"path": "/var/run/containerd.sock"})), False),
+    ],
+)
+def test_files_that_stay_on_the_old_node_are_named(preview_files, existing, is_named):
+    assert ("do not move to the new node" in preview_files([*NODES, *existing], [], *DRAIN)[2]) == is_named
+
+
+@pytest.mark.parametrize("cpu", ["2", "4"])
+def test_rollout_that_needs_the_old_pods_node_by_chance_is_named(preview_files, cpu):
+    spec = mounting()
+    spec["containers"][0]["resources"] = {"requests": {"cpu": "100m"}}
+    database = running("db", "a", **spec)
+    busy = named_pod("busy", nodeName="b", containers=requesting(cpu))
+    code, _, err = preview_files([*NODES, busy, *bound_claim(), *database], [restarted(database[0])])
+    assert (code, "a ReadWriteOnce volume cannot be attached" in err) == (0, cpu == "2")
+
+
+# Scripts
+
+ONLY_FIRST = shell('[ "$(hostname)" = db-0 ] || exit 1; sleep infinity')
+
+
+def test_stateful_set_whose_later_replicas_crash_fails(preview_files):
+    code, _, err = preview_files(NODES, [workload("db", 3, "StatefulSet", containers=ONLY_FIRST)])
+    assert (code, "would exit with code 1 and keep restarting (in db-1, db-2)" in err) == (1, True)
+
+
+def test_how_many_names_the_replicas_that_crash(preview_files):
+    stateful = workload("db", 1, "StatefulSet", containers=[{**ONLY_FIRST[0], **requesting("2")[0]}])
+    assert "keep restarting (in db-1" in preview_files([node("a")], [stateful], "--how-many")[2]
+
+
+def test_daemon_set_that_crashes_on_one_node_fails(preview_files):
+    variable = {"name": "NODE", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}
+    containers = shell('[ "$NODE" = a ] || exit 1; sleep infinity', env=[variable])
+    assert preview_files(NODES, [workload("agent", kind="DaemonSet", containers=containers)])[0] == 1
+
+
+def test_replicas_whose_scripts_were_not_run_are_named(preview_files, monkeypatch):
+    monkeypatch.setattr("kube32_sim.features.preview.questions.apply.containers.MAX_WATCHED_PODS", 1)
+    code, _, err = preview_files(NODES, [workload("db", 2, "StatefulSet", containers=ONLY_FIRST)])
+    assert (code, "pods that were not run: default/db-1" in err) == (0, True)
+
+
+@pytest.mark.parametrize("question", [DRAIN, SURVIVE])
+def test_replacement_whose_script_fails_is_named(preview_files, question):
+    containers = shell('[ "$MODE" = good ] || exit 1; sleep infinity', envFrom=[{"configMapRef": {"name": "c"}}])
+    existing = [*NODES, *running("web", "a", containers=containers)]
+    warning = "a replacement may fail: Deployment/web"
+    assert warning in preview_files([*existing, objects.config_map_manifest(MODE="bad")], [], *question)[2]
+    assert warning not in preview_files(existing, [], *question)[2]  # The ConfigMap's content is unknown.

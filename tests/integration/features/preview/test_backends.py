@@ -1,0 +1,185 @@
+"""Test what a preview says when the pods that the cluster depends on stop."""
+
+import pytest
+
+from tests.integration.features.preview.exports import (
+    DRIVER,
+    bound_claim,
+    control_plane,
+    mounting,
+    node,
+    restarted,
+    running,
+    service,
+    set_waiting,
+    storage_object,
+    webhook,
+    workload,
+)
+from tests.integration.features.preview.helpers import named_pod, requesting
+from tests.support import objects
+
+NODES = [node("a"), node("b")]
+DRAIN = ("--drain", "a")
+SURVIVE = ("--survive", "node")
+ONLY_WEB = {"objectSelector": {"matchLabels": {"app": "web"}}}
+API_SERVICE = {
+    "apiVersion": "apiregistration.k8s.io/v1",
+    "kind": "APIService",
+    "metadata": {"name": "v1.example.com"},
+    "spec": {"group": "example.com", "version": "v1", "service": {"namespace": "default", "name": "api"}},
+}
+CONVERTED = {
+    "apiVersion": "apiextensions.k8s.io/v1",
+    "kind": "CustomResourceDefinition",
+    "metadata": {"name": "widgets.example.org"},
+    "spec": {
+        "group": "example.org",
+        "names": {"kind": "Widget", "plural": "widgets"},
+        "scope": "Namespaced",
+        "versions": [
+            {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}
+        ],
+        "conversion": {
+            "strategy": "Webhook",
+            "webhook": {"clientConfig": {"service": {"namespace": "default", "name": "api"}}},
+        },
+    },
+}
+CSI_SIDECAR = [objects.container(name="csi-attacher")]
+
+
+def crashing(workload_and_pods):
+    for pod in workload_and_pods[1:]:
+        set_waiting(pod, "CrashLoopBackOff", "Running")
+    return workload_and_pods
+
+
+@pytest.mark.parametrize("question", [DRAIN, SURVIVE])
+@pytest.mark.parametrize(
+    ("nodes", "fields", "code"),
+    [("a", {}, 1), ("ab", {}, 0), ("a", {"failurePolicy": "Ignore"}, 0), ("a", ONLY_WEB, 0)],
+    ids=["deadlock", "second replica", "fails open", "exempts itself"],
+)
+def test_webhook_without_a_ready_pod_rejects_replacements(preview_files, question, nodes, fields, code):
+    existing = [*NODES, *running("hook", nodes), *running("web", "a"), service("hook"), webhook("hook", **fields)]
+    actual, _, err = preview_files(existing, [], *question)
+    assert (actual, "until a replacement has started" in err) == (code, nodes == "a" and not code)
+
+
+def test_pods_that_need_a_stranded_webhook_are_stranded_too(preview_files):
+    hook = running("hook", "a", nodeSelector={"kubernetes.io/hostname": "a"})
+    existing = [*NODES, *hook, *running("web", "a"), service("hook"), webhook("hook", **ONLY_WEB)]
+    _, status, err = preview_files(existing, [], *DRAIN)
+    assert sorted(status["drain"]["stranded"]) == ["default/hook-0", "default/web-0"]
+    assert "no ready pod would remain for Service default/hook" in err
+
+
+def test_evictions_that_fail_while_their_webhook_moves_are_named(preview_files):
+    existing = [*NODES, *running("app", "a"), *running("hook", "a"), service("hook"), webhook("hook", "pods/eviction")]
+    code, _, err = preview_files(existing, [], *DRAIN)
+    assert (code, "would reject the eviction of Pod/app-0" in err) == (0, True)
+
+
+def test_rejected_cordon_ends_the_drain(preview_files):
+    existing = [*NODES, *crashing(running("hook", "b")), service("hook"), webhook("hook", "nodes", "UPDATE")]
+    code, _, err = preview_files(existing, [], *DRAIN)
+    assert (code, "node a could not be cordoned" in err) == (1, True)
+
+
+def test_recreating_a_webhook_that_admits_its_own_pods_fails(preview_files):
+    hook = running("hook", "a")
+    update = restarted(hook[0])
+    assert preview_files([*NODES, *hook, service("hook"), webhook("hook")], [update])[0] == 0
+    update["spec"]["strategy"] = {"type": "Recreate"}
+    assert preview_files([*NODES, *hook, service("hook"), webhook("hook")], [update])[0] == 1
+
+
+@pytest.mark.parametrize(
+    ("existing", "manifests", "problem"),
+    [
+        ([service("other"), webhook("hook")], [workload("web")], "does not exist"),
+        ([], [workload("hook"), service("hook"), webhook("hook")], "has no ready pod"),
+    ],
+    ids=["partial export", "being installed"],
+)
+def test_webhook_that_is_only_probably_down_gets_a_warning(preview_files, existing, manifests, problem):
+    code, _, err = preview_files([*NODES, *existing], manifests)
+    assert (code, f'default/hook {problem}, admission webhook "hook.example.com" may reject' in err) == (0, True)
+
+
+def test_webhooks_that_were_not_called_share_one_warning(preview_files):
+    hooks = [webhook(name, "*", "*") for name in ("one", "two", "three")]
+    (warning,) = preview_files([*NODES, *hooks], [workload("web")])[1]["warnings"]
+    assert "were not called, and may change or reject Deployment/web" in warning
+    assert all(f'"{name}.example.com"' in warning for name in ("one", "two", "three"))
+
+
+@pytest.mark.parametrize("nodes", ["aa", "ab"])
+@pytest.mark.parametrize(
+    ("others", "spec", "name"),
+    [
+        ([service("api"), API_SERVICE], {}, "Service default/api (aggregated API v1.example.com)"),
+        ([service("api"), CONVERTED], {}, "Service default/api (conversion webhook of widgets.example.org)"),
+        ([service("api", type="LoadBalancer")], {}, "Service default/api (load balancer)"),
+        ([], {"containers": CSI_SIDECAR}, "Deployment default/api (CSI controller)"),
+    ],
+)
+def test_backend_that_loses_all_its_pods_is_named(preview_files, others, spec, name, nodes):
+    code, _, err = preview_files([*NODES, *running("api", nodes, **spec), *others], [], *DRAIN)
+    assert (code, name in err) == (0, nodes == "aa")
+
+
+def test_dns_is_recognized_without_its_service(preview_files):
+    dns = running("coredns", "a", "DaemonSet", "kube-system", nodeSelector={"kubernetes.io/hostname": "a"})
+    dns[1]["metadata"]["labels"]["k8s-app"] = "kube-dns"
+    err = preview_files([*NODES, *dns], [], *SURVIVE)[2]
+    assert "no ready pod would remain for Service kube-system/kube-dns (cluster DNS) after losing a" in err
+
+
+def test_scaling_a_backend_to_zero_is_named(preview_files):
+    err = preview_files([*NODES, *running("api", "a"), service("api"), API_SERVICE], [workload("api", 0)])[2]
+    assert "no ready pod would remain for Service default/api" in err
+
+
+@pytest.mark.parametrize(("spec", "is_named"), [(mounting(), True), ({}, False)])
+def test_broken_csi_controller_is_named_if_a_new_pod_has_a_volume(preview_files, spec, is_named):
+    existing = [*NODES, *bound_claim(), *crashing(running("csi", "a", containers=CSI_SIDECAR))]
+    err = preview_files(existing, [workload("db", **spec)])[2]
+    assert ("no pod is ready for Deployment default/csi" in err) == is_named
+
+
+@pytest.mark.parametrize("drivers", [[], [{"name": DRIVER, "nodeID": "b"}]])
+def test_node_without_the_csi_driver_is_named(preview_files, drivers):
+    csi_node = storage_object("CSINode", "b", spec={"drivers": drivers})
+    err = preview_files([*NODES, csi_node, *bound_claim(), *running("db", "a", **mounting())], [], *DRAIN)[2]
+    assert (f"the CSI driver {DRIVER} is not registered" in err) == (not drivers)
+
+
+def test_object_of_an_aggregated_api_is_not_rejected_as_unknown(preview_files):
+    gadget = {"apiVersion": "example.com/v1", "kind": "Gadget", "metadata": {"name": "g"}}
+    code, _, err = preview_files([*NODES, API_SERVICE, CONVERTED], [gadget])
+    assert (code, "an aggregated API server handles it" in err) == (0, True)
+
+
+def test_explain_does_not_suggest_deleting_the_last_pod_of_a_backend(preview_files):
+    api = running("api", "a", containers=requesting("3"))
+    pod = named_pod("p", containers=requesting("2"))
+    for others, is_suggested in (([], True), ([service("api"), API_SERVICE], False)):
+        changes = preview_files([node("a"), *api, *others], [pod], "--explain", "p")[1]["changes"]
+        assert any(change["kind"] == "delete" for change in changes) == is_suggested
+
+
+@pytest.mark.parametrize(
+    ("component", "nodes", "survives"),
+    [("kube-scheduler", "a", False), ("kube-scheduler", "ab", True), ("etcd", "ab", False), ("etcd", "abc", True)],
+)
+def test_no_pod_is_replaced_without_the_control_plane(preview_files, component, nodes, survives):
+    existing = [*NODES, node("c"), *running("web", "a"), *(control_plane(name, component) for name in nodes)]
+    _, status, err = preview_files(existing, [], *SURVIVE)
+    assert (status["survival"]["survives"], f"({component}) would stop" in err) == (survives, not survives)
+
+
+def test_only_control_plane_node_is_named(preview_files):
+    err = preview_files([node("a", {"node-role.kubernetes.io/control-plane": ""}), node("b")], [], *SURVIVE)[2]
+    assert "assuming that the control plane keeps running, although all its nodes are lost with a" in err
