@@ -30,8 +30,8 @@ from kube32_sim.storage.objects import StoredObject
 
 MAX_WATCHED_PODS = 32  # per workload
 _HANDLERS = ("startupProbe", "readinessProbe", "livenessProbe", "lifecycle.postStart")
-# Matches a word of a command that names a shell or a script file, or that refers to a variable as in `$(NAME)`.
-_SCRIPT_WORD = re.compile(r"(^|/)(ba|da|a)?sh$|\.sh$|\$\(")
+# Matches a word of a command that names a shell or a script file.
+_SHELL_WORD = re.compile(r"(^|/)(ba|da|a)?sh$|\.sh$")
 # A pod whose JSON contains one of these strings lets its scripts find out on which node they run.
 _NODE_FIELDS = (b'"spec.nodeName"', b'"status.hostIP', b'"hostPath"')
 
@@ -91,22 +91,32 @@ async def check_replacements(cluster: ClusterCopy, pods: Iterable[JsonObject]) -
         )
 
     assumed = cluster.loaded.assumed_objects
-    selected = [pod for pod in pods if runs_script(cluster, pod["spec"]) and has_known_input(pod)]
+    # The trial is expensive, so skip programs that merely get variables or paths as arguments, as those of most
+    # charts do. They are not simulated, and would be assumed to work.
+    selected = [pod for pod in pods if _runs_shell(cluster, pod["spec"]) and has_known_input(pod)]
     problems = await find_container_problems(cluster, selected)
     return [f"a replacement may fail: {problem}" for problem in problems]
 
 
 def runs_script(cluster: ClusterCopy, spec: JsonObject) -> bool:
     """Return whether what a pod's containers do may depend on its name, its node or its files."""
-    if cluster.store.count(CONTAINER_BEHAVIORS.group_resource):
-        return True
+    words = _iter_command_words(spec)
+    return _runs_shell(cluster, spec) or any("$(" in word or is_mounted for word, is_mounted in words)
+
+
+def _runs_shell(cluster: ClusterCopy, spec: JsonObject) -> bool:
+    """Return whether a pod runs a shell or a script file, or may get its behavior from a ContainerBehavior."""
+    has_behaviors = cluster.store.count(CONTAINER_BEHAVIORS.group_resource) > 0
+    return has_behaviors or any(_SHELL_WORD.search(word) for word, _ in _iter_command_words(spec))
+
+
+def _iter_command_words(spec: JsonObject) -> Iterator[tuple[str, bool]]:
+    """Yield each word of the containers' commands, probes and hooks, and whether it is a path in a mounted volume."""
     for container in (*(spec.get("initContainers") or ()), *spec["containers"]):
         words = [*(container.get("command") or ()), *(container.get("args") or ())]
         words += (word for handler in _HANDLERS for word in get_nested(container, f"{handler}.exec.command") or ())
         mounts = tuple(f"{mount['mountPath'].rstrip('/')}/" for mount in container.get("volumeMounts") or ())
-        if any(_SCRIPT_WORD.search(word) or f"{word}/".startswith(mounts) for word in words):
-            return True
-    return False
+        yield from ((word, f"{word}/".startswith(mounts)) for word in words)
 
 
 def _select_distinct_pods(cluster: ClusterCopy, pods: Sequence[StoredObject]) -> list[str]:
