@@ -27,6 +27,7 @@ from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.storage.interface import Store
 
 MAX_HINTS = 3  # about failed nodes in one response or report, because thousands of nodes can fail together
+MAX_REQUEST_DELAY = 1.0  # real seconds from when a kubelet reads the system time until its heartbeat arrives
 _FAILURE_HINTS = {
     "Ticking": (
         "node {name} failed because its kubelet sent no heartbeat for {timeout}; a script that does not run in the "
@@ -39,6 +40,25 @@ _FAILURE_HINTS = {
 }
 
 log = logging.getLogger(__name__)
+
+
+def _get_heartbeat_timestamps(write: Write, monitor: NodeMonitorBase) -> tuple[object, object]:
+    """Return the old and new value of the timestamp that makes a write a heartbeat, or None twice if it has none."""
+    request = write.request
+    writes_status = request.subresource == "status" or request.with_status
+    old = new = None
+    if request.resource_type.group_resource == LEASES:
+        if request.namespace == LEASE_NAMESPACE:
+            old, new = (get_nested(lease, "spec.renewTime") for lease in (write.old, write.obj))
+    elif write.old is not None and monitor.counts_status_reports and writes_status and not is_marked_unknown(write.obj):
+        old, new = (find_condition(node, "Ready").get("lastHeartbeatTime") for node in (write.old, write.obj))
+    return old, new
+
+
+def _is_reading_of(timestamp: float, now: float, delay: float = 0.0) -> bool:
+    """Return whether a clock that shows `now` gave `timestamp` at most `delay` seconds ago, at its precision."""
+    precision = 1.0 if timestamp.is_integer() else 0.001
+    return 0 <= now - timestamp + 1e-6 < precision + delay
 
 
 class ExternalKubelets(KindHook):
@@ -54,7 +74,7 @@ class ExternalKubelets(KindHook):
         self._real = RealClock()
         self._monitor: NodeMonitorBase | None = None
         self._last_heartbeats: dict[str, float] = {}  # by node name, on the monotonic real clock
-        self._jump_ends: dict[str, float] = {}  # by node name, the end of the last jump in which it sent a heartbeat
+        self._credited_times: dict[str, float] = {}  # by node name; see `get_credited_time`
         self._seen_in_jump: set[str] | None = None  # None unless a jump is in progress
         self._failures_in_jump: list[str] = []
         self._jump_lock = asyncio.Lock()
@@ -81,28 +101,19 @@ class ExternalKubelets(KindHook):
         name = get_name(write.obj)
         if monitor is None or write.request.dry_run or monitor.has_local_kubelet(name):
             return
-        if self._is_heartbeat(write, monitor):
+        old, new = _get_heartbeat_timestamps(write, monitor)
+        time = parse_optional_time(new)
+        # A node's timeout starts when it registers. While the cluster's clock is paused, a timestamp that is read from
+        # it cannot change.
+        is_registration = write.old is None and write.request.resource_type.group_resource == NODES
+        if is_registration or (time is not None and (new != old or _is_reading_of(time, self._clock.now()))):
             self._last_heartbeats[name] = self._real.monotonic()
             if self._seen_in_jump is not None:
                 self._seen_in_jump.add(name)
-
-    def _is_heartbeat(self, write: Write, monitor: NodeMonitorBase) -> bool:
-        request = write.request
-        if request.resource_type.group_resource == LEASES:
-            old, new = (get_nested(lease, "spec.renewTime") for lease in (write.old, write.obj))
-            return request.namespace == LEASE_NAMESPACE and self._is_new_timestamp(old, new)
-        if write.old is None:  # A node's timeout starts when it registers.
-            return True
-        writes_status = request.subresource == "status" or request.with_status
-        if not monitor.counts_status_reports or not writes_status or is_marked_unknown(write.obj):
-            return False
-        old, new = (find_condition(node, "Ready").get("lastHeartbeatTime") for node in (write.old, write.obj))
-        return self._is_new_timestamp(old, new)
-
-    def _is_new_timestamp(self, old: object, new: object) -> bool:
-        """Return whether a timestamp has changed, or could not change because it shows the cluster's current second."""
-        time = parse_optional_time(new)
-        return time is not None and (new != old or 0 <= self._clock.now() - time + 1e-6 < 1)
+        # A node's status holds only whole seconds. A script that the test drives can report the system time many times
+        # in one of them, with advances in between, and the node controller sees only the first report.
+        if time and new == old and time.is_integer() and _is_reading_of(time, self._real.now(), MAX_REQUEST_DELAY):
+            self._credited_times[name] = self._clock.now()
 
     def is_alive(self, node: JsonObject) -> bool:
         """Return whether a node has an external kubelet that must not fail, whatever the cluster's clock shows."""
@@ -122,9 +133,13 @@ class ExternalKubelets(KindHook):
             return 0.0
         return max(0.0, last_heartbeat + self._monitor.get_timeout(node) - self._real.monotonic())
 
-    def get_last_jump_end(self, name: str) -> float:
-        """Return the Unix time at which a node's last heartbeat during a jump counts as made, or -inf."""
-        return self._jump_ends.get(name, -inf)
+    def get_credited_time(self, name: str) -> float:
+        """Return the latest Unix time of a heartbeat that the node's objects do not show, or -inf.
+
+        A heartbeat during a jump counts as made at its end. One that repeats the current second of the system time
+        counts as made on arrival.
+        """
+        return self._credited_times.get(name, -inf)
 
     def call_when_in_doubt(self, node: JsonObject, callback: Callback) -> Callback:
         """Call back whenever `is_alive` may have become false, until the returned function is called."""
@@ -183,7 +198,7 @@ class ExternalKubelets(KindHook):
             stored = self._store.get(NODES, name)
             if stored is None or self._monitor is None or self._monitor.has_local_kubelet(name):
                 del self._last_heartbeats[name]
-                self._jump_ends.pop(name, None)
+                self._credited_times.pop(name, None)
             else:
                 yield stored.get_object()
 
@@ -218,7 +233,7 @@ class ExternalKubelets(KindHook):
 
     def _end_jump(self, warn: Callable[[Sequence[str]], None] | None) -> None:
         if isinstance(self._clock, TickingClock):
-            self._jump_ends.update(dict.fromkeys(self._seen_in_jump or (), self._clock.now()))
+            self._credited_times.update(dict.fromkeys(self._seen_in_jump or (), self._clock.now()))
             self._clock.set_ceiling(self, inf)
         self._seen_in_jump = None
         for listener in tuple(self._listeners):  # The timeouts of the surviving nodes now count from the jump's end.

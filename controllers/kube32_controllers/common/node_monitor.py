@@ -54,7 +54,7 @@ class ExternalHeartbeats(Protocol):
 
     def is_alive(self, node: JsonObject) -> bool: ...
 
-    def get_last_jump_end(self, name: str) -> float: ...
+    def get_credited_time(self, name: str) -> float: ...
 
     def call_when_in_doubt(self, node: JsonObject, callback: Callable[[], None]) -> Callable[[], None]: ...
 
@@ -388,5 +388,5 @@ class NodeMonitorBase(Controller):
         if renewal is not None and renewal.time and renewal.at <= now and (renewal.fresh or not unknown):
             times.append(renewal.at)
         if self._timeouts.external is not None:
-            times.append(self._timeouts.external.get_last_jump_end(name))
+            times.append(self._timeouts.external.get_credited_time(name))
         return max(times, default=-inf)

@@ -19,11 +19,19 @@ import pytest
 
 from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import EPOCH, RealClock, cancel_and_wait, format_rfc3339_micro, parse_time
+from kube32_sim.apimachinery.util.clock import (
+    EPOCH,
+    RealClock,
+    cancel_and_wait,
+    format_rfc3339,
+    format_rfc3339_micro,
+    parse_time,
+)
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client import DEPLOYMENTS, EVENTS, JOBS, LEASES, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync import pacing
+from kube32_sim.features import external_kubelets
 from kube32_sim.testing import Kube32
 from tests.support import kubelet_script
 from tests.support.objects import deployment, job, node, pod, pod_template, with_kind
@@ -200,6 +208,32 @@ async def test_write_that_repeats_an_old_renew_time_is_no_heartbeat() -> None:
         async with repeat(lambda: renew(cluster, now=lambda: parse_time("2020-01-01T00:00:00Z"))):
             await cluster.advance("1h")
         assert failures == {"desk": EPOCH + 1}
+
+
+async def test_script_that_never_updates_a_recent_renew_time_loses_its_node() -> None:
+    async with build_cluster(1) as cluster:
+        failures = record_failures(cluster)
+        await cluster.advance("500ms")
+        await register(cluster)
+        await cluster.advance("250ms")
+        async with repeat(lambda: renew(cluster, now=lambda: EPOCH + 0.5)):
+            await cluster.advance("1h")
+        assert "desk" in failures
+
+
+@pytest.mark.parametrize("clock", ["ticking", "virtual"])
+async def test_reports_within_one_second_of_the_system_time_all_count(
+    clock: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(external_kubelets, "MAX_REQUEST_DELAY", NEVER)
+    ready = {"type": "Ready", "status": "True", "lastHeartbeatTime": format_rfc3339(REAL_CLOCK.now())}
+    async with build_cluster(1, profile="kubernetes", clock=clock) as cluster:
+        failures = record_failures(cluster)
+        await cluster.client.create(NODES, "", node("desk"))
+        for _ in range(6):
+            await cluster.client.patch(NODES, "", "desk", {"status": {"conditions": [ready]}}, subresource="status")
+            await cluster.advance("600ms")
+        assert not failures
 
 
 @pytest.mark.parametrize(("profile", "timeout", "fails"), [("kubernetes", LONG, False), ("kube32", 1, True)])
