@@ -22,6 +22,7 @@ from kube32_sim.apimachinery.util.clock import IDLE_POLL_SECONDS, Clock, RealClo
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.ticking_clock import TickingClock
 from kube32_sim.apimachinery.util.timers import Callback
+from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.sim.annotations import get_node_fault
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.storage.interface import Store
@@ -74,6 +75,7 @@ class ExternalKubelets(KindHook):
         self._real = RealClock()
         self._monitor: NodeMonitorBase | None = None
         self._last_heartbeats: dict[str, float] = {}  # by node name, on the monotonic real clock
+        self._recovery_deadlines: dict[str, float] = {}  # by node name, on the same clock; see `_awaits_recovery`
         self._credited_times: dict[str, float] = {}  # by node name; see `get_credited_time`
         self._seen_in_jump: set[str] | None = None  # None unless a jump is in progress
         self._failures_in_jump: list[str] = []
@@ -160,9 +162,26 @@ class ExternalKubelets(KindHook):
 
     def note_failure(self, node: JsonObject) -> None:
         """Record that a node's timeout has passed, so that only a new heartbeat makes its kubelet count as alive."""
-        was_alive = self._last_heartbeats.pop(get_name(node), None) is not None
-        if was_alive and self._seen_in_jump is not None and (hint := self.explain_failure(node)):
+        last_heartbeat = self._last_heartbeats.pop(get_name(node), None)
+        if last_heartbeat is None or self._monitor is None:
+            return
+        if get_node_fault(node).silences_node:
+            self._recovery_deadlines[get_name(node)] = last_heartbeat + self._monitor.get_timeout(node)
+        elif self._seen_in_jump is not None and (hint := self.explain_failure(node)):
             self._failures_in_jump.append(hint)
+
+    def _awaits_recovery(self, name: str) -> bool:
+        """Return whether a node that failed under a fault has been healed, and its kubelet may be about to report back.
+
+        A skip would evict the pods of a kubelet that works. Renewing the Lease does not make the node Ready again, so
+        the evidence is a status report too. As for any node, the wait ends one timeout after its last heartbeat.
+        """
+        stored = self._store.get(NODES, name)
+        if stored is None or self._recovery_deadlines[name] <= self._real.monotonic():
+            del self._recovery_deadlines[name]
+            return False
+        node = stored.get_object()
+        return self._may_be_alive(node) and not (name in self._last_heartbeats and is_node_ready(node))
 
     def explain_failure(self, node: JsonObject) -> str:
         """Say how a script avoids the failure of its node, or return "" if the clock cannot have caused it."""
@@ -181,10 +200,12 @@ class ExternalKubelets(KindHook):
         """Return the earliest Unix time that the clock cannot skip past without evidence, or infinity.
 
         That is the first expiry among the kubelets that count as alive, but have sent no heartbeat after `since` on the
-        monotonic real clock.
+        monotonic real clock. It is in the past while a healed node has yet to recover.
         """
         if self._monitor is None:
             return inf
+        if any(map(self._awaits_recovery, tuple(self._recovery_deadlines))):
+            return 0.0
         unproven = (
             node
             for node in self._iter_tracked_nodes()

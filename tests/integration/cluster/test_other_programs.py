@@ -263,10 +263,30 @@ async def test_jump_does_not_wait_for_a_node_that_cannot_renew() -> None:
         await advance
         assert failures == {"stopped": EPOCH + NEVER}
 
+
+@pytest.mark.parametrize("renews", [True, False])
+@pytest.mark.parametrize("profile", PROFILES)
+async def test_jump_after_healing_keeps_the_pods_only_of_a_script_that_reports_back(profile: str, renews: bool) -> None:
+    async with build_cluster(LONG if renews else 1, profile=profile, nodes=1, lease_interval="500ms") as cluster:
+        await register(cluster)
+        await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
+        await cluster.client.patch(NODES, "", "desk", {"metadata": {"annotations": {FAULT: "partitioned"}}})
+        await cluster.advance("2m")
+        await cluster.client.patch(NODES, "", "desk", {"metadata": {"annotations": {FAULT: None}}})
+        await cluster.settle()
         # Its real timeout has not passed, but healing a node is not a heartbeat.
-        await cluster.client.patch(NODES, "", "stopped", {"metadata": {"annotations": {FAULT: None}}})
-        await cluster.advance("1h")
-        assert (await cluster.client.get(NODES, "", "stopped"))["spec"]["taints"]
+        assert (await cluster.client.get(NODES, "", "desk"))["spec"]["taints"]
+
+        advance = asyncio.create_task(cluster.advance("10m"))
+        if renews:
+            for _ in range(2):  # The jump waits for a renewal, and then for the status too.
+                await asyncio.wait([advance], timeout=0.1)
+                assert not advance.done()
+                await renew(cluster)
+            await cluster.client.patch(NODES, "", "desk", {"status": node("desk")["status"]}, subresource="status")
+        await advance
+        pods = (await cluster.client.list(PODS, field_selector="spec.nodeName=desk")).items
+        assert any("deletionTimestamp" not in item["metadata"] for item in pods) == renews
 
 
 async def test_cancelled_advance_lets_the_clock_run_and_shutdown_ends_the_wait() -> None:
