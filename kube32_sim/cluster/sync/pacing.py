@@ -161,6 +161,10 @@ class ClockDriver:
         has_work = not self._skip_idle or clock.has_work_due(limit)
         if now < limit and (has_work or not real_time_left):
             speed = self._get_speed_limit() if has_work or self._programs.needs_real_time else inf
+            if real_time_left and not self._skip_idle:
+                # Heartbeats are always due in such a wait, so it would use up its timeout at once. A kubelet script
+                # that is still starting would then find that the pods of its node have been evicted.
+                speed = min(speed, MAX_SPEEDUP)
             clock.set_ceiling(self, limit)
             if not await self._hurry(limit, speed) and real_time_left:
                 await self._pause()  # The limit moves with real time, so this would otherwise be a busy loop.

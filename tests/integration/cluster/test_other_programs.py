@@ -416,6 +416,17 @@ def test_wait_gives_a_new_thread_time_to_send_its_first_request() -> None:
         kube32.wait_for("pod/p", lambda _: is_waiting.set() or not thread.is_alive())
 
 
+def test_wait_for_a_node_does_not_race_ahead_of_a_script_that_is_starting(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(pacing, "MAX_SPEEDUP", CRAWL)
+    monkeypatch.setattr(pacing, "RECENT_SECONDS", NEVER)
+    with build_cluster(LONG, nodes=1) as kube32:
+        script = threading.Timer(0.2, kubelet_script.Script(kube32.port, LONG).register)
+        script.start()
+        kube32.wait_for("node/desk", "condition=Ready")
+        script.join()
+        assert kube32.now.timestamp() < EPOCH + 1
+
+
 def test_wait_without_other_programs_fails_without_real_time(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pacing, "MAX_REAL_WAIT", NEVER)
     monkeypatch.setattr(pacing, "RECENT_SECONDS", NEVER)
