@@ -161,7 +161,7 @@ class _PredicateCondition:
             return False
         except AttributeError as error:
             if error.obj is obj:
-                raise AttributeError(f'{error}; the function gets a dict, so write obj["status"]["phase"]') from None
+                error.args = (f'{error}; the function gets a dict, so write obj["status"]["phase"]',)
             raise
 
     def describe(self, obj: JsonObject) -> str:

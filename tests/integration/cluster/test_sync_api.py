@@ -398,6 +398,12 @@ def test_error_in_a_predicate_keeps_its_traceback(cluster: BlockingCluster, kind
     assert list_frames(caught.value)[-1] == "is_broken"
 
 
+def test_predicate_that_expects_a_model_keeps_its_traceback(cluster: BlockingCluster) -> None:
+    with pytest.raises(AttributeError, match="the function gets a dict") as caught:
+        cluster.wait_for("namespace/default", lambda namespace: namespace.status)
+    assert list_frames(caught.value)[-1] == "<lambda>"
+
+
 def test_bug_in_the_store_keeps_its_traceback(cluster: BlockingCluster, monkeypatch: pytest.MonkeyPatch) -> None:
     def get_with_bug(*_: object) -> None:
         raise TypeError("oops")
