@@ -145,6 +145,7 @@ class Cluster:
         self.recorder = components.backend.recorder
         self.logs = components.backend.registry.logs
         self.runtime = components.runtime
+        self._kubelet_states = deps.kubelets
         self.executor = components.executor
         self.external_kubelets = components.external_kubelets
         self.faults = components.faults
@@ -242,6 +243,7 @@ class Cluster:
             clock=self.clock,
             ids=self.ids,
             runtime=self.runtime,
+            states=self._kubelet_states,
         )
         manager = ControllerManager(
             options=self.options,
@@ -315,6 +317,7 @@ class Cluster:
             ids=self.ids,
             journal=self.journal,
             runtime=self.runtime,
+            kubelets=self._kubelet_states,
             credentials=self._credentials,
             quota=self._components.forks.quota,
             port=port,

@@ -28,6 +28,7 @@ from kube32_sim.cluster.store_factory import ensure_profile, open_store, resolve
 from kube32_sim.cluster.wiring import Stoppable
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.kubelet.runtime.manager import RuntimeState
+from kube32_sim.kubelet.state.kubelet import KubeletState
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.interface import Store, StoreUnavailableError
 from kube32_sim.storage.logs import LogsByPod
@@ -47,6 +48,7 @@ class ClusterDependencies:
         journal: The recent writes, for `why`.
         logs: The initial container logs.
         runtime: The containers' initial files and scripts.
+        kubelets: The state of each in-process kubelet, by node name. The kubelets add their own when they start.
         rejections: Counts rejected requests. A fork's server counts them even before its cluster has started.
         fork_quota: The quota that a fork shares with its parent, or None for a new cluster.
         closers: Resources to stop after all other components.
@@ -61,6 +63,7 @@ class ClusterDependencies:
     journal: Journal
     logs: LogsByPod = field(default_factory=dict)
     runtime: RuntimeState = field(default_factory=RuntimeState)
+    kubelets: dict[str, KubeletState] = field(default_factory=dict)
     rejections: RejectionCounter = field(default_factory=RejectionCounter)
     fork_quota: ForkQuota | None = None
     closers: Sequence[Stoppable] = ()
@@ -141,6 +144,7 @@ def build_fork_dependencies(state: ForkState) -> ClusterDependencies:
         journal=state.journal,
         logs=state.logs,
         runtime=state.runtime,
+        kubelets=state.kubelets,
         rejections=state.handler.rejections,
         fork_quota=state.quota,
     )

@@ -32,6 +32,7 @@ from kube32_sim.kubelet.process import PROGRAM as KUBELET
 from kube32_sim.kubelet.process import KubeletGroup
 from kube32_sim.kubelet.restore.nodes import iter_running_nodes, list_local_nodes
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
+from kube32_sim.kubelet.state.kubelet import KubeletState
 from kube32_sim.options import LeaderElectionOptions, ServeOptions
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
@@ -63,8 +64,10 @@ class LocalKubelets:
         clock: Clock,
         ids: IdGenerator,
         runtime: ContainerRuntime,
+        states: dict[str, KubeletState],
     ) -> None:
-        """Prepare the kubelets without starting them."""
+        """Prepare the kubelets without starting them. `states` is passed to `KubeletGroup`."""
+        self._states = states
         self._runtime = runtime
         self._profile = profile
         self._options = options
@@ -81,7 +84,8 @@ class LocalKubelets:
     async def start(self, *, resume: bool = False) -> None:
         """Start the kubelets and wait for their first registration attempt. Rejected kubelets retry later.
 
-        With `resume`, also take over the nodes that are already running in the store, as a fork requires.
+        With `resume`, which a fork sets, continue from the inherited states. Also take over the other running nodes,
+        whose kubelets were in another process.
         """
         self._context = copy_context()
         if self._options.boards:
@@ -128,6 +132,7 @@ class LocalKubelets:
                 node_types,
                 rules=self._profile.kubelet,
                 runtime=self._runtime,
+                states=self._states,
                 control_plane=first_board,
             )
         return self._kubelets

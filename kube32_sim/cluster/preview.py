@@ -31,8 +31,9 @@ from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneS
 from kube32_sim.features.preview.cluster_copy.scope import RunScope
 from kube32_sim.features.preview.source.server_options import INHERITED_OPTIONS
 from kube32_sim.features.why.journal import Journal
-from kube32_sim.kubelet.node.objects import LEASE_NAMESPACE, build_heartbeat_patch
+from kube32_sim.kubelet.node.objects import LEASE_NAMESPACE
 from kube32_sim.kubelet.node.types import NodeType
+from kube32_sim.kubelet.platforms import select_platform
 from kube32_sim.kubelet.process import PROGRAM as KUBELET
 from kube32_sim.kubelet.process import KubeletGroup
 from kube32_sim.kubelet.restore.nodes import resolve_node_type
@@ -148,7 +149,9 @@ class PreviewControlPlane:
         # of free memory would change the board's score halfway through the scheduling of a workload.
         if node_type.reports_free_resources:
             current = stored.copy()
-            heartbeat = build_heartbeat_patch(node_type, {}, current, self.registry.clock.now())
+            heartbeat = select_platform(node_type).node_builder.build_heartbeat_patch(
+                {}, current, self.registry.clock.now()
+            )
             current["status"]["conditions"] = heartbeat["conditions"]
             await store.update(stored.group_resource, node, lambda old: current)
         await self._kubelets.resume([(node, node_type)])

@@ -1,34 +1,41 @@
 """Run the kubelet of one simulated node.
 
-Two tasks watch the Node and its pods, and a third renews the Lease. `_sync_loop` does all other work sequentially. It
-syncs pods before reporting node status, so a report only counts pods whose status is already stored. All API access
-goes through a `Client`, either in process or over HTTP.
+Two tasks watch the Node and its pods, and a third renews the Lease. `_run` does all other work sequentially, in rounds
+whose steps `_ROUND` lists. All API access goes through a `Client`, either in process or over HTTP.
+
+A kubelet has no state other than its `KubeletState`. Given a copy, another kubelet continues from the same point.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Coroutine
+from collections.abc import Coroutine, Sequence
 from math import inf
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, yield_to_loop
+from kube32_sim.apimachinery.util.clock import Clock, cancel_and_wait, yield_to_loop
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.throttle import WriteThrottle
 from kube32_sim.apimachinery.util.timers import do_nothing
-from kube32_sim.apis.sim.annotations import LINUX_FAULT_KINDS, NO_FAULT, NodeFault
+from kube32_sim.apis.core.pod.requests import Amounts
+from kube32_sim.apis.sim.annotations import LINUX_FAULT_KINDS, NodeFault
 from kube32_sim.client import PODS, Client, UnreachableError, WatchEvent
 from kube32_sim.client.runtime.recorder import EventRecorder
-from kube32_sim.kubelet.board.firmware import FirmwareUpdater
-from kube32_sim.kubelet.linux.disruptions import NodeDisruptions
+from kube32_sim.kubelet.interface import NodeContext
+from kube32_sim.kubelet.node import addresses
 from kube32_sim.kubelet.node.heartbeats import LeaseRenewer, StatusReporter
 from kube32_sim.kubelet.node.status import LastHeartbeats, NodeStatusManager
 from kube32_sim.kubelet.node.types import NodeType
-from kube32_sim.kubelet.retry import list_and_watch, try_call
+from kube32_sim.kubelet.platforms import select_platform
+from kube32_sim.kubelet.pod_manager import PodManager, get_pod_key
+from kube32_sim.kubelet.pods.admission_retry import AdmissionRetries
+from kube32_sim.kubelet.pods.table import PodTable
+from kube32_sim.kubelet.publish import PodPublisher
+from kube32_sim.kubelet.retry import INITIAL_RETRY_DELAY, MAX_RETRY_DELAY, list_and_watch, sleep_until, try_call
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
-from kube32_sim.kubelet.state.kubelet import INITIAL_RETRY_DELAY, MAX_RETRY_DELAY, PodEntry
-from kube32_sim.kubelet.sync import PodManager
+from kube32_sim.kubelet.state.kubelet import KubeletState, PodKey, Step
+from kube32_sim.kubelet.sync import PodSyncer
 from kube32_sim.options import DEFAULT_KUBELET_RULES, HeartbeatConfig, KubeletRules
 from kube32_sim.storage.logs import LogStore
 
@@ -36,55 +43,26 @@ YIELD_EVERY = 8  # pods synced before yielding to the event loop; thousands may 
 
 BOOT_SECONDS = 3.0  # time from reset to first request: ESP-IDF startup, Wi-Fi, DHCP and TLS
 
-
-class ResetSchedule:
-    """Tracks when a node's next brownout reset is due and when its boot ends. `reset_at` is the last reset time."""
-
-    def __init__(self) -> None:
-        self.reset_at = 0.0
-        self._next_reset_at: float | None = None
-        self._boot_done_at: float | None = None
-
-    @property
-    def is_booting(self) -> bool:
-        return self._boot_done_at is not None
-
-    def get_next_due_time(self) -> float | None:
-        """Return the time of the next reset or boot completion, if any."""
-        return self._boot_done_at if self._boot_done_at is not None else self._next_reset_at
-
-    def on_fault_change(self, fault: NodeFault, now: float) -> None:
-        """Schedule an immediate reset if the new fault is a brownout, and otherwise cancel the next reset.
-
-        A boot in progress continues unless the new fault is `stopped`.
-        """
-        self._next_reset_at = now if fault.kind == "brownout" else None
-        if fault.kind == "stopped":
-            self._boot_done_at = None
-
-    def try_reset(self, fault: NodeFault, now: float) -> bool:
-        """Return whether a brownout is due, and if so schedule the next one."""
-        if self._boot_done_at is not None or self._next_reset_at is None or now < self._next_reset_at:
-            return False
-        self._next_reset_at = now + fault.seconds
-        return True
-
-    def start_boot(self, now: float) -> None:
-        self.reset_at = now
-        self._boot_done_at = now + BOOT_SECONDS
-
-    def try_finish_boot(self, now: float) -> bool:
-        """Complete the boot in progress if its time has elapsed. Return whether this call completed it."""
-        if self._boot_done_at is None or now < self._boot_done_at:
-            return False
-        self._boot_done_at = None
-        return True
+# A step can insert further steps after itself. The status comes last, so that a report only counts pods whose own
+# statuses are already stored.
+_ROUND = (
+    Step("apply-fault"),
+    Step("check-power"),
+    Step("before-pods"),
+    Step("list-pods"),
+    Step("report-fault"),
+    Step("after-pods"),
+    Step("check-status"),
+)
 
 
 class Kubelet:
     """A simulated kubelet.
 
-    A shared `throttle` limits how many syncs the kubelets start per event loop iteration. Lease renewals are exempt.
+    Args:
+        throttle: Limits how many syncs all kubelets start per event loop iteration. Lease renewals are exempt.
+        state: The state to continue from, which a fork has copied from its parent. `runtime` must hold the fork's
+            copies of the same pods' records.
 
     Attributes:
         lease: Renews the node's Lease.
@@ -104,73 +82,71 @@ class Kubelet:
         rules: KubeletRules = DEFAULT_KUBELET_RULES,
         throttle: WriteThrottle | None = None,
         runtime: ContainerRuntime | None = None,
+        state: KubeletState | None = None,
     ) -> None:
         self.name = name
-        self._heartbeat = heartbeat_config or HeartbeatConfig()
-        self._pod_selector = f"spec.nodeName={name}"
-        self._recorder = EventRecorder(client, clock, host=name)
+        self.state = state = state or KubeletState(node_type)
+        self.registered = asyncio.Event()
+        self.registration_attempted = asyncio.Event()
+        self.registration_error = ""
         self._client = client
         self._clock = clock
         self._ids = ids
+        self._heartbeat = heartbeat = heartbeat_config or HeartbeatConfig()
         self._throttle = throttle or WriteThrottle()
-        self._wake = clock.new_signal()
+        self._pod_selector = f"spec.nodeName={name}"
+        self._signal = clock.new_signal()
+        self._tasks: list[asyncio.Task[None]] = []
+        self._synced_in_round = 0
+
+        self._platform = platform = select_platform(node_type, rules)
+        self._recorder = EventRecorder(client, clock, host=name, history=state.events)
         self._node = NodeStatusManager(
             client,
             clock,
             self._recorder,
             name,
-            node_type,
-            self._wake.set,
-            self._heartbeat.lease_seconds,
+            platform.node_builder,
+            state.node,
+            state.power,
+            self._wake,
+            heartbeat.lease_seconds,
             rules.node_ttl,
         )
-        self._pods = PodManager(
-            client=client,
-            clock=clock,
-            recorder=self._recorder,
-            name=name,
-            node_type=node_type,
-            rules=rules,
-            runtime=runtime or ContainerRuntime(clock, LogStore()),
-            wake=self._wake.set,
-        )
-        self.lease = LeaseRenewer(self._node, clock, self._heartbeat.renew_interval)
+        self.lease = LeaseRenewer(self._node, clock, heartbeat.renew_interval, state.renewals)
         self._status = StatusReporter(
-            self._node, clock, self._heartbeat.report_interval, wake=self._wake.set, is_work_due=self._is_work_due
+            self._node, clock, heartbeat.report_interval, state.reports, self._wake, self._is_work_due
         )
-        self._work_due_at = inf  # the time of the next pod sync, reset or firmware step
-        self._fault = NO_FAULT
-        self._fault_since = 0.0
-        self._missed_events: dict[str, WatchEvent] = {}  # the latest for each pod's UID, during a partition
-        self._resets = ResetSchedule()
-        self._firmware = FirmwareUpdater(client, clock, self._recorder, self._node, self._reboot)
-        self._disruptions = NodeDisruptions(clock, self._node, self._pods.list_active_pods)
-        self._resuming = False
-        self._resumed_heartbeats: LastHeartbeats | None = None
-        self.registered = asyncio.Event()
-        self.registration_attempted = asyncio.Event()
-        self.registration_error = ""
-        self._tasks: list[asyncio.Task[None]] = []
+
+        runtime = runtime or ContainerRuntime(clock, LogStore())
+        host_ip = node_type.host_ip or addresses.format_node_ip(addresses.compute_node_cidr_index(name))
+        self._pods = PodTable(
+            state, platform.create_ledger(), runtime, client, host_ip, platform.runtime_features, self._wake
+        )
+        self._context = context = NodeContext(name, client, clock, rules, state, self._node, self._pods, self._reboot)
+        self._manager = PodManager(platform, context)
+        self._retries = AdmissionRetries(runtime, self._wake)
+        publisher = PodPublisher(platform, context, self._recorder)
+        self._syncer = PodSyncer(platform, context, self._manager, publisher, self._retries, runtime.is_frozen)
 
     def start(self, *, resume: bool = False) -> None:
         """Start the kubelet's background tasks. With `resume`, reuse the existing Node and Lease if possible."""
-        self._resuming = resume
         self._recorder.start()
-        self._spawn(self._sync_loop(), "work")
+        self._spawn(self._run(resume=resume), "work")
 
     async def stop(self) -> None:
-        """Stop the kubelet, leaving its API objects in place."""
+        """Stop the kubelet and its containers, leaving its API objects in place."""
         self._status.stop()
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await cancel_and_wait(*self._tasks)
         self._tasks.clear()
-        self._pods.close()
+        for worker in self._pods:
+            worker.runtime.remove()
         await self._recorder.stop()
 
     def list_backoffs(self, pod: JsonObject) -> dict[str, float]:
         """Return the Unix time at which the back-off of a restart or an image pull ends, by container name."""
-        state = None if self._fault.silences_node else self._pods.find_state(pod)
+        entry = self.state.pods.get(get_pod_key(pod))
+        state = None if entry is None or self.state.fault.silences_node else entry.state
         waits = {container.name: container.waiting for container in state.all_containers} if state else {}
         return {
             name: wait.until
@@ -181,74 +157,81 @@ class Kubelet:
     def _spawn(self, coroutine: Coroutine[Any, Any, None], task_name: str) -> None:
         self._tasks.append(self._clock.spawn(coroutine, f"kubelet {self.name}: {task_name}"))
 
-    async def _sync_loop(self) -> None:
+    async def _run(self, *, resume: bool) -> None:
+        is_inherited = self.state.is_registered
+        if is_inherited:
+            await self._reattach()
+        else:
+            await self._join(resume=resume)
+        self.registered.set()
+        self.registration_attempted.set()
+        self._status.start()
+        self._spawn(self.lease.run(), "lease")
+        self._spawn(self._node.watch(self._register), "node")
+        self._spawn(self._watch_pods(is_inherited=is_inherited), "pods")
+        while True:
+            await self._run_round()
+
+    # Starting.
+
+    async def _reattach(self) -> None:
+        """Continue in a fork. The timers follow from the state, so only the containers and the Node need attention."""
+        for worker in self._pods:
+            worker.runtime.reattach()
+            self._retries.resume(worker.entry)  # The write that they were waiting for may be what started this fork.
+        await try_call(self._node.reattach, f"reading node {self.name}")
+
+    async def _join(self, *, resume: bool) -> None:
+        """Register the node or take it over, retrying until that succeeds, and schedule its first heartbeats."""
+        last: LastHeartbeats | None = None
+
+        async def attempt() -> None:
+            nonlocal last
+            try:
+                last = await self._resume() if resume else None
+                if last is None:
+                    await self._register()
+            except UnreachableError:
+                raise
+            except Exception as error:
+                self.registration_error = str(error)
+                self.registration_attempted.set()
+                raise
+
         delay = INITIAL_RETRY_DELAY
-        while not await try_call(self._try_to_register, f"registering node {self.name}"):
+        while not await try_call(attempt, f"registering node {self.name}"):
             await self._clock.sleep(delay)
             delay = min(MAX_RETRY_DELAY, delay * 2)
         self.registration_error = ""
-        self.registered.set()
-        self.registration_attempted.set()
-        self._start_heartbeats()
-        self._spawn(self._node.watch(self._register), "node")
-        self._spawn(self._watch_pods(), "pods")
-        while True:
-            await self._wait_for_work()
-            await self._throttle.acquire()
-            if self._node.fault != self._fault:
-                await self._apply_fault(self._node.fault)
-            await self._process_due_resets()
-            if self._is_running and self._node.node_type.chip:
-                await try_call(self._firmware.sync, f"updating the firmware of {self.name}")
-            self._pods.requeue_attached_pods(self._node.node)
-            for number, entry in enumerate(self._pods.list_due_pods() if self._is_running else (), 1):
-                if number > 1:
-                    await self._throttle.acquire()
-                if self._node.fault != self._fault:
-                    break  # The fault changed while the kubelet was waiting.
-                await self._sync_pod(entry)
-                if number % YIELD_EVERY == 0:
-                    await yield_to_loop()
-            if self._fault.kind in LINUX_FAULT_KINDS:
-                # The condition comes first, so that the replacements of the pods are scheduled elsewhere.
-                await self._status.sync(self._pods.compute_allocatable())
-                await try_call(self._disruptions.sync, f"shutting down {self.name}")
-            await self._report_volumes_in_use()
-            await self._status.sync(self._pods.compute_allocatable())
-
-    async def _report_volumes_in_use(self) -> None:
-        """Update the Node's `status.volumesInUse`, which keeps mounted volumes from being detached."""
-        node = self._node.node
-        if node is None or self._node.is_write_blocked:
-            return
-        in_use = self._pods.find_new_volumes_in_use(node)
-        if in_use is None:
-            return
-        patch = {"status": {"volumesInUse": in_use or None}}
-        if not await try_call(lambda: self._node.patch(patch), f"reporting the volumes of {self.name}"):
-            self._clock.call_at(self._clock.now() + MAX_RETRY_DELAY, self._wake.set)
-
-    async def _try_to_register(self) -> None:
-        try:
-            await self._register()
-        except UnreachableError:
-            raise
-        except Exception as error:
-            self.registration_error = str(error)
-            self.registration_attempted.set()
-            raise
+        self._schedule_heartbeats(last)
+        self.state.is_registered = True
 
     async def _register(self) -> None:
-        """Register the node, listing pods first so that already running pods count as used resources."""
+        await self._node.register(await self._restore_pods())
+
+    async def _resume(self) -> LastHeartbeats | None:
+        return await self._node.resume(await self._restore_pods())
+
+    async def _restore_pods(self) -> Amounts:
+        """Take over the pods that are already running on the node, and return the resources that they leave free."""
         pods = await self._client.list(PODS, field_selector=self._pod_selector)
-        self._pods.replace_all(pods.items)
-        self._pods.resume_all()
-        if self._resuming:
-            self._resumed_heartbeats = await self._node.resume(self._pods.compute_allocatable())
-            self._resuming = False
-            if self._resumed_heartbeats is not None:
-                return
-        await self._node.register(self._pods.compute_allocatable())
+        self._manager.replace_all(pods.items)
+        self._manager.restore_all()
+        return self._pods.compute_allocatable()
+
+    def _schedule_heartbeats(self, last: LastHeartbeats | None) -> None:
+        """Continue the heartbeats of a node that was taken over on their previous schedule, or start new ones."""
+        now = self._clock.now()
+        config = self._heartbeat
+        if last is None:
+            self.state.reports.report_at = now + self._jitter(config.report_interval)
+        else:
+            self.state.reports.report_at = last.reported + config.report_interval
+            self.state.reports.is_current = last.reported > 0
+        if last is None or last.renewed + config.renew_interval <= now:
+            self.state.renewals.renew_at = now + self._jitter(config.renew_interval)
+        else:
+            self.state.renewals.renew_at = last.renewed + config.renew_interval
 
     def _jitter(self, interval: float) -> float:
         """Randomly shorten a first interval so that kubelets started together do not run in lockstep.
@@ -257,102 +240,174 @@ class Kubelet:
         """
         return interval * (5 + self._ids.generate_integer(5)) / 10
 
-    def _start_heartbeats(self) -> None:
-        """Continue the heartbeats of a resumed node on their previous schedule, or start new ones."""
-        now = self._clock.now()
-        config = self._heartbeat
-        last = self._resumed_heartbeats
-        if last is None:
-            self._status.start(now + self._jitter(config.report_interval))
-        else:
-            self._status.start(last.reported + config.report_interval, is_current=last.reported > 0)
-        if last is None or last.renewed + config.renew_interval <= now:
-            first_renewal = now + self._jitter(config.renew_interval)
-        else:
-            first_renewal = last.renewed + config.renew_interval
-        self._spawn(self.lease.run(first_renewal), "lease")
+    # Watching the pods.
 
-    async def _watch_pods(self) -> None:
+    async def _watch_pods(self, *, is_inherited: bool) -> None:
         async def on_list(pods: list[JsonObject]) -> None:
-            self._missed_events.clear()
-            self._pods.replace_all(pods)
-            self._wake.set()
+            nonlocal is_inherited
+            if is_inherited:
+                is_inherited = False
+                self._catch_up(pods)
+                return
+            self.state.missed_events.clear()
+            self._manager.replace_all(pods)
+            self._wake()
 
-        def on_event(event: WatchEvent) -> None:
-            self._status.note_activity()
-            if self._fault.kind == "partitioned":
-                self._missed_events[event.object["metadata"]["uid"]] = event
-                if event.type != "DELETED":  # A removed pod ends at once, because a new one may take its name and log.
-                    return
-            if self._pods.on_event(event):
-                self._wake.set()
+        await list_and_watch(self._client, self._clock, PODS, self._pod_selector, on_list, self._on_pod_event)
 
-        await list_and_watch(self._client, self._clock, PODS, self._pod_selector, on_list, on_event)
+    def _catch_up(self, pods: list[JsonObject]) -> None:
+        """Handle the changes since the fork was made as watch events, so that a partition holds them back too."""
+        listed = {pod["metadata"]["uid"] for pod in pods}
+        known = {worker.runtime.uid: worker.entry.cached.resource_version for worker in self._pods}
+        gone = [worker.pod for worker in self._pods if worker.runtime.uid not in listed]
+        gone += [event.object for uid, event in self.state.missed_events.items() if uid not in listed]
+        for pod in gone:
+            self._on_pod_event(WatchEvent("DELETED", pod))
+        for pod in sorted(pods, key=lambda pod: int(pod["metadata"]["resourceVersion"])):
+            if known.get(pod["metadata"]["uid"]) != pod["metadata"]["resourceVersion"]:
+                self._on_pod_event(WatchEvent("MODIFIED", pod))
 
-    @property
-    def _is_running(self) -> bool:
-        return self._fault.kind != "stopped" and not self._resets.is_booting
+    def _on_pod_event(self, event: WatchEvent) -> None:
+        self._status.note_activity()
+        if self.state.fault.kind == "partitioned":
+            self.state.missed_events[event.object["metadata"]["uid"]] = event
+            # A removed pod ends at once, even in a partition, because a new pod may take its name and its log.
+            if event.type != "DELETED":
+                return
+        if self._manager.on_event(event):
+            self._wake()
 
-    async def _process_due_resets(self) -> None:
-        """Start a brownout reset or finish a boot, if either is due."""
-        now = self._clock.now()
-        if self._resets.try_reset(self._fault, now):
-            self._firmware.on_reset()
-            self._reboot()
-        if self._resets.try_finish_boot(now):
-            self._pods.reset(self._resets.reset_at)
-            self._pods.requeue_all()
-            await try_call(self._node.on_boot, f"booting {self.name}")
+    # The loop.
 
-    def _reboot(self) -> None:
-        self._resets.start_boot(self._clock.now())
-        self._pods.halt()
-        self._node.is_booting = True
-
-    async def _apply_fault(self, fault: NodeFault) -> None:
-        """Handle a change of the node's injected fault, queue all pods for a sync and try to renew the Lease."""
-        before = self._fault
-        since = self._fault_since
-        self._fault = fault
-        self._fault_since = self._clock.now()
-        for event in self._missed_events.values():
-            self._pods.on_event(event)
-        self._missed_events.clear()
-        if before.kind == "stopped":
-            self._pods.power_cycle(since)
-            self._firmware.on_reset()
-        if fault.kind == "stopped":
-            self._pods.power_off()
-        self._resets.on_fault_change(fault, self._clock.now())
-        self._disruptions.on_fault_change(fault)
-        self._node.is_booting = self._resets.is_booting
-        self._pods.requeue_all()
-        await try_call(self._node.renew, f"renewing the lease of {self.name}")
-
-    async def _wait_for_work(self) -> None:
-        due = self._resets.get_next_due_time()
-        others = (self._pods.get_next_due_time(), self._firmware.due, self._disruptions.due)
-        for other in others if self._is_running else ():
-            if due is None or (other is not None and other < due):
-                due = other
-        self._work_due_at = inf if due is None else due
-        cancel_timer = do_nothing if due is None else self._clock.call_at(due, self._wake.set)
-        try:
-            await self._wake.wait()
-        finally:
-            cancel_timer()
+    def _wake(self) -> None:
+        self.state.is_woken = True
+        self._signal.set()
 
     def _is_work_due(self) -> bool:
-        return self._work_due_at <= self._clock.now()
+        return self.state.get_next_deadline() <= self._clock.now()
 
-    async def _sync_pod(self, entry: PodEntry) -> None:
-        await self._node.simulate_latency()
-        node = self._node.node
-        blocked = self._node.is_write_blocked
-        if await try_call(lambda: self._pods.sync(entry, node, defer_writes=blocked), f"syncing a pod on {self.name}"):
+    async def _run_round(self) -> None:
+        """Wait for work and run the steps of a round, or finish the round that the state shows in progress."""
+        steps = self.state.steps
+        if not steps:
+            await self._wait_for_work()
+            steps += _ROUND
+        await self._throttle.acquire()
+        self._synced_in_round = 0
+        while steps:
+            step = steps[0]
+            if step.not_before is not None:
+                await sleep_until(self._clock, step.not_before)
+            steps[:1] = await self._run_step(step)
+
+    async def _wait_for_work(self) -> None:
+        state = self.state
+        if not state.is_woken:
+            deadline = state.get_next_deadline()
+            cancel_timer = do_nothing if deadline == inf else self._clock.call_at(deadline, self._wake)
+            try:
+                while not state.is_woken:
+                    await self._signal.wait()
+            finally:
+                cancel_timer()
+        state.is_woken = False
+
+    async def _run_step(self, step: Step) -> Sequence[Step]:
+        """Run a step, and return the steps that must follow it."""
+        match step.kind:
+            case "apply-fault" if self._node.fault != self.state.fault:
+                self._apply_fault(self._node.fault)
+                return self._after_latency(Step("renew-lease"))
+            case "check-power" if self._process_due_resets():
+                return self._after_latency(Step("renew-lease"))
+            case "renew-lease":
+                await try_call(self._node.renew, f"renewing the lease of {self.name}")
+            case "before-pods":
+                await self._platform.before_pods(self._context)
+            case "list-pods" if self.state.is_running:
+                return [Step("queue-pod", key) for key in self.state.list_due_pods(self._clock.now())]
+            case "queue-pod":
+                await self._wait_for_turn()
+                if self._node.fault == self.state.fault:  # Otherwise, the pod waits until the new fault is applied.
+                    return self._after_latency(Step("sync-pod", step.pod))
+            case "sync-pod":
+                await self._sync_pod(step.pod)
+            case "report-fault" if self.state.fault.kind in LINUX_FAULT_KINDS:
+                # Report the fault's condition before any pod is ended, so that the replacements go to other nodes.
+                return (Step("check-status"),)
+            case "after-pods":
+                await self._platform.after_pods(self._context)
+            case "check-status" if self._status.prepare(self._pods.compute_allocatable()):
+                return self._after_latency(Step("send-status"))
+            case "send-status":
+                await self._status.send()
+        return ()
+
+    def _after_latency(self, step: Step) -> Sequence[Step]:
+        """Schedule a step that makes requests, which the `slow` fault delays."""
+        latency = self._node.latency
+        return (step._replace(not_before=self._clock.now() + latency) if latency else step,)
+
+    async def _wait_for_turn(self) -> None:
+        """Let other kubelets and API requests run between the syncs of one round."""
+        if self._synced_in_round:
+            if self._synced_in_round % YIELD_EVERY == 0:
+                await yield_to_loop()
+            await self._throttle.acquire()
+        self._synced_in_round += 1
+
+    async def _sync_pod(self, key: PodKey) -> None:
+        worker = self._pods.get(key)
+        if worker is None:
+            return  # The pod was removed after it became due.
+        entry = worker.entry
+        if await try_call(lambda: self._syncer.sync(worker), f"syncing a pod on {self.name}"):
             entry.backoff = INITIAL_RETRY_DELAY
         else:
             entry.requeue(self._clock.now() + entry.backoff)
             entry.backoff = min(MAX_RETRY_DELAY, entry.backoff * 2)
-        if not entry.unseen_writes:  # Otherwise, the watch is about to deliver a compact form.
+        # After a write, leave this to the watch event, which lets the entry share the store's copy of the pod.
+        if not entry.outbox.unseen_writes:
             entry.cached.compact()
+
+    # Faults and power.
+
+    def _apply_fault(self, fault: NodeFault) -> None:
+        """Handle a change of the node's injected fault, and make all pods due."""
+        state = self.state
+        before, since = state.fault, state.fault_since
+        state.fault = fault
+        state.fault_since = self._clock.now()
+        for event in state.missed_events.values():
+            self._manager.on_event(event)
+        state.missed_events.clear()
+        if before.kind == "stopped":
+            self._manager.power_on(since)
+            self._platform.on_power_loss(self._context)
+        if fault.kind == "stopped":
+            self._manager.power_off()
+            state.power.boot_done_at = None
+        state.power.next_reset_at = state.fault_since if fault.kind == "brownout" else None
+        self._platform.on_fault_change(before, self._context)
+        self._manager.requeue_all()
+
+    def _process_due_resets(self) -> bool:
+        """Start a brownout reset or finish a boot, if either is due. Return whether a boot has finished."""
+        power = self.state.power
+        now = self._clock.now()
+        if not power.is_booting and power.next_reset_at is not None and power.next_reset_at <= now:
+            power.next_reset_at = now + self.state.fault.seconds
+            self._platform.on_power_loss(self._context)
+            self._reboot()
+        if power.boot_done_at is None or now < power.boot_done_at:
+            return False
+        power.boot_done_at = None
+        self._manager.finish_boot(power.reset_at)
+        self._node.on_boot()
+        return True
+
+    def _reboot(self) -> None:
+        power = self.state.power
+        power.reset_at = self._clock.now()
+        power.boot_done_at = power.reset_at + BOOT_SECONDS
+        self._manager.halt()

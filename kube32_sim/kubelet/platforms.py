@@ -1,11 +1,16 @@
-"""Select the rules that apply to a node."""
+"""Select the rules for a node. This is the only place where the kubelet asks whether a node is a board."""
 
 from __future__ import annotations
 
-from kube32_sim.kubelet.board.admission import BoardLedger
+from kube32_sim.kubelet.board.platform import BoardPlatform
+from kube32_sim.kubelet.interface import Platform
+from kube32_sim.kubelet.linux.platform import LinuxPlatform
 from kube32_sim.kubelet.node.types import NodeType
-from kube32_sim.kubelet.pods.admission import ResourceLedger
+from kube32_sim.options import DEFAULT_KUBELET_RULES, KubeletRules
 
 
-def create_ledger(node_type: NodeType, board_overhead: int = 0) -> ResourceLedger:
-    return BoardLedger(node_type, board_overhead) if node_type.reports_free_resources else ResourceLedger(node_type)
+def select_platform(node_type: NodeType, rules: KubeletRules = DEFAULT_KUBELET_RULES) -> Platform:
+    """Return the platform of a node type, under a profile's kubelet rules."""
+    if node_type.reports_free_resources:
+        return BoardPlatform(node_type, rules)
+    return LinuxPlatform(node_type, rules)

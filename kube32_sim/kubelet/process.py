@@ -7,6 +7,7 @@ import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, suppress
 from dataclasses import replace
+from itertools import chain
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
@@ -21,6 +22,7 @@ from kube32_sim.kubelet.restore.imported_nodes import get_annotated_node_type
 from kube32_sim.kubelet.retry import list_and_watch
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
+from kube32_sim.kubelet.state.kubelet import KubeletState
 from kube32_sim.options import DEFAULT_KUBELET_RULES, RENEWALS_PER_LEASE, HeartbeatConfig, KubeletRules
 from kube32_sim.storage.logs import LogStore
 
@@ -41,6 +43,8 @@ class KubeletGroup:
     """A group of kubelets that share a clock and a write throttle.
 
     `nodes` holds (node name, node type name) pairs. `client_factory` returns the API client for a node name.
+    The group keeps the state of each of its kubelets in `states`, by node name, until it stops. In a fork, `states`
+    starts with copies of the parent's, from which `resume` continues.
     """
 
     def __init__(
@@ -54,6 +58,7 @@ class KubeletGroup:
         control_plane: str = "",
         rules: KubeletRules = DEFAULT_KUBELET_RULES,
         runtime: ContainerRuntime | None = None,
+        states: dict[str, KubeletState] | None = None,
     ) -> None:
         node_types = node_types or get_builtin_node_types()
         self._client_factory = client_factory
@@ -62,6 +67,7 @@ class KubeletGroup:
         self._heartbeat = heartbeat_config
         self._rules = rules
         self._runtime = runtime
+        self._states = {} if states is None else states
         self._throttle = WriteThrottle(SYNCS_PER_ITERATION)
         self._kubelets = {
             name: self._create_kubelet(
@@ -81,6 +87,7 @@ class KubeletGroup:
             self._rules,
             self._throttle,
             self._runtime,
+            self._states.setdefault(name, KubeletState(node_type)),
         )
 
     async def start(self) -> None:
@@ -111,8 +118,13 @@ class KubeletGroup:
         return len(new)
 
     async def resume(self, nodes: Iterable[tuple[str, NodeType]]) -> None:
-        """Start kubelets that continue from their existing Nodes and Leases, registering again only if necessary."""
-        for number, (name, node_type) in enumerate(nodes, 1):
+        """Start a kubelet for each inherited state, and for each of `nodes` that has none.
+
+        The latter continue from their existing Nodes and Leases, and register again only if necessary.
+        """
+        inherited = {name: state.node_type for name, state in self._states.items() if name not in self._kubelets}
+        others = ((name, node_type) for name, node_type in nodes if name not in inherited)
+        for number, (name, node_type) in enumerate(chain(inherited.items(), others), 1):
             kubelet = self._create_kubelet(name, node_type)
             self._kubelets[kubelet.name] = kubelet
             kubelet.start(resume=True)
@@ -154,6 +166,7 @@ class KubeletGroup:
 
     async def stop(self) -> None:
         await asyncio.gather(*(kubelet.stop() for kubelet in self._kubelets.values()))
+        self._states.clear()
 
 
 async def run_kubelets(

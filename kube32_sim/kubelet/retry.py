@@ -11,8 +11,9 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.client import Client, Resource, UnreachableError, WatchEvent
 
-INITIAL_BACKOFF = 0.25
-MAX_BACKOFF = 10.0
+INITIAL_WATCH_DELAY = 0.25
+INITIAL_RETRY_DELAY = 0.5
+MAX_RETRY_DELAY = 10.0
 
 log = logging.getLogger(__name__)
 
@@ -33,7 +34,7 @@ async def list_and_watch(
     watch that the server closes resumes from its last revision. `heartbeats` is passed to `Client.watch`.
     """
     revision = ""
-    delay = INITIAL_BACKOFF
+    delay = INITIAL_WATCH_DELAY
     while True:
         try:
             if not revision:
@@ -47,7 +48,7 @@ async def list_and_watch(
             )
             revision = await _watch(stream, resource, revision, on_event)
             if clock.now() - started >= 1.0:
-                delay = INITIAL_BACKOFF
+                delay = INITIAL_WATCH_DELAY
         except (ApiError, UnreachableError) as error:
             log.debug("failed to watch %s (field selector %r), will retry: %s", resource.plural, field_selector, error)
             revision = ""
@@ -55,7 +56,7 @@ async def list_and_watch(
             log.exception("failed to watch %s (field selector %r), will retry", resource.plural, field_selector)
             revision = ""
         await clock.sleep(delay)
-        delay = min(MAX_BACKOFF, delay * 2)
+        delay = min(MAX_RETRY_DELAY, delay * 2)
 
 
 async def _watch(
@@ -88,3 +89,9 @@ async def try_call(operation: Callable[[], Awaitable[None]], description: str) -
         log.exception("%s failed", description)
         return False
     return True
+
+
+async def sleep_until(clock: Clock, deadline: float) -> None:
+    """Sleep until a Unix time. If it has come, return without yielding to other tasks."""
+    if (seconds := deadline - clock.now()) > 0:
+        await clock.sleep(seconds)

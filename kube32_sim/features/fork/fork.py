@@ -7,7 +7,7 @@ observable, because the fork's virtual clock does not advance in the meantime.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from typing import Generic, Protocol, TypeVar
 
@@ -26,6 +26,7 @@ from kube32_sim.features.fork.lazy_handler import LazyHandler
 from kube32_sim.features.fork.resource import ForkQuota
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime, RuntimeState
+from kube32_sim.kubelet.state.kubelet import KubeletState
 from kube32_sim.options import SERVE_OPTIONS, ServeOptions
 from kube32_sim.storage.clone import ClonedStore, clone_store
 from kube32_sim.storage.interface import Store
@@ -50,6 +51,7 @@ class ForkState:
     journal: Journal
     logs: LogsByPod
     runtime: RuntimeState
+    kubelets: dict[str, KubeletState]
     credentials: Credentials
     server: ApiServer
     handler: LazyHandler
@@ -151,6 +153,7 @@ async def create_fork(
     ids: IdGenerator,
     journal: Journal,
     runtime: ContainerRuntime,
+    kubelets: Mapping[str, KubeletState],
     credentials: Credentials,
     quota: ForkQuota,
     port: int,
@@ -194,6 +197,7 @@ async def create_fork(
         journal=journal.fork(fork_clock),
         logs=runtime.logs.export(),
         runtime=runtime.state.copy(),
+        kubelets={name: state.copy() for name, state in kubelets.items()},
         credentials=credentials,
         server=server,
         handler=handler,

@@ -1,4 +1,7 @@
-"""Decide whether a pod fits on a board, by the memory, pins and buses that the running pods hold."""
+"""Admit a pod to a board, as kube32's kubelet does.
+
+`BoardLedger.check` has the rules for memory and the SD card, and `firewall.py` has those for pins and buses.
+"""
 
 from __future__ import annotations
 
@@ -8,9 +11,20 @@ from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.kubelet.board.firewall import FirewallError, HardwareClaims, UnitAllocator, read_claims
+from kube32_sim.kubelet.board.lifecycle import (
+    check_image_pull,
+    fail_to_start,
+    start_on_board,
+    trim_pod_for_board,
+    wait_for_image,
+)
+from kube32_sim.kubelet.interface import NodeContext, StartProblems
 from kube32_sim.kubelet.node.types import KIB, PSRAM, SD, NodeType, parse_amount
-from kube32_sim.kubelet.pods.admission import ResourceLedger, build_out_of_resource_rejection
+from kube32_sim.kubelet.pods.ledger import ResourceLedger, build_out_of_resource_rejection
+from kube32_sim.kubelet.pods.transitions import reject_pod
+from kube32_sim.kubelet.pods.worker import PodWorker
 from kube32_sim.kubelet.state.grant import ResourceGrant
+from kube32_sim.kubelet.state.pod import AdvanceResult, create_pod_state
 from kube32_sim.kubelet.state.rejection import CAPABILITY_FAILURE, FIREWALL_PREFIX, INSUFFICIENT_MEMORY, Rejection
 
 WASM_PAGE = 64 * KIB  # linear memory of a pod that declares none
@@ -20,6 +34,32 @@ RUNTIME_OVERHEAD = 20 * KIB
 kube32's `docs/benchmarks.md` measures 20,072, 23,536 and 25,400 bytes for three 3 KiB pods on a cardputer. That is a
 mean overhead of 19.5 KiB. A 24 KiB pod takes 42,976 bytes.
 """
+
+
+def admit(worker: PodWorker, problems: StartProblems, context: NodeContext, now: float) -> AdvanceResult:
+    """Start a pod's container or reject the pod. A board admits a pod again before each restart.
+
+    The first of these that fails decides: the board's resources, the container's environment, and its module.
+    """
+    pod = trim_pod_for_board(worker.pod)
+    runtime = worker.runtime
+    state = worker.entry.state or create_pod_state(pod, now)
+    if worker.entry.grant is None:
+        grant = context.pods.ledger.check(worker.pod, context.status.node)
+        if isinstance(grant, Rejection):
+            return reject_pod(state, grant, now)
+        context.pods.set_grant(worker, grant)
+    if error := next(iter(problems.config_errors), problems.pod_error):
+        return reject_pod(state, error, now)
+    pull = runtime.get_image_pull(state.containers[0].name)
+    if (waiting := wait_for_image(state, pull, now)) is not None:
+        return AdvanceResult(waiting)
+    if error := check_image_pull(pod, pull):
+        return reject_pod(state, error, now)
+    runtime.record.pod_ip = runtime.host_ip
+    if problems.start_error:
+        return fail_to_start(pod, state, runtime, problems.start_error, now)
+    return start_on_board(pod, state, runtime, now)
 
 
 class BoardLedger(ResourceLedger):
@@ -32,6 +72,10 @@ class BoardLedger(ResourceLedger):
     def __init__(self, node_type: NodeType, overhead: int = 0) -> None:
         super().__init__(node_type)
         self._overhead = overhead
+
+    @staticmethod
+    def get_restore_sort_key(pod: JsonObject) -> tuple[bool, str]:
+        return get_grant_restore_sort_key(pod)
 
     def restore(self, pod: JsonObject) -> ResourceGrant:
         return self._allocate(pod, self._compute_memory_usage(pod["spec"]), read_claims(pod["spec"]), running=True)

@@ -1,32 +1,25 @@
 """Install the firmware that a Node's annotation names: download, reboot, and then confirm or roll back.
 
-The current step is stored in the Node. Timers exist only in memory, so they start again when the simulator restarts or
-the cluster is forked.
+The current step is stored in the Node. Its deadlines are not, so the step starts again when the simulator restarts.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_annotations, get_conditions
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis import kube32
-from kube32_sim.client import BLOBS, Client
-from kube32_sim.client.runtime.controller import Emit, build_object_reference
-from kube32_sim.client.runtime.recorder import EventRecorder
-from kube32_sim.kubelet.node.status import COMPONENT, NodeStatusManager
+from kube32_sim.client import BLOBS
+from kube32_sim.kubelet.interface import NodeContext
 
 DOWNLOAD_SECONDS = 5.0
 CONFIRM_SECONDS = 30.0
-RETRY_SECONDS = 1.0
+REQUEST_RETRY_SECONDS = 1.0
 MIN_STEP_SECONDS = 0.1
 ROLLBACK_SECONDS = 300.0  # limit on running an unconfirmed image
 
-_FALLBACK_ANNOTATION = (
-    "kube32.io/firmware-fallback"  # the previous image's `_IDENTITY_ANNOTATIONS` values, separated by commas
-)
+# Holds the previous image's values of `_IDENTITY_ANNOTATIONS`, separated by commas, until the new image is confirmed.
+_FALLBACK_ANNOTATION = "kube32.io/firmware-fallback"
 _IDENTITY_ANNOTATIONS = (kube32.FIRMWARE_SHA256, kube32.FIRMWARE_SLOT, kube32.FIRMWARE_VERSION)
 _CONFIRMED_ANNOTATIONS = {kube32.FIRMWARE_STATE: "Confirmed", _FALLBACK_ANNOTATION: None}
 _ACTIVE_STEPS = ("Downloading", "Rebooting", "Verifying")
@@ -39,20 +32,14 @@ _EVENTS = {
 
 
 class FirmwareUpdater:
-    """The firmware update state machine of one board. `due` is the Unix time at which to call `sync` next, or None."""
+    """The firmware update state machine of one board. It keeps its deadlines in the kubelet's state."""
 
-    def __init__(
-        self, client: Client, clock: Clock, recorder: EventRecorder, node: NodeStatusManager, reboot: Callable[[], None]
-    ) -> None:
-        self._client = client
-        self._clock = clock
-        self._recorder = recorder
-        self._node = node
-        self._reboot = reboot
-        self.due: float | None = None
-        self._step_ends_at: float | None = None
-        self._rollback_at: float | None = None
-        self._aborted = False
+    def __init__(self, context: NodeContext) -> None:
+        self._client = context.client
+        self._clock = context.clock
+        self._node = context.status
+        self._reboot = context.reboot
+        self._state = context.state.firmware
 
     @property
     def _condition(self) -> JsonObject:
@@ -61,14 +48,15 @@ class FirmwareUpdater:
 
     def on_reset(self) -> None:
         """Handle an unplanned reset of the board by marking any unconfirmed firmware image for rollback."""
-        self._aborted = self._condition.get("reason") in ("Rebooting", "Verifying")
+        self._state.is_aborted = self._condition.get("reason") in ("Rebooting", "Verifying")
 
     async def sync(self) -> None:
         """Perform the next step of a firmware update if it is due. Call this only while the board is running."""
-        self.due = self._clock.now() + RETRY_SECONDS  # remains set if a request fails
+        # If a request raises, this deadline stays in place and causes a retry.
+        self._state.due = self._clock.now() + REQUEST_RETRY_SECONDS
         due = await self._advance(get_annotations(self._node.node)) if self._node.node else None
         # Limit the rate of steps, or a webhook that reverts every step would stall the virtual clock.
-        self.due = None if due is None else max(due, self._clock.now() + MIN_STEP_SECONDS)
+        self._state.due = None if due is None else max(due, self._clock.now() + MIN_STEP_SECONDS)
 
     async def _advance(self, annotations: JsonObject) -> float | None:
         target = annotations.get(kube32.FIRMWARE_TARGET)
@@ -98,14 +86,14 @@ class FirmwareUpdater:
             changes[kube32.FIRMWARE_STATE] = "Verifying"
             await self._report_progress("Verifying", f"verifying image {target[:12]}", changes)
         elif step != "Downloading":
-            self._aborted = False
+            self._state.is_aborted = False
             await self._report_progress(
                 "Downloading", f"downloading image {target[:12]}", {kube32.FIRMWARE_FAILED: None}
             )
         else:
-            self._step_ends_at = self._step_ends_at or now + DOWNLOAD_SECONDS
-            if now < self._step_ends_at:
-                return self._step_ends_at
+            self._state.step_ends_at = self._state.step_ends_at or now + DOWNLOAD_SECONDS
+            if now < self._state.step_ends_at:
+                return self._state.step_ends_at
             await self._report_progress("Rebooting", f"rebooting into {slot}", {})
             self._reboot()
         return now
@@ -113,25 +101,25 @@ class FirmwareUpdater:
     async def _confirm_or_roll_back(self, annotations: JsonObject) -> float | None:
         now = self._clock.now()
         digest = annotations.get(kube32.FIRMWARE_SHA256, "")
-        self._rollback_at = self._rollback_at or now + ROLLBACK_SECONDS
-        if now >= self._rollback_at and not self._aborted:
-            self._aborted = True
+        self._state.rollback_at = self._state.rollback_at or now + ROLLBACK_SECONDS
+        if now >= self._state.rollback_at and not self._state.is_aborted:
+            self._state.is_aborted = True
             self._reboot()
         if self._node.is_write_blocked:
-            self._step_ends_at = None
-            return None if self._aborted else self._rollback_at
-        if self._aborted:
+            self._state.step_ends_at = None
+            return None if self._state.is_aborted else self._state.rollback_at
+        if self._state.is_aborted:
             previous = dict(zip(_IDENTITY_ANNOTATIONS, annotations[_FALLBACK_ANNOTATION].split(",", 2), strict=False))
             changes = {**previous, **_CONFIRMED_ANNOTATIONS, kube32.FIRMWARE_FAILED: digest}
             await self._report_progress(
                 "RolledBack", f"image {digest[:12]} was not confirmed and was rolled back", changes
             )
             return now
-        self._step_ends_at = self._step_ends_at or now + CONFIRM_SECONDS
-        if now < self._step_ends_at:
-            return min(self._step_ends_at, self._rollback_at)
+        self._state.step_ends_at = self._state.step_ends_at or now + CONFIRM_SECONDS
+        if now < self._state.step_ends_at:
+            return min(self._state.step_ends_at, self._state.rollback_at)
         await self._report_progress("UpToDate", "firmware is up to date", _CONFIRMED_ANNOTATIONS)
-        self._record_event("Normal", "FirmwareUpdated", f"confirmed image {digest[:12]}")
+        self._node.record("Normal", "FirmwareUpdated", f"confirmed image {digest[:12]}")
         return now
 
     async def _get_staged_image(self) -> JsonObject:
@@ -148,12 +136,6 @@ class FirmwareUpdater:
         if status != self._condition.get("status"):
             condition["lastTransitionTime"] = self._clock.now_rfc3339()
         await self._node.patch({"metadata": {"annotations": annotations}, "status": {"conditions": [condition]}})
-        self._step_ends_at = self._rollback_at = None
+        self._state.step_ends_at = self._state.rollback_at = None
         if step in _EVENTS:
-            self._record_event(*_EVENTS[step], message)
-
-    def _record_event(self, kind: str, reason: str, message: str) -> None:
-        if self._node.node is not None:
-            self._recorder.record(
-                Emit(build_object_reference("v1", "Node", self._node.node), kind, reason, message, COMPONENT)
-            )
+            self._node.record(*_EVENTS[step], message)

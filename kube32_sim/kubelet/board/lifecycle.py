@@ -68,7 +68,7 @@ def start_on_board(pod: JsonObject, state: PodState, runtime: RuntimeView, now: 
         PodLifecycleEvent("Normal", "Started", f"Started container {name}"),
     )
     started = state.started if is_restart else now
-    return AdvanceResult(PodState(started, now, (), (container,), on_board=True), events, starts=(attempt,))
+    return AdvanceResult(PodState(started, now, (), (container,)), events, starts=(attempt,))
 
 
 def fail_to_start(pod: JsonObject, state: PodState, runtime: RuntimeView, message: str, now: float) -> AdvanceResult:
@@ -94,7 +94,10 @@ def fail_to_start(pod: JsonObject, state: PodState, runtime: RuntimeView, messag
 
 
 def advance_on_board(pod: JsonObject, state: PodState, runtime: RuntimeView, now: float) -> AdvanceResult:
-    """Return the state and events of an unfinished pod at `now`."""
+    """Return a pod's new state and its effects after applying all transitions that are due by `now`."""
+    now = max(now, state.updated_at)
+    if state.is_terminal:
+        return AdvanceResult(state._replace(updated_at=now), can_delete=is_terminating(pod))
     (container,) = state.containers
     events: list[PodLifecycleEvent] = []
     next_time = inf
@@ -126,7 +129,9 @@ def advance_on_board(pod: JsonObject, state: PodState, runtime: RuntimeView, now
 
 
 def reboot_board(state: PodState, stopped_at: float, now: float, message: str) -> PodState:
-    """Return the state of an unfinished pod after a reboot. It is admitted again, regardless of its restart policy."""
+    """Return a pod's state after a reboot. An unfinished pod is admitted again, regardless of its restart policy."""
+    if state.is_terminal:
+        return state
     (container,) = state.containers
     last = container.last_terminated
     if container.running is not None:

@@ -3,37 +3,25 @@
 from __future__ import annotations
 
 from base64 import b64decode
-from typing import NamedTuple
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.kube32 import modules, node_files
 from kube32_sim.client import BLOBS, Client
+from kube32_sim.kubelet.interface import StartProblems
 from kube32_sim.kubelet.node.types import Chip
 from kube32_sim.kubelet.state.rejection import IMAGE_ERROR, Rejection
 
 
-class LoadResult(NamedTuple):
-    """The outcome of loading a module.
+async def load_module(client: Client, pod: JsonObject, node: str, chip: Chip) -> StartProblems:
+    """Read and check the module of a pod's first container.
 
-    Attributes:
-        pull_error: Why the module cannot be read. This fails the pod.
-        start_error: Why the module cannot start. This is handled by the pod's restart policy.
+    A module that cannot be read fails the pod. One that cannot be started is left to the pod's restart policy.
     """
-
-    pull_error: Rejection | None = None
-    start_error: str = ""
-
-
-LOADED = LoadResult()
-
-
-async def load_module(client: Client, pod: JsonObject, node: str, chip: Chip) -> LoadResult:
-    """Read and check the module of a pod's first container."""
     image = modules.get_image(pod)
     source = modules.find_module_source(pod)
     if source.kind == "embedded":
-        return LOADED
+        return StartProblems()
     blob_names: list[str] = []
     if source.kind == "inline":
         blob_names = [source.name]
@@ -47,11 +35,11 @@ async def load_module(client: Client, pod: JsonObject, node: str, chip: Chip) ->
     if source.kind == "missing" or None in parts:
         return _fail_pull(modules.explain_missing_module(image, source))
     module = b"".join(b64decode(part.get("data", "")) for part in parts if part is not None)
-    return LoadResult(start_error=modules.find_load_error(module, has_psram=bool(chip.psram)))
+    return StartProblems(start_error=modules.find_load_error(module, has_psram=bool(chip.psram)))
 
 
-def _fail_pull(message: str) -> LoadResult:
-    return LoadResult(pull_error=Rejection(IMAGE_ERROR, message))
+def _fail_pull(message: str) -> StartProblems:
+    return StartProblems(pod_error=Rejection(IMAGE_ERROR, message))
 
 
 async def _get_blob(client: Client, name: str) -> JsonObject | None:

@@ -1,100 +1,66 @@
-"""Repeat the scheduler's placement checks at admission, as the upstream kubelet does.
+"""Admit a pod to a Linux node, and give it its resources and its address.
 
-These checks matter for pods that bypass the scheduler by setting `spec.nodeName`.
+The rules are in `eviction.check_node_condition`, the node's ledger (`predicates.py`) and `start_checks/`.
 """
 
 from __future__ import annotations
 
-from collections import Counter
-from fnmatch import fnmatchcase
-
-from kube32_sim.apimachinery.meta import get_annotations, get_name, get_nested
-from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.validation.security import SAFE_SYSCTLS
-from kube32_sim.apis.sim.annotations import ALLOWED_UNSAFE_SYSCTLS
-from kube32_sim.kubelet.node.types import NodeType
-from kube32_sim.kubelet.pods.admission import IGNORED_RESOURCES, ResourceLedger, build_out_of_resource_rejection
-from kube32_sim.kubelet.state.grant import ResourceGrant
-from kube32_sim.kubelet.state.rejection import Rejection
-from kube32_sim.scheduler.kubernetes.model import ANY_ADDRESS, HostPort, KubernetesPod, read_pod
-from kube32_sim.scheduler.kubernetes.requests import parse_amounts
+from kube32_sim.kubelet.interface import NodeContext, StartProblems
+from kube32_sim.kubelet.linux import eviction, pod_lifecycle
+from kube32_sim.kubelet.node import addresses
+from kube32_sim.kubelet.pods.transitions import reject_pod
+from kube32_sim.kubelet.pods.worker import PodWorker
+from kube32_sim.kubelet.state.kubelet import PodEntry
+from kube32_sim.kubelet.state.pod import AdvanceResult, PodState, create_pod_state
+from kube32_sim.kubelet.state.rejection import FAILED_SANDBOX, Rejection
 
 
-class PredicateLedger(ResourceLedger):
-    """A ledger that also checks CPU, ephemeral storage, the pod limit, the OS, sysctls, affinity and host ports.
+def admit(worker: PodWorker, problems: StartProblems, context: NodeContext, now: float) -> AdvanceResult:
+    """Admit or reject a pod, or check a waiting one again.
 
-    CPU is counted in millicores.
+    The first of these that fails decides: the node's conditions, its resources, the pod's volumes and devices, and its
+    address. The errors in a container's environment hold back only that container.
     """
-
-    def __init__(self, node_type: NodeType) -> None:
-        super().__init__(node_type)
-        self._ports: Counter[HostPort] = Counter()
-
-    def add(self, grant: ResourceGrant) -> None:
-        super().add(grant)
-        self._ports.update(grant.host_ports)
-
-    def remove(self, grant: ResourceGrant) -> None:
-        super().remove(grant)
-        self._ports.subtract(grant.host_ports)
-
-    def restore(self, pod: JsonObject) -> ResourceGrant:
-        constraints = _read_constraints(pod)
-        return ResourceGrant(constraints.requests, host_ports=constraints.host_ports)
-
-    def check(self, pod: JsonObject, node: JsonObject | None = None) -> ResourceGrant | Rejection:
-        grant = super().check(pod, node)
-        if node is None or isinstance(grant, Rejection):
-            return grant
-        pod_os = (pod["spec"].get("os") or {}).get("name")
-        if pod_os and pod_os != (node["metadata"].get("labels") or {}).get("kubernetes.io/os", "linux"):
-            message = "Pod was rejected: Failed to admit pod as the OS field doesn't match node OS"
-            return Rejection("PodOSNotSupported", message)
-        for sysctl in (pod["spec"].get("securityContext") or {}).get("sysctls") or ():
-            if not _is_sysctl_allowed(name := sysctl["name"].replace("/", "."), node):
-                remedy = f"kube32-sim: to allow it, list it in the node's {ALLOWED_UNSAFE_SYSCTLS} annotation"
-                message = f'Pod was rejected: forbidden sysctl: "{name}" not allowlisted ({remedy})'
-                return Rejection("SysctlForbidden", message)
-        allocatable = get_nested(node, "status.allocatable") or {}
-        limits = {
-            name: allocatable[name] for name in IGNORED_RESOURCES if name in grant.amounts and name in allocatable
-        }
-        for name, capacity in parse_amounts(limits).items():
-            requested = grant.amounts[name]
-            used = self._used.get(name, 0)
-            if requested + used > capacity:
-                return build_out_of_resource_rejection(name, requested, used, capacity)
-        if not _matches_node(pod, node):
-            return _build_rejection("NodeAffinity", "node(s) didn't match Pod's node affinity/selector")
-        if any(_ports_conflict(wanted, used) for wanted in grant.host_ports for used in self._ports.elements()):
-            return _build_rejection("NodePorts", "node(s) didn't have free ports for the requested pod ports")
-        return grant
+    entry = worker.entry
+    pod = worker.pod
+    is_new = entry.state is None
+    state = entry.state or create_pod_state(pod, now)
+    if is_new and (refusal := eviction.check_node_condition(pod, context.status.fault)):
+        return reject_pod(state, refusal, now)
+    if entry.grant is None:
+        grant = context.pods.ledger.check(pod, context.status.node)
+        if isinstance(grant, Rejection):
+            return reject_pod(state, grant, now)
+        context.pods.set_grant(worker, grant)
+    if is_new:
+        worker.runtime.warn_about_memory_limits()
+    if error := problems.pod_error or assign_address(worker, context):
+        return reject_pod(state, error, now)
+    if is_new or state.blocked is not None:
+        return pod_lifecycle.create_sandbox(state, problems.config_errors, context.rules.pod_start_latency, now)
+    return AdvanceResult(pod_lifecycle.admit_pod(state, problems.config_errors, now))
 
 
-def _read_constraints(pod: JsonObject) -> KubernetesPod:
-    constraints = read_pod(pod).spec
-    assert isinstance(constraints, KubernetesPod)
-    return constraints
-
-
-def _is_sysctl_allowed(name: str, node: JsonObject) -> bool:
-    patterns = get_annotations(node).get(ALLOWED_UNSAFE_SYSCTLS, "").replace("/", ".").split(",")
-    return name in SAFE_SYSCTLS or any(fnmatchcase(name, pattern.strip()) for pattern in patterns)
-
-
-def _matches_node(pod: JsonObject, node: JsonObject) -> bool:
-    spec = pod["spec"]
-    labels = node["metadata"].get("labels") or {}
-    if not (spec.get("nodeSelector") or {}).items() <= labels.items():
+def needs_another_check(entry: PodEntry, state: PodState) -> bool:
+    """Return whether a new spec or a pending restart requires another check of an admitted pod's environment."""
+    if state.is_terminal or state.blocked is not None or state.stopping_since is not None:
         return False
-    terms = _read_constraints(pod).required_nodes if "affinity" in spec else None
-    return terms is None or any(term.matches(get_name(node), labels) for term in terms)
+    return entry.needs_resize or (
+        state.admit_at is None and any(container.waiting for container in state.all_containers)
+    )
 
 
-def _ports_conflict(first: HostPort, second: HostPort) -> bool:
-    same_address = first.address == second.address or ANY_ADDRESS in (first.address, second.address)
-    return same_address and (first.port, first.protocol) == (second.port, second.protocol)
-
-
-def _build_rejection(predicate: str, reason: str) -> Rejection:
-    return Rejection(predicate, f"Pod was rejected: Predicate {predicate} failed: {reason}")
+def assign_address(worker: PodWorker, context: NodeContext) -> Rejection | None:
+    """Give a pod an address unless it has one. Return a rejection if the node's subnet is exhausted."""
+    record = worker.runtime.record
+    if worker.pod["spec"].get("hostNetwork"):
+        record.pod_ip = worker.runtime.host_ip
+    if record.pod_ip:
+        return None
+    subnet = addresses.compute_node_cidr_index(context.name, linux=True)
+    in_use = context.state.pod_addresses
+    record.pod_ip = (worker.pod.get("status") or {}).get("podIP") or addresses.allocate_pod_ip(subnet, in_use)
+    if not record.pod_ip:
+        return Rejection(FAILED_SANDBOX, addresses.format_exhaustion_message(subnet))
+    in_use[record.pod_ip] = worker.runtime.key
+    return None

@@ -8,6 +8,7 @@ from math import inf
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kubelet.linux import probes
 from kube32_sim.kubelet.linux.images import ensure_image, get_wait_end
+from kube32_sim.kubelet.linux.start_checks.container import check_non_root
 from kube32_sim.kubelet.pods.restarts import (
     build_backoff_event,
     compute_next_backoff,
@@ -22,7 +23,6 @@ from kube32_sim.kubelet.runtime.interface import (
     ProbeRequest,
     RuntimeView,
     get_hook,
-    get_security_setting,
 )
 from kube32_sim.kubelet.state.pod import (
     EXIT_SIGKILL,
@@ -114,7 +114,7 @@ class ContainerLifecycle:
             image_wait = ensure_image(self.spec, container, pull, now, self.record)
             if image_wait is not None:
                 return container if image_wait is waiting else container._replace(waiting=image_wait)
-        config_error = self.config_error or self._check_non_root()
+        config_error = self.config_error or check_non_root(self.pod, self.spec, self.runtime)
         if not config_error:
             return self._start(container, now)
         config_wait = Waiting(CONFIG_ERROR, config_error, image)
@@ -122,20 +122,6 @@ class ContainerLifecycle:
             return container
         self.record("Warning", "Failed", f"Error: {config_error}")
         return container._replace(waiting=config_wait)
-
-    def _check_non_root(self) -> str:
-        """Return why `runAsNonRoot` keeps the container from starting, or "". An unknown user passes."""
-        if not get_security_setting(self.pod, self.spec, "runAsNonRoot"):
-            return ""
-        subject = f'(pod: "{format_pod(self.pod)}", container: {self.spec["name"]})'
-        run_as = get_security_setting(self.pod, self.spec, "runAsUser")
-        if run_as is not None:
-            return f"container's runAsUser breaks non-root policy {subject}" if run_as == 0 else ""
-        user = self.runtime.get_image_user(self.spec["name"])
-        if isinstance(user, str):
-            problem = f"image has non-numeric user ({user}), cannot verify user is non-root"
-            return f"container has runAsNonRoot and {problem} {subject}"
-        return f"container has runAsNonRoot and image will run as root {subject}" if user == 0 else ""
 
     def _start(self, container: ContainerState, now: float) -> ContainerState:
         restarts = container.restarts + (container.last_terminated is not None)

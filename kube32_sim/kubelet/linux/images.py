@@ -11,13 +11,16 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.sim.container_behaviors import ImagePull
 from kube32_sim.kubelet.pods.restarts import double_backoff
-from kube32_sim.kubelet.state.pod import ContainerState, Waiting
+from kube32_sim.kubelet.state.pod import (
+    IMAGE_PULL_BACK_OFF,
+    INVALID_IMAGE_NAME,
+    NEVER_PULL,
+    PULL_ERROR_SECONDS,
+    ContainerState,
+    Waiting,
+)
 from kube32_sim.kubelet.state.rejection import IMAGE_ERROR
 
-IMAGE_PULL_BACK_OFF = "ImagePullBackOff"
-INVALID_IMAGE_NAME = "InvalidImageName"
-NEVER_PULL = "ErrImageNeverPull"
-PULL_ERROR_SECONDS = 2.0  # time until the next sync of a real kubelet replaces ErrImagePull with ImagePullBackOff
 MAX_NAME_LENGTH = 255
 
 # The grammar of the OCI distribution specification's image references. The patterns are compiled on first use.

@@ -2,8 +2,7 @@
 
 `advance` applies each due transition in order, so the result does not depend on how often it is called. This module
 orders the containers of a pod on a Linux node, as the upstream kubelet does. `container_lifecycle` has the transitions
-of each container, and `board_lifecycle` has kube32's rules. `pod_status` and `pod_restore` convert between the state
-and the pod's status.
+of each container. `status` and `restore` convert between the state and the pod's status.
 
 The upstream kubelet publishes a status each time that it notices a change, and only then acts on it. The lifecycle
 returns such intermediate states as checkpoints, so that clients see them even if no simulated time passes.
@@ -17,9 +16,8 @@ from operator import is_not
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
-from kube32_sim.kubelet.board.lifecycle import advance_on_board, reboot_board
 from kube32_sim.kubelet.linux.container_lifecycle import ContainerLifecycle, Effects, get_grace_period
-from kube32_sim.kubelet.runtime.interface import AttemptPlan, RuntimeView, iter_containers
+from kube32_sim.kubelet.runtime.interface import RuntimeView, iter_containers
 from kube32_sim.kubelet.state.pod import (
     EXIT_POWER_LOSS,
     EXIT_SIGKILL,
@@ -33,16 +31,11 @@ from kube32_sim.kubelet.state.pod import (
     is_waiting_for_hook,
 )
 from kube32_sim.kubelet.state.rejection import (
-    ATTACHMENT_RETRY_SECONDS,
-    CAPABILITY_FAILURE,
     CONFIG_ERROR,
-    FAILED_MOUNT,
-    IMAGE_ERROR,
     RETRY_SECONDS,
     Rejection,
 )
 
-BROWNOUT_MESSAGE = "Brownout detector was triggered"  # printed by an ESP32 when low voltage resets it
 POWER_LOSS_FAILURE = Rejection("Terminated", "Pod was lost because the node was powered off")
 DEADLINE_FAILURE = Rejection("DeadlineExceeded", "Pod was active on the node longer than the specified deadline")
 
@@ -53,7 +46,8 @@ def admit_pod(state: PodState, config_errors: tuple[Rejection, ...], now: float)
     A container that is named in `config_errors` does not start, and the pod is checked again later.
     """
     retry_at = now + RETRY_SECONDS[CONFIG_ERROR] if config_errors else None
-    is_early = state.sandbox_at is not None and now < state.sandbox_at  # What counts is the environment at the start.
+    # While the sandbox is being created, check again when it is ready: a ConfigMap may appear or vanish until then.
+    is_early = state.sandbox_at is not None and now < state.sandbox_at
     return state._replace(config_errors=config_errors, admit_at=state.sandbox_at if is_early else retry_at)
 
 
@@ -64,34 +58,11 @@ def create_sandbox(state: PodState, config_errors: tuple[Rejection, ...], latenc
     return AdvanceResult(creating, checkpoints=(creating,) if sandbox_at == now else ())
 
 
-def reject_pod(state: PodState, rejection: Rejection, now: float) -> AdvanceResult:
-    """Return the failed or waiting state of a rejected pod, and the warning Event to record.
-
-    There is no Event if the pod was already waiting with the same rejection message.
-    """
-    reason = rejection.reason
-    if reason in (CAPABILITY_FAILURE, CONFIG_ERROR, IMAGE_ERROR):
-        event = PodLifecycleEvent("Warning", "Failed", f"Error: {rejection.message}")
-    else:
-        event = PodLifecycleEvent("Warning", reason, rejection.message.removeprefix("Pod was rejected: "))
-    if reason not in RETRY_SECONDS:
-        return AdvanceResult(state._replace(failure=rejection, is_terminal=True, blocked=None, admit_at=None), (event,))
-    if rejection.awaits_attachment:
-        return AdvanceResult(state._replace(blocked=rejection, admit_at=now + ATTACHMENT_RETRY_SECONDS))
-    repeated = state.blocked is not None and state.blocked.message == rejection.message
-    delay = RETRY_SECONDS[reason]
-    if reason == FAILED_MOUNT:  # A claim is often bound just after its pod is scheduled.
-        delay = min(delay, max(0.1, now - state.started))
-    return AdvanceResult(state._replace(blocked=rejection, admit_at=now + delay), () if repeated else (event,))
-
-
 def advance(pod: JsonObject, state: PodState, runtime: RuntimeView, now: float) -> AdvanceResult:
     """Return a pod's new state and its effects after applying all transitions that are due by `now`."""
     now = max(now, state.updated_at)
     if state.is_terminal:
         return AdvanceResult(state._replace(updated_at=now), can_delete=_can_delete(pod, state))
-    if state.on_board:
-        return advance_on_board(pod, state, runtime, now)
     return _PodLifecycle(pod, state, runtime).advance(now)
 
 
@@ -105,16 +76,6 @@ def restart_containers(
             cause = f"Container {container.name} resize requires restart"
             lifecycle.containers[index] = lifecycle.lifecycles[index].restart(container, now, cause)
     return lifecycle.build_result()
-
-
-def kill_container(state: PodState, name: str, code: int, reason: str) -> PodState:
-    """Return the state in which a container exits during the next `advance`, if it is running."""
-    injected = AttemptPlan(duration=0.0, exit_code=code, reason=reason)
-    containers = (
-        container._replace(injected_exit=injected) if container.name == name and container.running else container
-        for container in state.all_containers
-    )
-    return state.with_containers(tuple(containers))
 
 
 def fail_after_power_loss(state: PodState, stopped_at: float, now: float) -> AdvanceResult:
@@ -134,14 +95,9 @@ def restart_after_reset(
 ) -> AdvanceResult:
     """Return a pod's state after its node has rebooted. `state` must be advanced to `reset_at`.
 
-    On a board, an unfinished pod waits to be admitted again. On other nodes, the next `advance` restarts containers as
-    their restart policies allow. The restart backoff is reset in both cases.
+    The next `advance` restarts the containers as their restart policies allow, with their back-off reset.
     """
-    if state.is_terminal:
-        return AdvanceResult(state)
-    if state.on_board:
-        return AdvanceResult(reboot_board(state, reset_at, now, message))
-    if state.blocked is not None:
+    if state.is_terminal or state.blocked is not None:
         return AdvanceResult(state)
     lifecycle = _PodLifecycle(pod, state._replace(updated_at=now, sandbox_at=now), runtime)
     for index, container in enumerate(lifecycle.containers):
@@ -177,7 +133,7 @@ class _PodLifecycle:
         self._must_stop = False
 
     def advance(self, now: float) -> AdvanceResult:
-        unreported: PodState | None = None  # the result of an earlier time in this call
+        unreported: PodState | None = None  # the state at the previous time, if no checkpoint has it yet
         while True:
             # Changes to the pod and to the runtime's answers have no time of their own, so the last step is at `now`.
             time = min(now, max(self._get_next_time(), self.state.updated_at))
@@ -296,7 +252,8 @@ class _PodLifecycle:
             after = self.containers[index] = self.lifecycles[index].step(before, now, may_start=self._may_start(index))
             if after.in_post_start and not is_blocked:
                 is_blocked = True
-                if before.last_terminated is None:  # This status remains until the hook has ended.
+                # No status is written during the hook, so publish the one from just before the first start.
+                if before.last_terminated is None:
                     self._checkpoints.append(self.state.with_containers(tuple(previous)))
         if any(map(_awaits_probe, previous, self.containers)) and not is_waiting_for_hook(self.containers):
             self._add_checkpoint()

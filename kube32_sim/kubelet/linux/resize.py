@@ -14,18 +14,44 @@ from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import Amounts, compute_effective_pod_requests, get_container_requests_or_limits
+from kube32_sim.kubelet.interface import NodeContext
+from kube32_sim.kubelet.linux import pod_lifecycle
+from kube32_sim.kubelet.pods.worker import PodWorker
 from kube32_sim.kubelet.runtime.allocated_resources import (
     build_allocated_pod,
     get_allocated_resources,
     get_resizable_resources,
 )
-from kube32_sim.kubelet.state.pod import PodLifecycleEvent
-from kube32_sim.kubelet.state.rejection import Rejection
-
-DEFERRED = "Deferred"
-INFEASIBLE = "Infeasible"
+from kube32_sim.kubelet.state.kubelet import PodEntry
+from kube32_sim.kubelet.state.pod import AdvanceResult, PodLifecycleEvent, PodState
+from kube32_sim.kubelet.state.rejection import RESIZE_DEFERRED, RESIZE_INFEASIBLE, Rejection
 
 _NANOS_PER_UNIT = {"memory": 10**9, "cpu": 10**6}  # bytes and millicores, in the order in which upstream checks them
+
+
+def resize_pod(worker: PodWorker, state: PodState, context: NodeContext, now: float) -> AdvanceResult:
+    """Give a pod's containers the resources in its spec if they fit, and otherwise record why they do not."""
+    entry = worker.entry
+    entry.needs_resize = False
+    pod = worker.pod
+    pending = None
+    if is_resize_requested(pod):
+        others = (other for other in context.state.pods.values() if other is not entry and other.grant is not None)
+        pending = check_resize(pod, map(_get_allocated_pod, others), context.status.node or {})
+        if pending is None or pending != state.pending_resize:
+            entry.outbox.events += (build_resize_event(pod, pending),)
+    state = state._replace(pending_resize=pending)
+    if pending is not None:
+        return AdvanceResult(state)
+    context.pods.set_grant(worker, context.pods.ledger.restore(pod))
+    return pod_lifecycle.restart_containers(pod, state, worker.runtime, list_containers_to_restart(pod), now)
+
+
+def _get_allocated_pod(entry: PodEntry) -> JsonObject:
+    """Return a pod with the resources that it holds in its spec."""
+    pod = entry.cached.peek_object()
+    is_pending = entry.needs_resize or (entry.state is not None and entry.state.pending_resize is not None)
+    return build_allocated_pod(pod) if is_pending else pod
 
 
 def is_resize_requested(pod: JsonObject) -> bool:
@@ -60,14 +86,14 @@ def check_resize(pod: JsonObject, other_pods: Iterable[JsonObject], node: JsonOb
     for name in increased:
         if requested[name] > allocatable[name]:
             numbers = f"requested: {requested[name]}, capacity: {allocatable[name]}"
-            return Rejection(INFEASIBLE, f"Node didn't have enough capacity: {name}, {numbers}")
+            return Rejection(RESIZE_INFEASIBLE, f"Node didn't have enough capacity: {name}, {numbers}")
     used: Counter[str] = Counter()
     for other in other_pods if increased else ():
         used.update(_compute_requests(other))
     for name in increased:
         if requested[name] + used[name] > allocatable[name]:
             numbers = f"requested: {requested[name]}, used: {used[name]}, capacity: {allocatable[name]}"
-            return Rejection(DEFERRED, f"Node didn't have enough resource: {name}, {numbers}")
+            return Rejection(RESIZE_DEFERRED, f"Node didn't have enough resource: {name}, {numbers}")
     return None
 
 

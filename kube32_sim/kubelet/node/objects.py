@@ -1,245 +1,201 @@
-"""Build a kubelet's Node, node status and Lease. Boards follow kube32, and Linux nodes the upstream kubelet."""
+"""Build a kubelet's Node, node status and Lease. `linux/node.py` and `board/node.py` supply what differs."""
 
 from __future__ import annotations
 
 import hashlib
+from abc import ABC, abstractmethod
 from collections.abc import Mapping
 from functools import lru_cache
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339, format_rfc3339_micro, parse_time
-from kube32_sim.apis.core.node_state import BOARD_LABEL, CONTROL_PLANE_LABEL, WORKER_LABEL, list_constant_resources
+from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_ttl import TTL_ANNOTATION
-from kube32_sim.apis.sim.annotations import BOARD_DEFINITION, get_node_fault
+from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.kubelet.node import addresses
-from kube32_sim.kubelet.node.types import COUNTED_RESOURCES, HARDWARE_PREFIX, KIB, PSRAM, SD, NodeType, detect_node_type
-from kube32_sim.version import GIT_VERSION, KUBE32_VERSION, PROVIDER, VERSION
+from kube32_sim.kubelet.node.types import COUNTED_RESOURCES, HARDWARE_PREFIX, PSRAM, SD, NodeType, detect_node_type
+from kube32_sim.version import PROVIDER
 
 LEASE_NAMESPACE = "kube-node-lease"
-_RESOURCE_FIELDS = ("capacity", "allocatable")
-_ALIASES = {name: name.replace("esp32.io/", "esp.io/") for name in (*COUNTED_RESOURCES, PSRAM)}
-_OPTIONAL_RESOURCES = frozenset({*_ALIASES, *_ALIASES.values(), SD, "ephemeral-storage", "pods"})
-BYTE_RESOURCES = ("memory", "ephemeral-storage", PSRAM, _ALIASES[PSRAM], SD)
-MEMORY_PRESSURE_THRESHOLD = 24 * KIB  # of free memory on a board
+RESOURCE_FIELDS = ("capacity", "allocatable")
+RESOURCE_ALIASES = {name: name.replace("esp32.io/", "esp.io/") for name in (*COUNTED_RESOURCES, PSRAM)}
+_OPTIONAL_RESOURCES = frozenset({*RESOURCE_ALIASES, *RESOURCE_ALIASES.values(), SD, "ephemeral-storage", "pods"})
+BYTE_RESOURCES = ("memory", "ephemeral-storage", PSRAM, RESOURCE_ALIASES[PSRAM], SD)
 
-Condition = tuple[str, str, str, str]  # type, status, reason and message
-_LINUX_CONDITIONS = (
-    ("MemoryPressure", "False", "KubeletHasSufficientMemory", "kubelet has sufficient memory available"),
-    ("DiskPressure", "False", "KubeletHasNoDiskPressure", "kubelet has no disk pressure"),
-    ("PIDPressure", "False", "KubeletHasSufficientPID", "kubelet has sufficient PID available"),
-    ("Ready", "True", "KubeletReady", "kubelet is posting ready status"),
+# A kubelet removes those of these annotations that its node type does not have, in case the type has changed.
+_OWNED_ANNOTATIONS = (
+    kube32.FIRMWARE_VERSION,
+    kube32.FIRMWARE_SHA256,
+    kube32.FIRMWARE_SLOT,
+    kube32.FIRMWARE_STATE,
+    BOARD_DEFINITION,
 )
-_FAULT_CONDITIONS = {
-    "memory-pressure": (
-        "MemoryPressure",
-        "True",
-        "KubeletHasInsufficientMemory",
-        "kubelet has insufficient memory available",
-    ),
-    "disk-pressure": ("DiskPressure", "True", "KubeletHasDiskPressure", "kubelet has disk pressure"),
-    "shutdown": ("Ready", "False", "KubeletNotReady", "node is shutting down"),
-}
-_BOARD_CONDITIONS = (_LINUX_CONDITIONS[3], _LINUX_CONDITIONS[0])
-_FULL_BOARD_CONDITIONS = (
-    _LINUX_CONDITIONS[3],
-    ("MemoryPressure", "True", "KubeletHasMemoryPressure", "kubelet has insufficient memory available"),
+
+NodeCondition = tuple[str, str, str, str]  # type, status, reason and message
+READY = ("Ready", "True", "KubeletReady", "kubelet is posting ready status")
+NO_MEMORY_PRESSURE = (
+    "MemoryPressure",
+    "False",
+    "KubeletHasSufficientMemory",
+    "kubelet has sufficient memory available",
 )
-_BOARD_INFO = {
-    "kubeletVersion": KUBE32_VERSION,
-    "osImage": "ESP-IDF v6.1",
-    "kernelVersion": "FreeRTOS V10.5.1",
-    "containerRuntimeVersion": "wasm3://0.5.0",
-}
-_FACTORY_FIRMWARE = {
-    "kube32.io/firmware-version": "0.1.0",
-    "kube32.io/firmware-sha256": hashlib.sha256(b"kube32-sim factory firmware").hexdigest(),
-    "kube32.io/firmware-slot": "ota_0",
-    "kube32.io/firmware-state": "Confirmed",
-}
+
+
+class NodeBuilder(ABC):
+    """Builds the Node of one node type. All methods are pure, and `free` is always the allocatable resources.
+
+    Attributes:
+        foreign_entries: The types of the conditions and addresses that only other kinds of node report.
+    """
+
+    foreign_entries: tuple[str, ...]
+
+    def __init__(self, node_type: NodeType) -> None:
+        self.node_type = node_type
+
+    # What each kind of node supplies.
+
+    @abstractmethod
+    def build_annotations(self, existing: Mapping[str, str]) -> dict[str, str]:
+        """Return the kubelet's annotations for a Node that has `existing` so far."""
+
+    @abstractmethod
+    def build_spec(self, name: str) -> JsonObject:
+        """Return the fields of the Node's spec other than `providerID`."""
+
+    @abstractmethod
+    def complete_status(self, status: JsonObject, name: str, node: JsonObject | None) -> None:
+        """Add `nodeInfo`, `daemonEndpoints` and any further addresses and conditions to a new status for `node`."""
+
+    @abstractmethod
+    def list_conditions(self, free: Mapping[str, int], node: JsonObject | None) -> tuple[NodeCondition, ...]:
+        """Return the conditions that the kubelet reports with each heartbeat."""
+
+    @abstractmethod
+    def get_reported_amounts(self, free: Mapping[str, int], node: JsonObject | None) -> Mapping[str, int]:
+        """Return the amounts for the `status.allocatable` of `node`."""
+
+    @abstractmethod
+    def format_resources(self, values: Mapping[str, int]) -> dict[str, str]:
+        """Format amounts for `status.capacity` or `status.allocatable`."""
+
+    @abstractmethod
+    def keeps_unknown_resources(self, before: JsonObject, status: JsonObject) -> bool:
+        """Return whether resources that are in the stored status `before`, but not in the new one, may stay."""
+
+    @abstractmethod
+    def find_capacity_changes(self, old: JsonObject, new: JsonObject) -> Mapping[str, str | None]:
+        """Return the resources whose allocatable amount must follow a client's change of their capacity."""
+
+    @abstractmethod
+    def get_instructions(self, node: JsonObject | None) -> object:
+        """Return the part of a Node, other than its fault, whose changes the kubelet must act on."""
+
+    # What all kinds have in common.
+
+    def build_node(self, name: str, free: Mapping[str, int], now: float, ttl: int | None = None) -> JsonObject:
+        """Build the Node object that a kubelet registers."""
+        metadata: JsonObject = {"name": name, "labels": build_node_labels(name, self.node_type)}
+        if annotations := self.build_annotations({}) | ({} if ttl is None else {TTL_ANNOTATION: str(ttl)}):
+            metadata["annotations"] = annotations
+        spec = {"providerID": f"{PROVIDER}{self.node_type.name}/{name}", **self.build_spec(name)}
+        status = self._build_status(name, free, None, now)
+        return {"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": spec, "status": status}
+
+    def build_metadata_patch(self, node: JsonObject) -> JsonObject:
+        """Return a merge patch of a Node's metadata that applies the labels and annotations of this type.
+
+        Entries that belong only to the Node's previous type are removed.
+        """
+        name = node["metadata"]["name"]
+        labels = node["metadata"].get("labels") or {}
+        annotations = node["metadata"].get("annotations") or {}
+        previous = detect_node_type(node)
+        old = build_node_labels(name, previous) if previous else {}
+        new_labels = {key: None for key in old if labels.get(key) == old[key]} | build_node_labels(name, self.node_type)
+        new_annotations = dict.fromkeys(_OWNED_ANNOTATIONS) | self.build_annotations(annotations)
+        patch = {
+            "labels": {key: value for key, value in new_labels.items() if labels.get(key) != value},
+            "annotations": {key: value for key, value in new_annotations.items() if annotations.get(key) != value},
+        }
+        return {field: changes for field, changes in patch.items() if changes}
+
+    def build_full_status_patch(self, node: JsonObject, free: Mapping[str, int], now: float) -> JsonObject:
+        """Build a strategic merge patch of the whole status that also removes the entries of a previous node type."""
+        before = node.get("status") or {}
+        status = self._build_status(node["metadata"]["name"], free, node, now)
+        # Nodes stored by older versions have a label and a resource for each capability.
+        capabilities = {key for key in node["metadata"].get("labels") or () if key.startswith(HARDWARE_PREFIX)}
+        for field in () if self.keeps_unknown_resources(before, status) else RESOURCE_FIELDS:
+            stale = (name for name in before.get(field) or () if name in _OPTIONAL_RESOURCES or name in capabilities)
+            status[field] = dict.fromkeys(stale) | status[field]
+        status["nodeInfo"] = dict.fromkeys(before.get("nodeInfo") or ()) | status["nodeInfo"]
+        for field in ("conditions", "addresses"):
+            present = {item.get("type") for item in before.get(field) or ()}
+            status[field] += [{"type": kind, "$patch": "delete"} for kind in self.foreign_entries if kind in present]
+        return status
+
+    def _build_status(self, name: str, free: Mapping[str, int], node: JsonObject | None, now: float) -> JsonObject:
+        address = addresses.format_node_ip(addresses.compute_node_cidr_index(name))
+        status: JsonObject = {
+            "capacity": self.format_resources(self.node_type.compute_capacity()),
+            "addresses": [{"type": "InternalIP", "address": address}],
+            **self.build_heartbeat_patch(free, node, now),
+        }
+        self.complete_status(status, name, node)
+        status["nodeInfo"] = _preserve_boot_id(status["nodeInfo"], node)
+        return status
+
+    def build_heartbeat_patch(self, free: Mapping[str, int], node: JsonObject | None, now: float) -> JsonObject:
+        """Build a strategic merge patch of the node status with allocatable resources and conditions.
+
+        A condition keeps the transition time that it has in `node`, unless its status changes.
+        """
+        before = index_conditions_by_type(node)
+        return {
+            "allocatable": self.format_resources(self.get_reported_amounts(free, node)),
+            "conditions": [
+                {
+                    "type": kind,
+                    "status": status,
+                    "reason": reason,
+                    "message": message,
+                    "lastHeartbeatTime": format_rfc3339(now),
+                    "lastTransitionTime": _get_transition_time(before.get(kind), status, now),
+                }
+                for kind, status, reason, message in self.list_conditions(free, node)
+            ],
+        }
+
+    def get_last_report_time(self, node: JsonObject, free: Mapping[str, int]) -> str:
+        """Return the Node's last heartbeat timestamp, or "" if it has none or its status is outdated.
+
+        The status is outdated if reporting `free` as allocatable would change more than the heartbeat times.
+        """
+        status = node.get("status") or {}
+        conditions = status.get("conditions") or ()
+        timestamp = next((item.get("lastHeartbeatTime") for item in conditions if item.get("type") == "Ready"), None)
+        if not timestamp:
+            return ""
+        expected = self.build_heartbeat_patch(free, node, parse_time(timestamp))
+        same = expected["allocatable"].items() <= (status.get("allocatable") or {}).items()
+        return timestamp if same and all(condition in conditions for condition in expected["conditions"]) else ""
 
 
 def build_node_labels(name: str, node_type: NodeType) -> dict[str, str]:
     """Return the labels that a kubelet sets on its Node."""
-    labels = {"kubernetes.io/hostname": name, "kubernetes.io/arch": node_type.arch, **node_type.labels}
-    if node_type.chip is None:
-        return labels
-    role = CONTROL_PLANE_LABEL if node_type.control_plane else WORKER_LABEL
-    return labels | {BOARD_LABEL: node_type.name, role: "", "kube32.io/simulator": "true"}
+    return {"kubernetes.io/hostname": name, **node_type.compute_labels()}
 
 
-def _build_node_annotations(node_type: NodeType) -> dict[str, str]:
-    definition = {BOARD_DEFINITION: node_type.definition} if node_type.definition else {}
-    return _FACTORY_FIRMWARE | definition if node_type.chip else {}
-
-
-def build_metadata_patch(node: JsonObject, node_type: NodeType) -> JsonObject:
-    """Return a merge patch of a Node's metadata that applies the labels and annotations of `node_type`.
-
-    Entries that belong only to the Node's previous type are removed. A board keeps its firmware annotations.
-    """
-    meta = node["metadata"]
-    labels = meta.get("labels") or {}
-    annotations = meta.get("annotations") or {}
-    previous = detect_node_type(node)
-    old = build_node_labels(meta["name"], previous) if previous else {}
-    new_labels = {key: None for key in old if labels.get(key) == old[key]} | build_node_labels(meta["name"], node_type)
-    new_annotations = dict.fromkeys((*_FACTORY_FIRMWARE, BOARD_DEFINITION)) | _build_node_annotations(node_type)
-    if node_type.chip:  # Installed firmware survives a restart.
-        new_annotations |= {key: annotations[key] for key in _FACTORY_FIRMWARE if key in annotations}
-    patch = {
-        "labels": {key: value for key, value in new_labels.items() if labels.get(key) != value},
-        "annotations": {key: value for key, value in new_annotations.items() if annotations.get(key) != value},
-    }
-    return {field: changes for field, changes in patch.items() if changes}
-
-
-def build_full_status_patch(node: JsonObject, node_type: NodeType, free: Mapping[str, int], now: float) -> JsonObject:
-    """Build a strategic merge patch of the whole status that also removes the entries of a previous node type."""
-    before = node.get("status") or {}
-    status = build_node_status(node["metadata"]["name"], node_type, free, node, now)
-    # Nodes stored by older versions have a label and a resource for each capability.
-    capabilities = {key for key in node["metadata"].get("labels") or () if key.startswith(HARDWARE_PREFIX)}
-    # On a node that already ran Linux, board resources are extended resources that a client has added.
-    still_linux = not node_type.chip and (before.get("nodeInfo") or {}).get("osImage") == status["nodeInfo"]["osImage"]
-    for field in () if still_linux else _RESOURCE_FIELDS:
-        stale = (name for name in before.get(field) or () if name in _OPTIONAL_RESOURCES or name in capabilities)
-        status[field] = dict.fromkeys(stale) | status[field]
-    status["nodeInfo"] = dict.fromkeys(before.get("nodeInfo") or ()) | status["nodeInfo"]
-    foreign = ("DiskPressure", "PIDPressure", "Hostname") if node_type.chip else ("FirmwareUpdate",)
-    for field in ("conditions", "addresses"):
-        present = {item.get("type") for item in before.get(field) or ()}
-        status[field] += [{"type": kind, "$patch": "delete"} for kind in foreign if kind in present]
-    return status
-
-
-def build_node(
-    name: str, node_type: NodeType, free: Mapping[str, int], now: float, ttl: int | None = None
-) -> JsonObject:
-    """Build the Node object that a kubelet registers."""
-    metadata: JsonObject = {"name": name, "labels": build_node_labels(name, node_type)}
-    spec: JsonObject = {"providerID": f"{PROVIDER}{node_type.name}/{name}"}
-    if node_type.chip:
-        metadata["annotations"] = _build_node_annotations(node_type)
-    else:
-        cidr = addresses.format_pod_cidr(addresses.compute_node_cidr_index(name, linux=True))
-        spec |= {"podCIDR": cidr, "podCIDRs": [cidr]}
-    if ttl is not None:
-        metadata.setdefault("annotations", {})[TTL_ANNOTATION] = str(ttl)
-    status = build_node_status(name, node_type, free, None, now)
-    return {"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": spec, "status": status}
-
-
-def build_node_status(
-    name: str, node_type: NodeType, free: Mapping[str, int], node: JsonObject | None, now: float
-) -> JsonObject:
-    """Build the full node status, preserving the transition times of unchanged conditions in `node`."""
-    status: JsonObject = {
-        "capacity": _format_resources(node_type, node_type.compute_capacity()),
-        "addresses": [
-            {"type": "InternalIP", "address": addresses.format_node_ip(addresses.compute_node_cidr_index(name))}
-        ],
-        "daemonEndpoints": {"kubeletEndpoint": {"Port": 7000 if node_type.chip else 10250}},
-        "nodeInfo": _preserve_boot_id(_BOARD_INFO if node_type.chip else _build_linux_info(name, node_type), node),
-        **build_heartbeat_patch(node_type, free, node, now),
-    }
-    if node_type.chip is None:
-        status["addresses"].append({"type": "Hostname", "address": name})
-    elif "FirmwareUpdate" not in _index_conditions_by_type(node):
-        status["conditions"].append(
-            {"type": "FirmwareUpdate", "status": "False", "reason": "UpToDate", "message": "firmware is up to date"}
-        )
-    return status
-
-
-def build_heartbeat_conditions(
-    node_type: NodeType, free: Mapping[str, int], node: JsonObject | None
-) -> tuple[Condition, ...]:
-    """Return the conditions that a kubelet reports with each heartbeat."""
-    if not node_type.reports_free_resources:
-        injected = None if node is None else _FAULT_CONDITIONS.get(get_node_fault(node).kind)
-        if injected is None:
-            return _LINUX_CONDITIONS
-        return tuple(injected if condition[0] == injected[0] else condition for condition in _LINUX_CONDITIONS)
-    full = "memory" in free and free["memory"] < MEMORY_PRESSURE_THRESHOLD
-    return _FULL_BOARD_CONDITIONS if full else _BOARD_CONDITIONS
-
-
-def _index_conditions_by_type(node: JsonObject | None) -> dict[str, JsonObject]:
+def index_conditions_by_type(node: JsonObject | None) -> dict[str, JsonObject]:
     return {item.get("type"): item for item in ((node or {}).get("status") or {}).get("conditions") or ()}
-
-
-def build_heartbeat_patch(
-    node_type: NodeType, free: Mapping[str, int], node: JsonObject | None, now: float
-) -> JsonObject:
-    """Build a strategic merge patch of the node status with allocatable resources and conditions."""
-    before = _index_conditions_by_type(node)
-    reported = free
-    if node is not None and (constant := list_constant_resources(node)):
-        # A kubelet that takes over a board with newer firmware must report as it does, or its pods would count twice.
-        totals = node_type.compute_allocatable()
-        reported = {name: totals.get(name, amount) if name in constant else amount for name, amount in free.items()}
-    return {
-        "allocatable": _format_resources(node_type, reported),
-        "conditions": [
-            {
-                "type": kind,
-                "status": status,
-                "reason": reason,
-                "message": message,
-                "lastHeartbeatTime": format_rfc3339(now),
-                "lastTransitionTime": _get_transition_time(before.get(kind), status, now),
-            }
-            for kind, status, reason, message in build_heartbeat_conditions(node_type, free, node)
-        ],
-    }
-
-
-def find_extended_capacity_changes(old: JsonObject, new: JsonObject) -> dict[str, str | None]:
-    """Return the new capacity of each extended resource whose capacity changed while its allocatable amount did not.
-
-    A resource that was removed maps to None.
-    """
-    capacity_before, allocatable_before, capacity, allocatable = (
-        (node.get("status") or {}).get(field) or {} for node in (old, new) for field in _RESOURCE_FIELDS
-    )
-    return {
-        name: capacity.get(name)
-        for name in capacity_before | capacity
-        if "/" in name
-        and capacity.get(name) != capacity_before.get(name)
-        and allocatable.get(name) == allocatable_before.get(name)
-    }
-
-
-def get_last_report_time(node: JsonObject, node_type: NodeType, free: Mapping[str, int]) -> str:
-    """Return the Node's last heartbeat timestamp, or "" if it has none or its status is outdated.
-
-    The status is outdated if reporting `free` as allocatable would change more than the heartbeat times.
-    """
-    status = node.get("status") or {}
-    conditions = status.get("conditions") or ()
-    timestamp = next((item.get("lastHeartbeatTime") for item in conditions if item.get("type") == "Ready"), None)
-    if not timestamp:
-        return ""
-    expected = build_heartbeat_patch(node_type, free, node, parse_time(timestamp))
-    same = expected["allocatable"].items() <= (status.get("allocatable") or {}).items()
-    return timestamp if same and all(condition in conditions for condition in expected["conditions"]) else ""
 
 
 def _get_transition_time(before: JsonObject | None, status: str, now: float) -> str:
     if before is not None and before.get("status") == status and before.get("lastTransitionTime"):
         return str(before["lastTransitionTime"])
     return format_rfc3339(now)
-
-
-def _format_resources(node_type: NodeType, values: Mapping[str, int]) -> dict[str, str]:
-    """Format a resource list with the `esp.io/` aliases that the node reports."""
-    resources = format_amounts(values)
-    for name, alias in _ALIASES.items() if node_type.reports_free_resources else ():
-        if name in resources and (node_type.is_fully_specified or alias in resources):
-            resources[alias] = resources[name]
-    return resources
 
 
 def format_amounts(values: Mapping[str, int]) -> dict[str, str]:
@@ -251,23 +207,6 @@ def format_amounts(values: Mapping[str, int]) -> dict[str, str]:
 def _format_amount(name: str, value: int) -> str:
     notation = quantity.BINARY_SI if name in BYTE_RESOURCES else quantity.DECIMAL_SI
     return quantity.from_nanos(value * quantity.NANO, notation).text
-
-
-def _build_linux_info(name: str, node_type: NodeType) -> JsonObject:
-    identity = hashlib.sha256(f"{node_type.name}/{name}".encode()).hexdigest()
-    uuid = _format_uuid(identity)
-    return {
-        "architecture": node_type.arch,
-        "bootID": uuid,
-        "machineID": identity[:32],
-        "systemUUID": uuid,
-        "containerRuntimeVersion": f"{PROVIDER}{VERSION}",
-        "kernelVersion": "6.12.0-kube32-sim",
-        "kubeProxyVersion": "",
-        "kubeletVersion": GIT_VERSION,
-        "operatingSystem": "linux",
-        "osImage": "Linux (kube32-sim)",
-    }
 
 
 def _preserve_boot_id(info: JsonObject, node: JsonObject | None) -> JsonObject:
@@ -282,10 +221,10 @@ def _preserve_boot_id(info: JsonObject, node: JsonObject | None) -> JsonObject:
 
 def derive_boot_id(name: str, now: float) -> str:
     """Derive a boot ID from the node name and boot time."""
-    return _format_uuid(hashlib.sha256(f"{name} booted {format_rfc3339_micro(now)}".encode()).hexdigest())
+    return format_uuid(hashlib.sha256(f"{name} booted {format_rfc3339_micro(now)}".encode()).hexdigest())
 
 
-def _format_uuid(identity: str) -> str:
+def format_uuid(identity: str) -> str:
     return f"{identity[:8]}-{identity[8:12]}-4{identity[13:16]}-8{identity[17:20]}-{identity[20:32]}"
 
 

@@ -8,30 +8,23 @@ from contextlib import suppress
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.errors import ApiError, already_exists
-from kube32_sim.apimachinery.meta import get_annotations, get_nested, strip_managed_fields
+from kube32_sim.apimachinery.meta import get_nested, strip_managed_fields
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apis.core.pod.requests import Amounts
-from kube32_sim.apis.kube32 import FIRMWARE_TARGET
-from kube32_sim.apis.sim.annotations import NO_FAULT, get_node_fault, validate_sim_annotations
+from kube32_sim.apis.sim.annotations import NO_FAULT, NodeFault, get_node_fault, validate_sim_annotations
 from kube32_sim.client import LEASES, NODES, Client, HeartbeatClient, WatchEvent
 from kube32_sim.client.runtime.controller import Emit, build_object_reference
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.kubelet.node.objects import (
     LEASE_NAMESPACE,
-    build_full_status_patch,
-    build_heartbeat_conditions,
-    build_heartbeat_patch,
+    NodeBuilder,
     build_lease,
     build_lease_spec,
-    build_metadata_patch,
-    build_node,
     derive_boot_id,
-    find_extended_capacity_changes,
-    get_last_report_time,
 )
-from kube32_sim.kubelet.node.types import NodeType
 from kube32_sim.kubelet.retry import list_and_watch
+from kube32_sim.kubelet.state.node import NodeState, PowerState
 from kube32_sim.storage.interface import HeartbeatWriter
 from kube32_sim.storage.objects import Heartbeat
 
@@ -49,9 +42,9 @@ class LastHeartbeats(NamedTuple):
 
 
 class NodeStatusManager:
-    """Manager of one Node and its Lease.
+    """Reads and writes one Node and its Lease. `heartbeats` decides when.
 
-    It calls `on_change` when a new status report is needed or the Node's target firmware changes.
+    It calls `on_change` when a new status report is needed, or the Node has new instructions for the kubelet.
     """
 
     def __init__(
@@ -60,15 +53,17 @@ class NodeStatusManager:
         clock: Clock,
         recorder: EventRecorder,
         name: str,
-        node_type: NodeType,
+        builder: NodeBuilder,
+        state: NodeState,
+        power: PowerState,
         on_change: Callable[[], None],
         lease_seconds: int,
         ttl: int | None,
     ) -> None:
         self.name = name
-        self.node_type = node_type
-        self.node: JsonObject | None = None
-        self.reported: Amounts | None = None  # last reported allocatable; None forces a full report
+        self.state = state
+        self._builder = builder
+        self._power = power
         self._client = client
         self._heartbeats = client if isinstance(client, HeartbeatClient) else None
         self._clock = clock
@@ -76,16 +71,18 @@ class NodeStatusManager:
         self._on_change = on_change
         self._lease_seconds = lease_seconds
         self._ttl = ttl
-        self._last_revision = 0  # of the last watch event
-        self._lease: JsonObject | None = None  # as last written, with private metadata
-        self.fault = NO_FAULT  # from the Node's annotation
-        self.report_deferred = False  # some used resources are not reported yet
-        self.is_booting = False  # nothing is sent while booting
-        self._boot_id = ""  # set from a reboot until it is reported
         self._node_heartbeat: HeartbeatWriter | None = None
         self._lease_heartbeat: HeartbeatWriter | None = None
-        self._warnings: list[str] = []  # annotation problems already reported
-        self._capacity_changes: dict[str, str | None] = {}  # extended resources to copy to allocatable
+
+    @property
+    def node(self) -> JsonObject | None:
+        """The latest known revision of the Node, or None if it is deleted or not registered yet."""
+        return self.state.node
+
+    @property
+    def fault(self) -> NodeFault:
+        """The fault in the Node's annotation."""
+        return self.state.fault
 
     async def register(self, free: Amounts) -> None:
         """Create the Node or adopt an existing one, and then renew its Lease.
@@ -94,9 +91,9 @@ class NodeStatusManager:
         """
         now = self._clock.now()
         try:
-            if not self.node_type.is_fully_specified:
+            if not self._builder.node_type.is_fully_specified:
                 raise already_exists("", "nodes", self.name)
-            node = await self._client.create(NODES, "", build_node(self.name, self.node_type, free, now, self._ttl))
+            node = await self._client.create(NODES, "", self._builder.build_node(self.name, free, now, self._ttl))
         except ApiError as error:
             if error.reason != "AlreadyExists":
                 raise
@@ -106,12 +103,14 @@ class NodeStatusManager:
                 self._set_node(node)
                 return
             node = await self._adopt_node(node, free, now)
-        self.reported = free
+        self.state.reported = free
         self._set_lease(None)
         self._set_node(node)
+        if self.latency:
+            await self._clock.sleep(self.latency)
         await self.renew()
         self.record("Normal", "Starting", "Starting kubelet.")
-        self._warnings = []
+        self.state.warnings = []
         self._warn_invalid_annotations(node)
 
     async def resume(self, free: Amounts) -> LastHeartbeats | None:
@@ -126,10 +125,10 @@ class NodeStatusManager:
                 raise
             self._set_node(None)
             return LastHeartbeats(reported=0.0, renewed=0.0)
-        self._warnings = validate_sim_annotations("Node", node["metadata"])
-        self.fault = get_node_fault(node)
-        reported_at = get_last_report_time(node, self.node_type, free)
-        self.reported = free if reported_at else None
+        self.state.warnings = validate_sim_annotations("Node", node["metadata"])
+        self.state.fault = get_node_fault(node)
+        reported_at = self._builder.get_last_report_time(node, free)
+        self.state.reported = free if reported_at else None
         self._set_node(node)
         if self.fault.kind:
             return LastHeartbeats(reported=parse_time(reported_at or EPOCH), renewed=0.0)
@@ -141,9 +140,20 @@ class NodeStatusManager:
         self._set_lease(lease)
         return LastHeartbeats(reported=parse_time(reported_at or EPOCH), renewed=renewed)
 
+    async def reattach(self) -> None:
+        """Catch up with the Node and the Lease in a fork, whose state was copied from the parent's kubelet."""
+        nodes = await self._client.list(NODES, field_selector=f"metadata.name={self.name}")
+        if not nodes.items:
+            self._set_node(None)
+            return
+        self._observe(nodes.items[0])
+        if self.state.lease is not None:
+            leases = await self._client.list(LEASES, LEASE_NAMESPACE, field_selector=f"metadata.name={self.name}")
+            self._set_lease(next((lease for lease in leases.items if get_nested(lease, "spec.renewTime")), None))
+
     async def _adopt_node(self, node: JsonObject, free: Amounts, now: float) -> JsonObject:
         """Update the labels and status of an existing Node, which may have had another node type."""
-        metadata = build_metadata_patch(node, self.node_type) if self.node_type.is_fully_specified else {}
+        metadata = self._builder.build_metadata_patch(node) if self._builder.node_type.is_fully_specified else {}
         if metadata:
             node = await self._client.patch(NODES, "", self.name, {"metadata": metadata})
         status = {"status": self._build_full_status(free, node, now)}
@@ -151,12 +161,12 @@ class NodeStatusManager:
 
     def _build_full_status(self, free: Amounts, node: JsonObject, now: float) -> JsonObject:
         """Build a complete status patch. An imported Node keeps its capacity, addresses and system info."""
-        boot = {"bootID": self._boot_id} if self._boot_id else {}
-        if self.node_type.is_fully_specified:
-            status = build_full_status_patch(node, self.node_type, free, now)
+        boot = {"bootID": self.state.boot_id} if self.state.boot_id else {}
+        if self._builder.node_type.is_fully_specified:
+            status = self._builder.build_full_status_patch(node, free, now)
             status["nodeInfo"] |= boot
             return status
-        return build_heartbeat_patch(self.node_type, free, node, now) | ({"nodeInfo": boot} if boot else {})
+        return self._builder.build_heartbeat_patch(free, node, now) | ({"nodeInfo": boot} if boot else {})
 
     @property
     def can_renew_nowait(self) -> bool:
@@ -172,14 +182,19 @@ class NodeStatusManager:
     @property
     def can_report_nowait(self) -> bool:
         writer = self._node_heartbeat
-        return self.fault.kind != "slow" and self.reported is not None and writer is not None and writer.can_beat()
+        return (
+            self.fault.kind != "slow" and self.state.reported is not None and writer is not None and writer.can_beat()
+        )
 
     def report_nowait(self) -> bool:
         """Try to refresh the heartbeat times of a node that is not silent. Return False if `report` must be used."""
         writer = self._node_heartbeat
-        if writer is None or self.fault.kind == "slow" or self.reported is None:
+        if writer is None or self.fault.kind == "slow" or self.state.reported is None:
             return False
-        return writer.beat(format_rfc3339(self._clock.now()))
+        if not writer.beat(format_rfc3339(self._clock.now())):
+            return False
+        self.state.heartbeat_revision = writer.revision
+        return True
 
     @property
     def is_silent(self) -> bool:
@@ -189,33 +204,31 @@ class NodeStatusManager:
     @property
     def is_write_blocked(self) -> bool:
         """Whether a boot or a fault prevents the kubelet from writing to the API server."""
-        return self.is_booting or self.fault.silences_node
+        return self._power.is_booting or self.fault.silences_node
 
-    async def simulate_latency(self) -> None:
-        """Sleep for the configured delay if the node has the `slow` fault."""
-        if self.fault.kind == "slow":
-            await self._clock.sleep(self.fault.seconds)
+    @property
+    def latency(self) -> float:
+        """The seconds by which the `slow` fault delays a request. The caller must wait for them before it sends one."""
+        return self.fault.seconds if self.fault.kind == "slow" else 0.0
 
-    async def on_boot(self) -> None:
-        """Finish a reboot: generate a boot ID, force a full status report and renew the Lease."""
-        self.is_booting = False
-        self.reported = None
-        self._boot_id = derive_boot_id(self.name, self._clock.now())
-        await self.renew()
+    def on_boot(self) -> None:
+        """Finish a reboot: generate a boot ID, and force a full status report."""
+        self.state.reported = None
+        self.state.boot_id = derive_boot_id(self.name, self._clock.now())
 
     async def renew(self) -> None:
         """Renew the Lease, recreating or refetching it if another client deleted or changed it.
 
         Nothing is written if the Node is deleted, or if a boot or fault prevents writes.
         """
-        await self.simulate_latency()
         if self.node is None or self.is_write_blocked:
             return
-        if self._lease is not None:
+        if self.state.lease is not None:
+            metadata = dict(self.state.lease["metadata"])
+            if self._lease_heartbeat is not None:
+                metadata["resourceVersion"] = str(self._lease_heartbeat.revision)
             with suppress(ApiError):  # A deleted or changed Lease is handled below.
-                if self._lease_heartbeat is not None:
-                    self._lease["metadata"]["resourceVersion"] = str(self._lease_heartbeat.revision)
-                await self._update_lease(self._lease)
+                await self._update_lease({**self.state.lease, "metadata": metadata})
                 return
         try:
             lease = build_lease(self.node, self._lease_seconds, self._clock.now())
@@ -234,7 +247,7 @@ class NodeStatusManager:
 
     def _set_lease(self, lease: JsonObject | None) -> None:
         """Cache the Lease and prepare its heartbeat writer."""
-        self._lease = lease and strip_managed_fields(lease)
+        self.state.lease = lease and strip_managed_fields(lease)
         self._lease_heartbeat = None
         if lease is not None and self._heartbeats:
             heartbeat = Heartbeat("renewTime", lease["spec"]["renewTime"])
@@ -249,16 +262,15 @@ class NodeStatusManager:
         The full status is written if the stored one may be outdated. Nothing is written if the Node is deleted, or if a
         boot or fault prevents writes.
         """
-        await self.simulate_latency()
         if self.node is None or self.is_write_blocked:
             return
         now = self._clock.now()
         status = (
             self._build_full_status(free, self.node, now)
-            if self.reported is None
-            else build_heartbeat_patch(self.node_type, free, self.node, now)
+            if self.state.reported is None
+            else self._builder.build_heartbeat_patch(free, self.node, now)
         )
-        changes = self._capacity_changes
+        changes = self.state.capacity_changes
         status["allocatable"] |= changes
         try:
             node = await self._client.patch(
@@ -270,9 +282,10 @@ class NodeStatusManager:
             log.info("node %s was deleted", self.name)
             self._set_node(None)
         else:
-            if changes is self._capacity_changes:  # Otherwise, the capacity changed again during the request.
-                self.reported = free
-                self._capacity_changes = {}
+            # `_observe` replaces the mapping if the capacity changed during the request, which needs another report.
+            if changes is self.state.capacity_changes:
+                self.state.reported = free
+                self.state.capacity_changes = {}
             self._observe(node)
             self._record_reboot()
 
@@ -282,8 +295,8 @@ class NodeStatusManager:
 
     def _record_reboot(self) -> None:
         """Emit the events for a reboot, if a new boot ID was just reported."""
-        boot = self._boot_id
-        self._boot_id = ""
+        boot = self.state.boot_id
+        self.state.boot_id = ""
         if boot:
             self.record("Normal", "Starting", "Starting kubelet.")
             self.record("Warning", "Rebooted", f"Node {self.name} has been rebooted, boot id: {boot}")
@@ -297,26 +310,30 @@ class NodeStatusManager:
     async def watch(self, register: Callable[[], Any]) -> None:
         """Watch the Node until cancelled.
 
-        Call `register` whenever listing finds no such Node, for example after a server restart.
+        Call `register` whenever listing finds that the Node has vanished, for example after a server restart.
         """
+        # A fork inherits the kubelet of a deleted Node, which must stay deleted as it does in the parent.
+        is_known_as_deleted = self.node is None
 
         async def on_list(nodes: list[JsonObject]) -> None:
+            nonlocal is_known_as_deleted
             if nodes:
                 self._observe(nodes[0])
-            else:
+            elif not is_known_as_deleted:
                 await register()
+            is_known_as_deleted = False
 
         selector = f"metadata.name={self.name}"
         await list_and_watch(self._client, self._clock, NODES, selector, on_list, self._on_event, heartbeats=False)
 
     def _on_event(self, event: WatchEvent) -> None:
         """Handle a Node event. As with a real kubelet, a deleted Node is not recreated."""
-        before = self._last_revision
-        self._last_revision = _get_revision(event.object)
+        before = self.state.watch_revision
+        self.state.watch_revision = _get_revision(event.object)
         if event.type == "DELETED":
             self._set_node(None)
         else:
-            self._observe(event.object, rolled_back=self._last_revision < before)
+            self._observe(event.object, rolled_back=self.state.watch_revision < before)
 
     def _observe(self, node: JsonObject, *, rolled_back: bool = False) -> None:
         """Cache a revision of the Node, and notify the kubelet if it must react to the changes.
@@ -326,40 +343,38 @@ class NodeStatusManager:
         same_node = self.node is not None and self.node["metadata"]["uid"] == node["metadata"]["uid"]
         if same_node and not rolled_back and _get_revision(node) < _get_revision(self.node):
             return  # The watch already delivered a newer version.
-        if self.report_deferred and _get_revision(node) > _get_revision(self.node):
-            self.reported = None  # The scheduler treats any write as a status report, so report now.
+        known_revision = max(_get_revision(self.node), self.state.heartbeat_revision)
+        if self.state.is_report_deferred and _get_revision(node) > known_revision:
+            self.state.reported = None  # The scheduler treats any write as a status report, so report now.
             self._on_change()
-        if not self.node_type.reports_free_resources and (
-            changes := find_extended_capacity_changes(self.node or node, node)
-        ):
-            self.reported = None
-            self._capacity_changes = self._capacity_changes | changes  # a new dict, so that `report` notices
+        if changes := self._builder.find_capacity_changes(self.node or node, node):
+            self.state.reported = None
+            self.state.capacity_changes = {**self.state.capacity_changes, **changes}
             self._on_change()
         fault = self.fault
-        if get_annotations(node).get(FIRMWARE_TARGET) != get_annotations(self.node or node).get(FIRMWARE_TARGET):
-            self._on_change()
-        if get_nested(node, "status.volumesAttached") != get_nested(self.node, "status.volumesAttached"):
+        if self._builder.get_instructions(node) != self._builder.get_instructions(self.node):
             self._on_change()
         self._set_node(node)
         if not same_node:
             self._set_lease(None)
-            self._warnings = []
+            self.state.warnings = []
         self._warn_invalid_annotations(node)
         is_wrongly_unready = not is_ready(node) and self.fault.kind != "shutdown"
         if not same_node or rolled_back or is_wrongly_unready or fault != self.fault:
-            self.reported = None
+            self.state.reported = None
             self._on_change()
 
     def _set_node(self, node: JsonObject | None) -> None:
         """Cache the Node and its fault, and prepare its heartbeat writer."""
-        self.node = node and strip_managed_fields(node)
-        self.fault = get_node_fault(node) if node is not None else NO_FAULT
+        self.state.heartbeat_revision = 0
+        self.state.node = node and strip_managed_fields(node)
+        self.state.fault = get_node_fault(node) if node is not None else NO_FAULT
         self._node_heartbeat = None
-        if node is None or self.reported is None or not self._heartbeats:
+        if node is None or self.state.reported is None or not self._heartbeats:
             return
-        if text := get_last_report_time(node, self.node_type, self.reported):
+        if text := self._builder.get_last_report_time(node, self.state.reported):
             heartbeat = Heartbeat(
-                "lastHeartbeatTime", text, len(build_heartbeat_conditions(self.node_type, self.reported, node))
+                "lastHeartbeatTime", text, len(self._builder.list_conditions(self.state.reported, node))
             )
             version = node["metadata"]["resourceVersion"]
             self._node_heartbeat = self._heartbeats.heartbeat_writer(NODES, "", self.name, version, heartbeat)
@@ -370,9 +385,9 @@ class NodeStatusManager:
             return
         problems = validate_sim_annotations("Node", node["metadata"])
         for problem in problems:
-            if problem not in self._warnings:
+            if problem not in self.state.warnings:
                 self.record("Warning", "InvalidAnnotation", problem)
-        self._warnings = problems
+        self.state.warnings = problems
 
 
 def _get_revision(node: JsonObject | None) -> int:

@@ -19,7 +19,7 @@ import orjson
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import validate_label_value, validate_qualified_name
-from kube32_sim.apis.core.node_state import BOARD_LABEL, CONTROL_PLANE_LABEL, get_node_type_name
+from kube32_sim.apis.core.node_state import BOARD_LABEL, CONTROL_PLANE_LABEL, WORKER_LABEL, get_node_type_name
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.options import LINUX, OptionError, format_choices, read_board_file
 
@@ -120,27 +120,50 @@ class NodeType:
     @property
     def reports_free_resources(self) -> bool:
         """Whether `status.allocatable` excludes the resources of running pods. This is true only for kube32 boards."""
-        return self.chip is not None
+        return False
 
     def compute_capacity(self) -> dict[str, int]:
         """Return the node's `status.capacity`, without the `esp.io/` aliases."""
-        others = (
-            self.chip.get_extended_resources() if self.chip else {"ephemeral-storage": self.storage, "pods": MAX_PODS}
-        )
-        return {"cpu": self.cores, "memory": self.memory, **others}
+        return {"cpu": self.cores, "memory": self.memory, "ephemeral-storage": self.storage, "pods": MAX_PODS}
 
     def compute_allocatable(self) -> dict[str, int]:
         """Return the allocatable resources of a node without pods."""
         amounts = self.compute_capacity()
         amounts["memory"] -= self.reserved + (self.control_plane_reserved if self.control_plane else 0)
-        if self.chip and self.chip.shared_pool:
-            amounts[PSRAM] = amounts["memory"]
         return amounts
+
+    def compute_labels(self) -> Mapping[str, str]:
+        """Return the labels that all nodes of this type and role have."""
+        return {"kubernetes.io/arch": self.arch, **self.labels}
 
     def with_role_of(self, node: JsonObject) -> NodeType:
         """Return this node type with `control_plane` set according to a Node's role label."""
         control_plane = CONTROL_PLANE_LABEL in (node["metadata"].get("labels") or {})
         return self if control_plane == self.control_plane else replace(self, control_plane=control_plane)
+
+
+class BoardType(NodeType):
+    """The type of a board that the simulator or a board file defines. It always has a chip."""
+
+    __slots__ = ()
+    chip: Chip
+
+    @property
+    def reports_free_resources(self) -> bool:
+        return True
+
+    def compute_capacity(self) -> dict[str, int]:
+        return {"cpu": self.cores, "memory": self.memory, **self.chip.get_extended_resources()}
+
+    def compute_allocatable(self) -> dict[str, int]:
+        amounts = super().compute_allocatable()
+        if self.chip.shared_pool:
+            amounts[PSRAM] = amounts["memory"]
+        return amounts
+
+    def compute_labels(self) -> Mapping[str, str]:
+        role = CONTROL_PLANE_LABEL if self.control_plane else WORKER_LABEL
+        return {**super().compute_labels(), BOARD_LABEL: self.name, role: "", "kube32.io/simulator": "true"}
 
 
 def get_builtin_node_types() -> dict[str, NodeType]:
@@ -223,7 +246,7 @@ class _BoardParser:
                 "reserved" if reserved >= memory else "control-plane-reserved",
                 "must leave memory for pods; reserve less or increase memory",
             )
-        return NodeType(
+        return BoardType(
             name=self._name,
             arch=self._parse_label_value("arch", self._table.get("arch", "xtensa")),
             cores=self._parse_integer("cores", minimum=1) or 2,

@@ -1,4 +1,4 @@
-"""Check that the ConfigMaps, Secrets, keys and claims that a pod refers to exist."""
+"""Check that the ConfigMaps, Secrets and keys that a pod's variables refer to exist."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ async def check_environment(runtime: PodRuntime, pod: JsonObject) -> tuple[Rejec
     """Check the ConfigMaps, Secrets and keys that a pod's variables require, and the sub-paths that use the variables.
 
     Return one rejection for each container that cannot be configured. Secrets that the simulator assumes to exist never
-    cause a rejection. The data that was read becomes `runtime.environment_sources`.
+    cause a rejection. The data that was read becomes `environment_sources` in the pod's record.
     """
     client = runtime.client
     sources: dict[tuple[str, str], JsonObject] = {}
@@ -40,7 +40,7 @@ async def check_environment(runtime: PodRuntime, pod: JsonObject) -> tuple[Rejec
                 problem = await PodData(runtime).check_sub_paths(container)
             if problem:
                 rejections.append(Rejection(CONFIG_ERROR, problem, container["name"]))
-    runtime.environment_sources = sources or None
+    runtime.record.environment_sources = sources or None
     return tuple(rejections)
 
 

@@ -1,4 +1,4 @@
-"""Generate a pod's `status` from its `PodState`.
+"""Build the parts of a pod's `status` from its `PodState`. `linux/status.py` and `board/status.py` combine them.
 
 Only kubelet-owned fields change. Other conditions, such as readiness gates, are preserved.
 """
@@ -16,8 +16,6 @@ from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.kubelet.runtime.allocated_resources import (
     RESIZE_PENDING,
-    get_allocated_resources,
-    get_resizable_resources,
 )
 from kube32_sim.kubelet.runtime.container_ids import compute_digest
 from kube32_sim.kubelet.runtime.interface import is_sidecar
@@ -30,11 +28,8 @@ from kube32_sim.kubelet.state.pod import (
     format_pod,
 )
 from kube32_sim.kubelet.state.rejection import (
-    CAPABILITY_FAILURE,
     CONTAINER_CREATING,
-    IMAGE_ERROR,
     SANDBOX_REASONS,
-    Rejection,
 )
 
 
@@ -47,10 +42,10 @@ class Condition(NamedTuple):
     message: str = ""
 
 
-def generate_pod_status(pod: JsonObject, state: PodState, host_ip: str, pod_ip: str) -> JsonObject:
-    """Return the pod's full status with the kubelet's fields updated from `state`."""
+def build_base_status(pod: JsonObject, state: PodState) -> JsonObject:
+    """Return a copy of a pod's status with a new phase, start time and observed generation, and why the pod failed."""
     status: JsonObject = dict(pod.get("status") or {})
-    phase = status["phase"] if is_finished(pod) else _compute_phase(state)
+    phase = _compute_phase(pod, state)
     if not state.is_phase_held:
         status["phase"] = phase
     status["startTime"] = format_rfc3339(state.started)
@@ -60,24 +55,30 @@ def generate_pod_status(pod: JsonObject, state: PodState, host_ip: str, pod_ip: 
     if (cause := state.failure or state.termination) is not None and state.is_terminal and phase == "Failed":
         status["reason"] = cause.reason
         status["message"] = cause.message
-    if state.on_board and (rejection := state.blocked or state.failure) is not None:
-        status |= _build_board_rejection(pod, state, rejection)
-    elif state.failure is not None and state.stopping_since is None and not pod_ip:
-        return status  # The pod was rejected.
-    else:
-        status |= {"hostIP": host_ip, "hostIPs": [{"ip": host_ip}]}
-        if pod_ip and (state.on_board or pod_ip == host_ip or _has_seen_sandbox(state)):
-            status |= {"podIP": pod_ip, "podIPs": [{"ip": pod_ip}]}
-        status |= _build_container_lists(pod, state)
-        if "resources" in pod["spec"] and not state.on_board and state.pending_resize is None:
-            status["resources"] = get_resizable_resources(pod["spec"])
-    status["conditions"] = _merge_conditions(pod, _build_conditions(pod, state, phase), state.updated_at)
     return status
 
 
-def build_status_change_key(state: PodState) -> object:
-    """Return a value that changes whenever a board would write the pod's status."""
-    return state.containers, state.failure, state.blocked
+def build_addresses(host_ip: str, pod_ip: str) -> JsonObject:
+    """Return the address fields of a pod's status. An empty `pod_ip` is left out."""
+    fields: JsonObject = {"hostIP": host_ip, "hostIPs": [{"ip": host_ip}]}
+    return fields | {"podIP": pod_ip, "podIPs": [{"ip": pod_ip}]} if pod_ip else fields
+
+
+def build_conditions(pod: JsonObject, state: PodState) -> list[JsonObject]:
+    """Return the new value of a pod's `status.conditions`."""
+    return _merge_conditions(pod, _iter_conditions(pod, state, _compute_phase(pod, state)), state.updated_at)
+
+
+def _compute_phase(pod: JsonObject, state: PodState) -> str:
+    if is_finished(pod):  # A final phase never changes, even if another client has set it.
+        return str(pod["status"]["phase"])
+    if state.is_terminal or state.is_phase_held:
+        succeeded = state.failure is None and all(container.succeeded for container in state.containers)
+        return "Succeeded" if succeeded else "Failed"
+    has_started = all(
+        container.running or container.terminated or container.last_terminated for container in state.containers
+    )
+    return "Running" if has_started and state.blocked is None else "Pending"
 
 
 def build_status_patch(old: JsonObject, new: JsonObject) -> JsonObject:
@@ -92,47 +93,9 @@ def _omit_nulls(fields: JsonObject) -> JsonObject:
     return {name: value for name, value in fields.items() if value is not None}
 
 
-def _compute_phase(state: PodState) -> str:
-    if state.is_terminal or state.is_phase_held:
-        succeeded = state.failure is None and all(container.succeeded for container in state.containers)
-        return "Succeeded" if succeeded else "Failed"
-    has_started = all(
-        container.running or container.terminated or container.last_terminated for container in state.containers
-    )
-    return "Running" if has_started and state.blocked is None else "Pending"
-
-
-def _has_seen_sandbox(state: PodState) -> bool:
-    """Return whether the kubelet knows the pod's address. It reads it only after trying to start a container."""
-    return any(
-        container.running
-        or container.last_terminated
-        or (container.waiting and container.waiting.reason)
-        or (container.terminated and container.terminated.container_id)
-        for container in state.all_containers
-    )
-
-
-def _build_board_rejection(pod: JsonObject, state: PodState, rejection: Rejection) -> JsonObject:
-    """Return the container statuses of a pod that a board has rejected, for now or for good.
-
-    The result is empty for a final rejection other than a capability or image failure.
-    """
-    if rejection.reason == CAPABILITY_FAILURE:
-        cause: JsonObject = {"terminated": {"exitCode": 1, "reason": rejection.reason}}
-    elif state.blocked is not None or rejection.reason == IMAGE_ERROR:
-        cause = _build_waiting_state(rejection.reason, rejection.message)
-    else:
-        return {}
-    status = _build_container_status(pod, pod["spec"]["containers"][0], state.containers[0])
-    status.pop("containerID", None)
-    return {"containerStatuses": [status | {"imageID": "", "state": cause}]}
-
-
-def _build_container_lists(pod: JsonObject, state: PodState) -> JsonObject:
+def build_container_lists(pod: JsonObject, state: PodState) -> JsonObject:
+    """Return the status fields that list the init, regular and ephemeral containers, omitting empty lists."""
     lists: JsonObject = {}
-    # While a resize is pending, the containers keep the resources that were last reported.
-    allocated = get_allocated_resources(pod) if state.pending_resize is not None else {}
     sections = (
         ("initContainers", "initContainerStatuses", state.init_containers),
         ("containers", "containerStatuses", state.containers),
@@ -141,21 +104,17 @@ def _build_container_lists(pod: JsonObject, state: PodState) -> JsonObject:
     for spec_field, status_field, containers in sections:
         # An ephemeral container that was added to a finished pod has no state.
         for spec, container in zip(pod["spec"].get(spec_field) or (), containers, strict=False):
-            status = _build_container_status(pod, spec, container)
+            status = build_container_status(pod, spec, container)
             if spec_field == "initContainers" and not is_sidecar(spec):
                 status["ready"] = container.succeeded
-            if not state.on_board and spec_field != "ephemeralContainers":
-                status["resources"] = allocated.get(container.name, get_resizable_resources(spec))
-                if requests := status["resources"].get("requests"):
-                    status["allocatedResources"] = requests
             lists.setdefault(status_field, []).append(status)
-        # Clients that expect the order of the spec fail on a real cluster.
+        # Upstream sorts these by name. Doing the same exposes clients that wrongly expect the order of the spec.
         if len(containers) > 1 and spec_field != "initContainers":
             lists[status_field].sort(key=itemgetter("name"))
     return lists
 
 
-def _build_container_status(pod: JsonObject, spec: JsonObject, container: ContainerState) -> JsonObject:
+def build_container_status(pod: JsonObject, spec: JsonObject, container: ContainerState) -> JsonObject:
     image = container.image or spec.get("image", "")
     latest = container.running or container.terminated or container.last_terminated
     container_id = "" if latest is None else latest.container_id
@@ -192,13 +151,13 @@ def _build_container_state(pod: JsonObject, container: ContainerState) -> JsonOb
         if waiting.pulling_since is None:
             delay = format_duration(container.backoff or 0.0)
             message = f"back-off {delay} restarting failed container={container.name} pod={format_pod(pod)}"
-            return _build_waiting_state(waiting.reason, message)
+            return build_waiting_state(waiting.reason, message)
     elif waiting is not None and waiting.reason:
-        return _build_waiting_state(waiting.reason, waiting.message)
-    return _build_waiting_state("PodInitializing" if pod["spec"].get("initContainers") else CONTAINER_CREATING, "")
+        return build_waiting_state(waiting.reason, waiting.message)
+    return build_waiting_state("PodInitializing" if pod["spec"].get("initContainers") else CONTAINER_CREATING, "")
 
 
-def _build_waiting_state(reason: str, message: str) -> JsonObject:
+def build_waiting_state(reason: str, message: str) -> JsonObject:
     return {"waiting": {"reason": reason, "message": message} if message else {"reason": reason}}
 
 
@@ -217,7 +176,7 @@ def _build_terminated_state(terminated: TerminatedState) -> JsonObject:
     return {"terminated": fields}
 
 
-def _build_conditions(pod: JsonObject, state: PodState, phase: str) -> Iterator[Condition]:
+def _iter_conditions(pod: JsonObject, state: PodState, phase: str) -> Iterator[Condition]:
     """Yield the pod's conditions with the real kubelet's order, reasons and messages."""
     if state.pending_resize is not None:
         yield Condition(RESIZE_PENDING, True, state.pending_resize.reason, state.pending_resize.message)

@@ -1,4 +1,4 @@
-"""Find the nodes that need a simulated kubelet after a restart or in a fork."""
+"""Find the stored nodes that a simulated kubelet must take over, and their types."""
 
 from __future__ import annotations
 

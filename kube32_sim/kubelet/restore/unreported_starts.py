@@ -12,14 +12,12 @@ from kube32_sim.kubelet.runtime.pod_runtime import PodRuntime
 _LOST_RESULT = "its result was lost when the server restarted or the snapshot was taken"
 
 
-async def recover_unreported_starts(runtime: PodRuntime) -> JsonObject | None:
+async def recover_unreported_starts(pod: JsonObject, runtime: PodRuntime) -> JsonObject | None:
     """Return the pod with a status in which those containers are running, or None if there are none.
 
     A real kubelet asks the container runtime, and does not repeat the hook. Here, the Started Events are the evidence.
     """
-    pod = runtime.pod
-    has_hook = any(get_hook(spec, "postStart") for spec, _ in iter_containers(pod))
-    if not has_hook or runtime.record.attempts:  # A fork has inherited the attempts, and continues their hooks.
+    if not any(get_hook(spec, "postStart") for spec, _ in iter_containers(pod)):
         return None
     if all("running" in (status.get("state") or {}) for status in _list_statuses(pod)):
         return None

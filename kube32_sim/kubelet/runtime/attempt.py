@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
 from kube32_sim.apimachinery.remote_command import ProcessStreams
@@ -13,7 +12,7 @@ from kube32_sim.kubelet.runtime import commands, sources, unsimulated
 from kube32_sim.kubelet.runtime.interface import HookKind, HookResult, ProbeKind, ProbeResult, get_hook
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
 from kube32_sim.kubelet.runtime.program import SIGTERM, Program, ProgramExit
-from kube32_sim.kubelet.runtime.records import AttemptRecord
+from kube32_sim.kubelet.runtime.records import AttemptRecord, ExecProbe
 from kube32_sim.storage.logs import Stream
 
 if TYPE_CHECKING:
@@ -46,26 +45,16 @@ class AttemptOwner(PodHandle, Protocol):
     def wake(self) -> None: ...
 
 
-@dataclass(slots=True)
-class _ExecProbe:
-    """The latest run of an exec probe. `result` is None until it has finished."""
-
-    due: float
-    result: ProbeResult | None = None
-    is_outdated: bool = False
-
-
 class AttemptRuntime:
     """A running attempt. It is the `ProgramListener` of its program, and keeps what it learns in `record`."""
 
-    __slots__ = ("_cancel_sigterm", "_owner", "_probes", "_program", "_shell", "_tasks", "record")
+    __slots__ = ("_cancel_sigterm", "_owner", "_program", "_shell", "_tasks", "record")
 
     def __init__(self, owner: AttemptOwner, record: AttemptRecord) -> None:
         self.record = record
         self._owner = owner
         self._program: Program | None = None
         self._shell: ContainerShell | None = None
-        self._probes: dict[ProbeKind, _ExecProbe] = {}
         self._tasks: dict[ProbeKind | HookKind, asyncio.Task[None]] = {}
         self._cancel_sigterm: Callback = do_nothing
 
@@ -86,11 +75,24 @@ class AttemptRuntime:
                 self._owner.wake()
         return self._shell
 
+    def reattach(self) -> None:
+        """Continue all that a fork's copy of the record shows in progress: processes, SIGTERM, probes and hooks."""
+        record = self.record
+        if record.shell is not None:
+            self.get_shell()  # Creating the shell schedules the processes that the record holds.
+        self.start()
+        if record.sigterm_due is not None:
+            self.send_sigterm(record.sigterm_due)
+        for probe_kind, probe in record.probes.items():
+            if probe.result is None:
+                self._spawn_probe(probe_kind)
+        for hook_kind in record.hook_starts:
+            if hook_kind not in record.hooks:
+                self._spawn_hook(hook_kind)
+
     def start(self) -> None:
         """Start or continue the container's program, if it has one that is simulated and has not exited."""
         record = self.record
-        if record.shell is not None:
-            self.get_shell()  # A fork continues the background processes of earlier commands.
         spec = self._owner.get_container_spec(self.name)
         if record.exit is not None or not sources.runs_program(spec, record):
             return
@@ -114,6 +116,7 @@ class AttemptRuntime:
         if self._program is None or self.record.sigterm_at is not None:
             return
         self._cancel_sigterm()
+        self.record.sigterm_due = time
         clock = self._owner.clock
         if time > clock.now():
             self._cancel_sigterm = clock.call_at(time, self._send_sigterm_now)
@@ -169,29 +172,32 @@ class AttemptRuntime:
 
     def get_probe_result(self, kind: ProbeKind, due: float | None) -> ProbeResult | None:
         """Return the result of the probe that was due at `due`, or an earlier one that still holds, or None."""
-        probe = self._probes.get(kind)
+        probe = self.record.probes.get(kind)
         if probe is None or probe.result is None:
             return None
         return probe.result if probe.due == due or (probe.result.stable and not probe.is_outdated) else None
 
     def outdate_probes(self) -> bool:
         """Record that files have changed, and return whether that outdates the result of a probe."""
-        current = [probe for probe in self._probes.values() if not probe.is_outdated]
+        current = [probe for probe in self.record.probes.values() if not probe.is_outdated]
         for probe in current:
             probe.is_outdated = True
         return bool(current)
 
     def start_probe(self, kind: ProbeKind, due: float) -> None:
         """Start an exec probe. The kubelet is woken when it has finished."""
-        probe = self._probes[kind] = _ExecProbe(due)
-        self._tasks[kind] = self._owner.clock.spawn(self._run_probe(kind, probe), f"{kind} probe")
+        self.record.probes = {**self.record.probes, kind: ExecProbe(due)}
+        self._spawn_probe(kind)
 
-    async def _run_probe(self, kind: ProbeKind, probe: _ExecProbe) -> None:
+    def _spawn_probe(self, kind: ProbeKind) -> None:
+        self._tasks[kind] = self._owner.clock.spawn(self._run_probe(kind, self.record.probes[kind]), f"{kind} probe")
+
+    async def _run_probe(self, kind: ProbeKind, probe: ExecProbe) -> None:
         settings = self._owner.get_container_spec(self.name)[f"{kind}Probe"]
         command = settings["exec"]["command"]
         result: ProbeResult | str = self._find_obstacle(command)
         if not result:
-            result = await self.get_shell().run_probe(command, settings.get("timeoutSeconds") or 1)
+            result = await self.get_shell().run_probe(kind, command, settings.get("timeoutSeconds") or 1)
         if isinstance(result, str):
             self._owner.report_assumed_success(self.name, f"{kind} probe", command, result)
         probe.result = _SUCCESS if isinstance(result, str) else result
@@ -200,14 +206,19 @@ class AttemptRuntime:
 
     def start_hook(self, kind: HookKind) -> None:
         """Start a hook, at most once. The kubelet is woken when it has ended."""
-        if kind not in self._tasks and kind not in self.record.hooks:
-            self._tasks[kind] = self._owner.clock.spawn(self._run_hook(kind), f"{kind} hook")
+        if kind not in self.record.hook_starts:
+            self.record.hook_starts = {**self.record.hook_starts, kind: self._owner.clock.now()}
+            self._spawn_hook(kind)
+
+    def _spawn_hook(self, kind: HookKind) -> None:
+        self._tasks[kind] = self._owner.clock.spawn(self._run_hook(kind), f"{kind} hook")
 
     async def _run_hook(self, kind: HookKind) -> None:
         hook = get_hook(self._owner.get_container_spec(self.name), kind)
         success = True
         if "sleep" in hook:
-            await self._owner.clock.sleep(hook["sleep"].get("seconds") or 0)
+            ends_at = self.record.hook_starts[kind] + (hook["sleep"].get("seconds") or 0)
+            await self._owner.clock.sleep(ends_at - self._owner.clock.now())
         elif "exec" not in hook:
             self._owner.add_notice(self.name, f"{kind} hook", unsimulated.format_network_hook_notice(kind))
         elif command := hook["exec"].get("command"):

@@ -1,6 +1,6 @@
 """Derive container IDs that record which source decided an attempt when it started.
 
-The ID is in the pod's status, so a kubelet that resumes the pod after a restart, a fork or a snapshot can tell which
+The ID is in the pod's status, so a kubelet that resumes the pod after a restart or a snapshot load can tell which
 ContainerBehavior the attempt follows. A behavior that was created later must not apply to it.
 """
 
@@ -12,8 +12,8 @@ import zlib
 
 from kube32_sim.version import PROVIDER
 
-_BOARD_PREFIX = "kube32://"
-_SIMULATED_ID = re.compile(rf"(?:{re.escape(PROVIDER)}|{_BOARD_PREFIX})[0-9a-f]{{64}}")
+WASM_ID_PREFIX = "kube32://"
+_SIMULATED_ID = re.compile(rf"(?:{re.escape(PROVIDER)}|{WASM_ID_PREFIX})[0-9a-f]{{64}}")
 _IMPORTED = "<imported>"  # not a valid object name
 
 
@@ -21,18 +21,20 @@ def compute_digest(*parts: str) -> str:
     return hashlib.sha256("/".join(parts).encode()).hexdigest()
 
 
-def format_container_id(pod_uid: str, name: str, restart_count: int, *, on_board: bool, behavior: str = "") -> str:
+def format_container_id(
+    pod_uid: str, name: str, restart_count: int, *, prefix: str = PROVIDER, behavior: str = ""
+) -> str:
     """Return the ID of an attempt. `behavior` is the name of the ContainerBehavior that it follows, if any."""
     digest = compute_digest(pod_uid, name, str(restart_count))
     if behavior:
         tag = _compute_tag(behavior)
         digest = digest[: -len(tag)] + tag
-    return f"{_BOARD_PREFIX if on_board else PROVIDER}{digest}"
+    return f"{prefix}{digest}"
 
 
-def format_imported_id(pod_uid: str, name: str, *, on_board: bool) -> str:
+def format_imported_id(pod_uid: str, name: str, prefix: str) -> str:
     """Return an ID for a container that was started elsewhere and whose status has none."""
-    return format_container_id(pod_uid, name, 0, on_board=on_board, behavior=_IMPORTED)
+    return format_container_id(pod_uid, name, 0, prefix=prefix, behavior=_IMPORTED)
 
 
 def follows_behavior(container_id: str, behavior: str) -> bool:

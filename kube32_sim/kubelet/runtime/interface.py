@@ -13,6 +13,7 @@ from typing import Literal, NamedTuple, Protocol
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.container_behaviors import ImagePull
+from kube32_sim.version import PROVIDER
 
 ProbeKind = Literal["startup", "readiness", "liveness"]
 ContainerKind = Literal["container", "init", "sidecar", "ephemeral"]
@@ -20,6 +21,22 @@ HookKind = Literal["postStart", "preStop"]
 
 START_ERROR = "StartError"  # the termination reason of a command that cannot be executed
 PROJECTED_VOLUME_TYPES = ("configMap", "secret", "downwardAPI", "projected")
+
+
+class RuntimeFeatures(NamedTuple):
+    """What differs between the container runtimes of the kinds of node. The defaults describe containerd.
+
+    Attributes:
+        id_prefix: The scheme of container IDs.
+        runs_all_containers: Init containers and all regular containers run, and not only the first regular one.
+        runs_probes: The kubelet executes probes, so the user must be told when their results are assumed.
+        reports_assumptions: An assumption causes a NotSimulated Event, and can fail a task (`--on-unsimulated`).
+    """
+
+    id_prefix: str = PROVIDER
+    runs_all_containers: bool = True
+    runs_probes: bool = True
+    reports_assumptions: bool = True
 
 
 class Attempt(NamedTuple):

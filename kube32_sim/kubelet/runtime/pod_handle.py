@@ -14,8 +14,10 @@ from kube32_sim.kubelet.runtime.volumes import VolumeLocation
 class PodHandle(Protocol):
     """A pod on a local node. `pod_runtime.PodRuntime` implements this."""
 
-    pod_ip: str
     record: PodRecord
+
+    @property
+    def pod_ip(self) -> str: ...
 
     @property
     def host_ip(self) -> str: ...

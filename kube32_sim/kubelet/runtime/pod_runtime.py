@@ -29,6 +29,7 @@ from kube32_sim.kubelet.runtime.interface import (
     ProbeKind,
     ProbeRequest,
     ProbeResult,
+    RuntimeFeatures,
     find_volume,
     is_sidecar,
     is_wasm_container,
@@ -36,7 +37,7 @@ from kube32_sim.kubelet.runtime.interface import (
 )
 from kube32_sim.kubelet.runtime.job_attempts import count_earlier_failures, find_job
 from kube32_sim.kubelet.runtime.program import RUNC_ERROR_PREFIX, START_ERROR_EXIT_CODE, ProgramExit
-from kube32_sim.kubelet.runtime.records import AttemptRecord, EnvironmentSources, PodRecord
+from kube32_sim.kubelet.runtime.records import AttemptRecord, PodRecord
 from kube32_sim.kubelet.runtime.stock_images import find_stock_image
 from kube32_sim.kubelet.runtime.volumes import PersistentVolumes, VolumeLocation, locate_volume
 from kube32_sim.storage.logs import LogStore, Stream
@@ -83,7 +84,7 @@ class NodeHandle(NamedTuple):
     runtime: SharedRuntime
     client: Client
     host_ip: str
-    on_board: bool
+    features: RuntimeFeatures
     wake: Callable[[PodRuntime], None]
 
 
@@ -93,48 +94,42 @@ class PodRuntime:
     Attributes:
         cached: The latest known revision of the pod.
         running: The attempts that are running, by container name.
-        environment_sources: The data that the kubelet read when it last checked the containers' variables.
+        record: All that must be remembered about the containers. The rest is derived from it and from the pod.
     """
 
     __slots__ = (
-        "_earlier_failures",
         "_identity",
-        "_is_release_hook",
         "_limits_disk_usage",
-        "_new_notices",
         "_node",
         "_node_name",
         "cached",
-        "environment_sources",
         "key",
-        "pod_ip",
         "record",
         "running",
         "uid",
     )
 
     def __init__(self, node: NodeHandle, cached: CachedPod) -> None:
-        pod = cached.get_object()
+        pod = cached.peek_object()
         metadata = pod["metadata"]
         self.key: tuple[str, str] = (metadata["namespace"], metadata["name"])
         self.uid: str = metadata["uid"]
         self.cached = cached
-        self.pod_ip = ""
         self.running: dict[str, AttemptRuntime] = {}
-        self.environment_sources: EnvironmentSources | None = None
         self._node = node
         self._node_name: str = pod["spec"].get("nodeName", "")
         self._identity: JsonObject | None = None
-        self._earlier_failures: int | None = None
-        self._is_release_hook: bool | None = None
         self._limits_disk_usage: bool | None = None
-        self._new_notices: tuple[str, ...] = ()
         self.record = node.runtime.records.setdefault((self.uid, self._node_name), PodRecord())
         node.runtime.pods[self.uid] = self
 
     @property
     def pod(self) -> JsonObject:
         return self.cached.peek_object()
+
+    @property
+    def pod_ip(self) -> str:
+        return self.record.pod_ip
 
     @property
     def host_ip(self) -> str:
@@ -167,7 +162,9 @@ class PodRuntime:
     def derive_container_id(self, name: str, restart_count: int) -> str:
         behavior = self._find_behavior(name)
         behavior_name = "" if behavior is None else behavior.name
-        return format_container_id(self.uid, name, restart_count, on_board=self._node.on_board, behavior=behavior_name)
+        return format_container_id(
+            self.uid, name, restart_count, prefix=self._node.features.id_prefix, behavior=behavior_name
+        )
 
     def get_plan(self, attempt: Attempt) -> AttemptPlan:
         spec, kind = self.cached.find_container(attempt.name)
@@ -218,16 +215,12 @@ class PodRuntime:
             return None
         return behaviors.find(self.pod, self.get_container_spec(name))
 
-    def _find_record(self, attempt: Attempt) -> AttemptRecord | None:
-        record = self.record.attempts.get(attempt.name)
-        if record is None or record.attempt.container_id != attempt.container_id:
-            return None
-        # A board that reboots reuses IDs. A fork knows start times from the status, without fractions of a second.
-        return record if record.is_inherited or record.attempt == attempt else None
-
     def _get_record(self, attempt: Attempt) -> AttemptRecord:
         """Return an attempt's record. One that `start` has not been given yet is described as it would start."""
-        return self._find_record(attempt) or self._create_record(attempt, lacks_history=False)
+        record = self.record.attempts.get(attempt.name)
+        if record is not None and record.attempt == attempt:
+            return record
+        return self._create_record(attempt, lacks_history=False)
 
     def _create_record(self, attempt: Attempt, *, lacks_history: bool) -> AttemptRecord:
         runtime = self._node.runtime
@@ -255,29 +248,40 @@ class PodRuntime:
     def _get_run(self, record: AttemptRecord) -> AttemptBehavior:
         if record.behavior is None:
             return _NO_RUN
-        return record.behavior.get_run(record.attempt.restart_count + (self._earlier_failures or 0))
+        return record.behavior.get_run(record.attempt.restart_count + (self.record.earlier_failures or 0))
 
     # The kubelet's commands.
 
     async def prepare(self) -> None:
         """Read what the next transitions depend on from the pod's Job, once it matters."""
         runtime = self._node.runtime
-        if runtime.fails_unsimulated and self._is_release_hook is None and not self._node.on_board:
+        if (
+            runtime.fails_unsimulated
+            and self.record.is_release_hook is None
+            and self._node.features.reports_assumptions
+        ):
             job = await find_job(self.client, self.pod)  # Helm's annotation is on the Job, and not on its pods.
-            self._is_release_hook = unsimulated.is_release_hook(job or self.pod)
-        if self._earlier_failures is None and runtime.behaviors:
+            self.record.is_release_hook = unsimulated.is_release_hook(job or self.pod)
+        if self.record.earlier_failures is None and runtime.behaviors:
             pod = self.pod
             behaviors = (runtime.behaviors.find(pod, spec) for spec, _ in iter_containers(pod))
             if any(behavior is not None and len(behavior.runs) > 1 for behavior in behaviors):
-                self._earlier_failures = await count_earlier_failures(self.client, pod)
+                self.record.earlier_failures = await count_earlier_failures(self.client, pod)
 
-    def resume(self, attempts: Sequence[Attempt], finished: Iterable[str]) -> None:
-        """Continue the attempts that the pod's status shows as running. `finished` names containers that have ended.
+    def reattach(self) -> None:
+        """Continue the attempts that were running when this fork was made."""
+        for name, record in self.record.attempts.items():
+            if record.is_running:
+                self.running[name] = AttemptRuntime(self, record)
+        for attempt in self.running.values():
+            attempt.reattach()
 
-        A fork has inherited their records. Otherwise, what they did so far is unknown.
+    def resume(self, attempts: Sequence[Attempt], *, has_ended_attempts: bool) -> None:
+        """Take over the attempts that the pod's status shows as running, after a restart or a snapshot load.
+
+        What they and any ended attempts have done is unknown, and so are the volumes that they could write to.
         """
-        known = self.record.attempts
-        if any(name not in known for name in finished) or any(not self._can_continue(each) for each in attempts):
+        if attempts or has_ended_attempts:
             self.record.has_lost_state = True
             for spec, _ in iter_containers(self.pod):
                 for location in self.list_written_volumes(spec["name"]):
@@ -302,30 +306,16 @@ class PodRuntime:
                 self._set_unknown_writer(attempt.record, is_running=True)
         return started
 
-    def _can_continue(self, attempt: Attempt) -> bool:
-        record = self._find_record(attempt)
-        if record is None or not record.is_inherited:
-            return False
-        return record.is_running or record.exit is not None or bool(record.obstacle)
-
     def _add_attempt(self, attempt: Attempt, *, resumed: bool) -> AttemptRuntime:
         self._stop(attempt.name)
-        # In a fork, even an attempt that seems new may have started in the parent, just before the status was written.
-        if self._can_continue(attempt):
-            record = self.record.attempts[attempt.name]
-            record.is_running = True
-            record.is_inherited = False
-            record.attempt = attempt
-        else:
-            self._release_inherited(attempt.name)
-            record = self.record.attempts[attempt.name] = self._create_record(attempt, lacks_history=resumed)
-            if not attempt.restart_count and not resumed:  # A restart does not always follow a check.
-                record.environment_sources = self.environment_sources
-            if log := self._get_run(record).log:
-                self._write_log(record, log.encode(), "stdout", attempt.started_at)
-            if record.obstacle:
-                self._report_skipped_command(record)
+        record = self.record.attempts[attempt.name] = self._create_record(attempt, lacks_history=resumed)
+        # The kubelet checks the variables just before a container's first attempt, but not before every restart.
+        if not attempt.restart_count and not resumed:
+            record.environment_sources = self.record.environment_sources
+        if log := self._get_run(record).log:
+            self._write_log(record, log.encode(), "stdout", attempt.started_at)
         if record.obstacle:
+            self._report_skipped_command(record)
             self._set_unknown_writer(record, is_running=True)
         self.running[attempt.name] = AttemptRuntime(self, record)
         return self.running[attempt.name]
@@ -356,17 +346,10 @@ class PodRuntime:
             if attempt.record.obstacle or attempt.record.local_rule is not None:
                 self._set_unknown_writer(attempt.record, is_running=False)
 
-    def _release_inherited(self, name: str) -> None:
-        """End an attempt that was running when this fork was made, but that the kubelet has not resumed."""
-        record = self.record.attempts.get(name)
-        if record is not None and record.is_running:
-            self.running[name] = AttemptRuntime(self, record)
-            self._stop(name)
-
     def pop_notices(self) -> tuple[str, ...]:
         """Return the messages for the NotSimulated Events that the kubelet has not recorded yet."""
-        notices = self._new_notices
-        self._new_notices = ()
+        notices = self.record.new_notices
+        self.record.new_notices = ()
         return notices
 
     def warn_about_memory_limits(self) -> None:
@@ -396,8 +379,6 @@ class PodRuntime:
     def release(self) -> None:
         """End all attempts and free the pod's files."""
         self.stop_all_except()
-        for name in self.record.attempts:
-            self._release_inherited(name)
         for volume in self.record.volumes.values():
             volume.forget()
         if (local_programs := self.get_local_programs()) is not None:
@@ -424,7 +405,8 @@ class PodRuntime:
 
     def _fail_if_required(self, record: AttemptRecord, time: float) -> None:
         """Apply `--on-unsimulated fail` to an attempt whose command is not run."""
-        if not self._node.runtime.fails_unsimulated or self._node.on_board or self._is_release_hook:
+        is_enabled = self._node.runtime.fails_unsimulated and self._node.features.reports_assumptions
+        if not is_enabled or self.record.is_release_hook:
             return
         pod = self.pod
         spec, kind = self.cached.find_container(record.attempt.name)
@@ -442,7 +424,9 @@ class PodRuntime:
             outcome = unsimulated.FAILURE
         else:
             duration = unsimulated.get_assumed_duration(pod, spec, kind)
-            is_awaited = duration < inf or (unsimulated.is_task(pod, spec, kind) and not self._node.on_board)
+            is_awaited = duration < inf or (
+                unsimulated.is_task(pod, spec, kind) and self._node.features.reports_assumptions
+            )
             is_news = record.given_up_at is not None or (is_awaited and not record.lacks_history)
             if not is_news or sources.is_end_described(pod, kind, self._get_run(record)):
                 return
@@ -455,7 +439,7 @@ class PodRuntime:
     def report_network_probes(self, record: AttemptRecord) -> None:
         name = record.attempt.name
         spec = self.get_container_spec(name)
-        for kind in () if self._node.on_board else get_args(ProbeKind):
+        for kind in get_args(ProbeKind) if self._node.features.runs_probes else ():
             probe = spec.get(f"{kind}Probe")
             is_described = record.behavior is not None and kind in record.behavior.probes
             if probe and "exec" not in probe and not is_described and _check_probe_port(spec, probe).success:
@@ -469,8 +453,8 @@ class PodRuntime:
         if is_new:
             message = unsimulated.format_message(name, notice)
             self.warn(message)
-            if not self._node.on_board:  # kube32 has no such Event.
-                self._new_notices += (message,)
+            if self._node.features.reports_assumptions:
+                self.record.new_notices += (message,)
 
     def _set_unknown_writer(self, record: AttemptRecord, *, is_running: bool) -> None:
         record.forget_files()
@@ -495,8 +479,9 @@ class PodRuntime:
 
     def find_writable_volume(self, name: str) -> VolumeLocation | None:
         spec = self.pod["spec"]
-        # A board runs only the first container, but a script may count on what the others would write.
-        has_skipped_containers = self._node.on_board and (len(spec["containers"]) > 1 or "initContainers" in spec)
+        # If some containers are not run, a new volume is unknown: a script may count on what they would write.
+        has_others = len(spec["containers"]) > 1 or "initContainers" in spec
+        has_skipped_containers = has_others and not self._node.features.runs_all_containers
         return locate_volume(
             self.pod, name, self.record.volumes, self._node.runtime.volumes, starts_empty=not has_skipped_containers
         )

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.container_behaviors import ContainerBehavior
-from kube32_sim.kubelet.runtime.interface import Attempt, HookKind, HookResult
+from kube32_sim.kubelet.runtime.interface import Attempt, HookKind, HookResult, ProbeKind, ProbeResult
 from kube32_sim.kubelet.runtime.program import ProgramExit
 from kube32_sim.kubelet.runtime.volumes import WritableVolume
 
@@ -16,12 +16,28 @@ if TYPE_CHECKING:
     from kube32_sim.kubelet.runtime.local.rules import LocalRule
     from kube32_sim.kubelet.runtime.scripts.inputs import ShellInputs
     from kube32_sim.kubelet.runtime.scripts.state import ShellState
-    from kube32_sim.kubelet.state.pod import PodState
     from kube32_sim.shell import Fork
 
 EnvironmentSources = Mapping[tuple[str, str], JsonObject]  # the `data` of ConfigMaps and Secrets, by resource and name
 
-_NO_HOOKS: Mapping[HookKind, HookResult] = {}  # shared, because most containers have none
+# Most containers have no hooks and no exec probes. Their records share one empty mapping to save memory, so the fields
+# that start with it are replaced instead of modified.
+_EMPTY: Mapping[Any, Any] = {}
+
+
+@dataclass(slots=True)
+class ExecProbe:
+    """The latest run of an exec probe.
+
+    Attributes:
+        due: The Unix time at which the probe was due.
+        result: None until the probe has finished.
+        is_outdated: Files have changed since the probe started, so another run could have another result.
+    """
+
+    due: float
+    result: ProbeResult | None = None
+    is_outdated: bool = False
 
 
 @dataclass(slots=True)
@@ -34,11 +50,13 @@ class AttemptRecord:
         obstacle: Why the command is not run, as a clause that can follow "because", or "" if it is simulated.
         given_up_at: The Unix time at which the obstacle arose, if the program had started.
         lacks_history: The attempt started before a restart or a snapshot load, so what it did until then is unknown.
-        is_inherited: This is a fork's copy, which its kubelet has not resumed yet.
         has_unknown_files: Something that is not simulated may have written to the container's own files.
         exit: Set once the program has exited. A ContainerBehavior can keep the container running after that.
+        sigterm_due: The Unix time at which the program gets SIGTERM, once the kubelet has asked for that.
         sigterm_at: The Unix time at which the program got SIGTERM.
         log_bytes: How much the attempt has logged.
+        probes: The latest run of each exec probe.
+        hook_starts: The Unix time at which each lifecycle hook started.
         hooks: The results of the lifecycle hooks that have ended.
         environment_sources: The data that the variables refer to, as it was before the attempt started, if known.
         shell_inputs: What `shell` is created from, once that has been read.
@@ -51,13 +69,15 @@ class AttemptRecord:
     obstacle: str = ""
     given_up_at: float | None = None
     lacks_history: bool = False
-    is_inherited: bool = False
     has_unknown_files: bool = False
     is_running: bool = True
     exit: ProgramExit | None = None
+    sigterm_due: float | None = None
     sigterm_at: float | None = None
     log_bytes: int = 0
-    hooks: Mapping[HookKind, HookResult] = field(default_factory=lambda: _NO_HOOKS)
+    probes: Mapping[ProbeKind, ExecProbe] = field(default_factory=lambda: _EMPTY)
+    hook_starts: Mapping[HookKind, float] = field(default_factory=lambda: _EMPTY)
+    hooks: Mapping[HookKind, HookResult] = field(default_factory=lambda: _EMPTY)
     environment_sources: EnvironmentSources | None = None
     shell_inputs: ShellInputs | None = None
     shell: ShellState | None = None
@@ -68,7 +88,8 @@ class AttemptRecord:
             self.shell.add_unknown_writer()
 
     def copy(self, fork: Fork | None) -> AttemptRecord:
-        return replace(self, is_inherited=True, shell=self.shell.copy(fork) if self.shell and fork else None)
+        probes = {kind: replace(probe) for kind, probe in self.probes.items()}
+        return replace(self, probes=probes or _EMPTY, shell=self.shell.copy(fork) if self.shell and fork else None)
 
 
 @dataclass(slots=True)
@@ -79,22 +100,29 @@ class PodRecord:
         attempts: The latest attempt of each container that has started, by name.
         volumes: The writable volumes that belong to the pod and have been used, by name.
         notices: What the user has been told is not run, by container name and by what it is, such as "command".
-        stopping_state: The kubelet's state while it stops a container, which a fork cannot tell from the status.
+        new_notices: The messages of the NotSimulated Events that the kubelet has not collected yet.
         has_lost_state: A restart, a snapshot load or a fork has lost files or scripts. That must not fail the pod.
+        pod_ip: The pod's address, or "" until the kubelet has assigned one.
+        environment_sources: The data that the kubelet read when it last checked the containers' variables.
+        earlier_failures: How many pods of the pod's Job had failed before it, or None until that matters.
+        is_release_hook: The pod belongs to a Helm hook other than a test, or None until that matters.
     """
 
     attempts: dict[str, AttemptRecord] = field(default_factory=dict)
     volumes: dict[str, WritableVolume] = field(default_factory=dict)
     notices: dict[tuple[str, str], str] = field(default_factory=dict)
-    stopping_state: PodState | None = None
+    new_notices: tuple[str, ...] = ()
     has_lost_state: bool = False
+    pod_ip: str = ""
+    environment_sources: EnvironmentSources | None = None
+    earlier_failures: int | None = None
+    is_release_hook: bool | None = None
 
     def copy(self, fork: Fork | None) -> PodRecord:
         """Return an independent copy. `fork` is None only if the cluster has never used the shell."""
-        return PodRecord(
-            {name: attempt.copy(fork) for name, attempt in self.attempts.items()},
-            {name: volume.copy(fork) for name, volume in self.volumes.items()},
-            self.notices.copy(),
-            self.stopping_state,
-            self.has_lost_state,
+        return replace(
+            self,
+            attempts={name: attempt.copy(fork) for name, attempt in self.attempts.items()},
+            volumes={name: volume.copy(fork) for name, volume in self.volumes.items()},
+            notices=self.notices.copy(),
         )

@@ -59,7 +59,7 @@ class WritableVolume:
     def set_unknown_writer(self, container_id: str, *, is_running: bool) -> None:
         """Record that a container which is not simulated has started or stopped."""
         if is_running and container_id in self.unknown_writers:
-            return  # A fork is resuming the container, and must keep what `exec` wrote.
+            return  # A fork has given up a local program, and must keep what `exec` wrote to the volume since.
         others = self.unknown_writers - {container_id}
         self.unknown_writers = others | {container_id} if is_running else others
         self.forget()

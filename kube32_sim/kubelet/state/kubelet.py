@@ -1,90 +1,190 @@
-"""What a kubelet remembers about one pod between syncs."""
+"""The root of a kubelet's state, and its entry for each pod."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+from math import inf
+from typing import Literal, NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim.annotations import validate_sim_annotations
-from kube32_sim.kubelet.runtime import unsimulated
-from kube32_sim.kubelet.runtime.allocated_resources import build_allocated_pod
+from kube32_sim.apis.sim.annotations import NO_FAULT, NodeFault
+from kube32_sim.client import WatchEvent
+from kube32_sim.client.runtime.recorder import EventHistory
+from kube32_sim.kubelet.node.types import NodeType
+from kube32_sim.kubelet.retry import INITIAL_RETRY_DELAY
 from kube32_sim.kubelet.runtime.cached_pod import CachedPod
-from kube32_sim.kubelet.runtime.pod_runtime import PodRuntime
 from kube32_sim.kubelet.state.grant import ResourceGrant
+from kube32_sim.kubelet.state.node import FirmwareState, NodeState, PowerState, RenewalState, ReportState
 from kube32_sim.kubelet.state.pod import PodLifecycleEvent, PodState
 
-INITIAL_RETRY_DELAY = 0.5
-MAX_RETRY_DELAY = 10.0
+PodKey = tuple[str, str]  # namespace and name
+
+
+@dataclass(slots=True)
+class Outbox:
+    """What the kubelet has and has not yet told the API server about a pod.
+
+    Attributes:
+        checkpoints: The states before the current one whose statuses have not been written yet.
+        events: The Events that have not been recorded yet.
+        published: The state whose status was written last, or None if the stored status may differ from it.
+        unseen_writes: The resourceVersions of the kubelet's own writes that its watch has not delivered yet.
+        owes_final_status: A client has set a final phase, and the ends of the containers have not been reported.
+        warnings: The annotation problems that have been reported.
+        is_deleted: The kubelet has deleted the pod, which now only waits for finalizers.
+    """
+
+    checkpoints: tuple[PodState, ...] = ()
+    events: tuple[PodLifecycleEvent, ...] = ()
+    published: PodState | None = None
+    unseen_writes: tuple[str, ...] = ()
+    owes_final_status: bool = False
+    warnings: Sequence[str] = ()
+    is_deleted: bool = False
 
 
 @dataclass(slots=True)
 class PodEntry:
-    """A pod tracked by the kubelet.
+    """A pod that is bound to the node. Except for `outbox`, the values are replaced and never modified.
 
     Attributes:
-        grant: The resources that the pod holds.
-        checkpoints: The states before `state` whose statuses have not been published yet.
-        unseen_writes: The resourceVersions of the kubelet's own writes that its watch has not delivered yet.
-        owes_final_status: A client has set a final phase, and the containers' ends have not been reported.
-        storage_check_at: When the pod is evicted if it still exceeds a storage limit then.
-        published: On a board, the result of `build_status_change_key` at the last status write.
-        due: Time of the next sync, or None to wait for a change.
-        warnings: Annotation problems that were already reported.
+        cached: The latest revision of the pod that the kubelet has seen.
+        state: None until the pod has been admitted, rejected or restored.
+        grant: The node's resources that the pod holds.
+        due: The time of the next sync, or None to wait for a change.
         backoff: Seconds to wait before retrying a failed sync.
-        resize_due: The next sync must compare the resources in the spec with those that the containers have.
-        resume_due: The state was restored, and the runtime has not been given its containers yet.
-        volumes: Unique names of the volumes that must be attached for the pod, or None until they are looked up.
-        awaits_write: Nothing has been written since an admission attempt failed.
+        needs_resume: The state was restored from the status, and the runtime has not been given the containers yet.
+        needs_resize: The next sync must compare the resources in the spec with those that the containers have.
+        volumes: The unique names of the volumes that must be attached, or None until they have been looked up.
+        storage_check_at: When the pod is evicted if it still exceeds a storage limit then.
+        awaits_write: Nothing has been written to the cluster since an admission attempt failed.
         paused_retries: The time of the last admission attempt and the period of the retries, while they are paused.
     """
 
-    runtime: PodRuntime
-    grant: ResourceGrant | None = None
-    published: object = None
-    due: float | None = 0.0
+    cached: CachedPod
     state: PodState | None = None
-    checkpoints: tuple[PodState, ...] = ()
-    unseen_writes: tuple[str, ...] = ()
-    owes_final_status: bool = False
-    storage_check_at: float | None = None
-    pending_events: list[PodLifecycleEvent] = field(default_factory=list)
-    warnings: list[str] = field(default_factory=list)
-    deleted: bool = False
+    grant: ResourceGrant | None = None
+    outbox: Outbox = field(default_factory=Outbox)
+    due: float | None = 0.0
     backoff: float = INITIAL_RETRY_DELAY
-    resize_due: bool = False
-    resume_due: bool = False
+    needs_resume: bool = False
+    needs_resize: bool = False
     volumes: tuple[str, ...] | None = None
+    storage_check_at: float | None = None
     awaits_write: bool = False
     paused_retries: tuple[float, float] = (0.0, 0.0)
 
     @property
-    def cached(self) -> CachedPod:
-        return self.runtime.cached
+    def pod(self) -> JsonObject:
+        """The decoded pod, which must not be modified."""
+        return self.cached.get_object()
 
     @property
-    def pod(self) -> JsonObject:
-        """The latest known revision of the pod."""
-        return self.cached.get_object()
+    def is_active(self) -> bool:
+        """Whether the pod has been admitted and has not ended."""
+        return self.state is not None and not self.state.is_terminal
 
     def requeue(self, at: float | None) -> None:
         """Schedule a sync for the time `at`, unless `at` is None or an earlier sync is already scheduled."""
         if at is not None and (self.due is None or at < self.due):
             self.due = at
 
-    def get_allocated_pod(self) -> JsonObject:
-        """Return the pod with the resources that it holds in its spec."""
-        pod = self.cached.peek_object()
-        is_pending = self.resize_due or (self.state is not None and self.state.pending_resize is not None)
-        return build_allocated_pod(pod) if is_pending else pod
+    def copy(self) -> PodEntry:
+        return replace(self, outbox=replace(self.outbox))
 
-    def collect_notices(self) -> None:
-        """Queue a warning event for each command that the runtime has newly found not to be simulated."""
-        notices = self.runtime.pop_notices()
-        self.pending_events.extend(PodLifecycleEvent("Warning", unsimulated.REASON, notice) for notice in notices)
 
-    def warn_about_annotations(self) -> None:
-        """Queue a warning event for each new annotation problem."""
-        problems = validate_sim_annotations("Pod", self.pod["metadata"])
-        new = (problem for problem in problems if problem not in self.warnings)
-        self.pending_events.extend(PodLifecycleEvent("Warning", "InvalidAnnotation", problem) for problem in new)
-        self.warnings = problems
+StepKind = Literal[
+    "apply-fault",
+    "check-power",
+    "renew-lease",
+    "before-pods",
+    "list-pods",
+    "queue-pod",
+    "sync-pod",
+    "report-fault",
+    "after-pods",
+    "check-status",
+    "send-status",
+]
+
+
+class Step(NamedTuple):
+    """One step of a round of the kubelet's loop. The loop waits until `not_before`, if the `slow` fault has set it."""
+
+    kind: StepKind
+    pod: PodKey = ("", "")
+    not_before: float | None = None
+
+
+@dataclass(slots=True)
+class KubeletState:
+    """All that one kubelet knows. What the containers have done is in the runtime's records instead.
+
+    Attributes:
+        is_registered: The kubelet has registered or taken over its Node, and started its heartbeats.
+        steps: What remains of the current round of the loop. A step is removed only once it is complete.
+        is_woken: Something has happened that needs another round.
+        fault: The fault that the kubelet has applied, and `fault_since` is when it did.
+        disruption_at: When the fault next ends a pod or powers the node off.
+        next_eviction_at: The earliest time at which pressure evicts another pod.
+        volumes_retry_at: When a failed report of the volumes in use is repeated.
+        pods: In order of arrival.
+        pod_addresses: The pod that holds each address in the node's subnet.
+        missed_events: During a partition, the latest watch event of each pod, by UID.
+    """
+
+    node_type: NodeType
+    is_registered: bool = False
+    steps: list[Step] = field(default_factory=list)
+    is_woken: bool = False
+
+    node: NodeState = field(default_factory=NodeState)
+    renewals: RenewalState = field(default_factory=RenewalState)
+    reports: ReportState = field(default_factory=ReportState)
+    power: PowerState = field(default_factory=PowerState)
+    firmware: FirmwareState = field(default_factory=FirmwareState)
+    events: EventHistory = field(default_factory=EventHistory)
+
+    fault: NodeFault = NO_FAULT
+    fault_since: float = 0.0
+    disruption_at: float | None = None
+    next_eviction_at: float = 0.0
+    volumes_retry_at: float | None = None
+
+    pods: dict[PodKey, PodEntry] = field(default_factory=dict)
+    pod_addresses: dict[str, PodKey] = field(default_factory=dict)
+    missed_events: dict[str, WatchEvent] = field(default_factory=dict)
+
+    @property
+    def is_running(self) -> bool:
+        """Whether the node has power and has finished booting."""
+        return self.fault.kind != "stopped" and not self.power.is_booting
+
+    def list_due_pods(self, now: float) -> list[PodKey]:
+        """Return the pods that are due for a sync, in order of arrival."""
+        return [key for key, entry in self.pods.items() if entry.due is not None and entry.due <= now]
+
+    def get_next_deadline(self) -> float:
+        """Return the time at which the loop must run next, or infinity. Heartbeats have timers of their own."""
+        deadlines = [self.power.boot_done_at or self.power.next_reset_at]
+        if self.is_running:
+            deadlines += (self.firmware.due, self.disruption_at, self.volumes_retry_at)
+            deadlines += [entry.due for entry in self.pods.values()]
+        return min([deadline for deadline in deadlines if deadline is not None], default=inf)
+
+    def copy(self) -> KubeletState:
+        """Return an independent copy. Immutable values, such as API objects and `PodState`, are shared."""
+        return replace(
+            self,
+            steps=self.steps.copy(),
+            node=replace(self.node),
+            renewals=replace(self.renewals),
+            reports=replace(self.reports),
+            power=replace(self.power),
+            firmware=replace(self.firmware),
+            events=self.events.copy(),
+            pods={key: entry.copy() for key, entry in self.pods.items()},
+            pod_addresses=self.pod_addresses.copy(),
+            missed_events=self.missed_events.copy(),
+        )

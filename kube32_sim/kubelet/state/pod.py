@@ -1,4 +1,4 @@
-"""The immutable state that a kubelet keeps for a pod. All times are Unix timestamps."""
+"""Where a pod and its containers are in their lifecycle. These types are immutable, and times are Unix timestamps."""
 
 from __future__ import annotations
 
@@ -11,6 +11,12 @@ from kube32_sim.kubelet.state.rejection import Rejection
 
 CRASH_LOOP_BACK_OFF = "CrashLoopBackOff"
 STATUS_UNKNOWN = "ContainerStatusUnknown"
+IMAGE_PULL_BACK_OFF = "ImagePullBackOff"
+INVALID_IMAGE_NAME = "InvalidImageName"
+NEVER_PULL = "ErrImageNeverPull"
+PULL_ERROR_SECONDS = 2.0  # time until the next sync of a real kubelet replaces ErrImagePull with ImagePullBackOff
+
+BROWNOUT_MESSAGE = "Brownout detector was triggered"  # printed by an ESP32 when low voltage resets it
 
 EXIT_SIGKILL = 137
 EXIT_SIGTERM = 143
@@ -180,7 +186,6 @@ class PodState(NamedTuple):
         finished_at: When a pod on a Linux node became terminal.
         failure: Set after a final rejection, an exceeded deadline or power loss.
         termination: Set once the pod is evicted or its node shuts down.
-        on_board: Whether the pod runs on a board, and therefore follows kube32's rules.
         admit_at: Time of the next admission attempt, if the pod or one of its containers waits for one. It is
             infinite while the attempts are paused.
         blocked: The rejection that keeps all containers from starting, if admission will be retried.
@@ -201,7 +206,6 @@ class PodState(NamedTuple):
     finished_at: float = 0.0
     failure: Rejection | None = None
     termination: Termination | None = None
-    on_board: bool = False
     admit_at: float | None = None
     blocked: Rejection | None = None
     config_errors: tuple[Rejection, ...] = ()
@@ -259,7 +263,7 @@ def is_waiting_for_hook(containers: Iterable[ContainerState]) -> bool:
     return any(container.in_post_start for container in containers)
 
 
-def create_pod_state(pod: JsonObject, now: float, *, on_board: bool = False) -> PodState:
+def create_pod_state(pod: JsonObject, now: float) -> PodState:
     """Return the state of a pod in which no container has started."""
     spec = pod["spec"]
     return PodState(
@@ -267,7 +271,6 @@ def create_pod_state(pod: JsonObject, now: float, *, on_board: bool = False) -> 
         updated_at=now,
         init_containers=tuple(ContainerState(container["name"]) for container in spec.get("initContainers") or ()),
         containers=tuple(ContainerState(container["name"]) for container in spec["containers"]),
-        on_board=on_board,
     )
 
 

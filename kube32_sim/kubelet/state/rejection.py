@@ -13,8 +13,11 @@ FAILED_MOUNT = "FailedMount"
 FAILED_DEVICES = "FailedPrepareDynamicResources"
 FAILED_SANDBOX = "FailedCreatePodSandBox"
 CONTAINER_CREATING = "ContainerCreating"
-SANDBOX_REASONS = (FAILED_MOUNT, FAILED_DEVICES, FAILED_SANDBOX)  # only an Event reports these
-ATTACHMENT_RETRY_SECONDS = 120.0  # notices that a volume no longer needs to be attached
+RESIZE_DEFERRED = "Deferred"
+RESIZE_INFEASIBLE = "Infeasible"
+SANDBOX_REASONS = (FAILED_MOUNT, FAILED_DEVICES, FAILED_SANDBOX)  # shown in an Event, but not in the status
+# A pod is woken when its volumes are attached. This slow retry covers a volume that no longer needs to be attached.
+ATTACHMENT_RETRY_SECONDS = 120.0
 RETRY_SECONDS = {
     FAILED_MOUNT: 2.0,
     FAILED_DEVICES: 2.0,

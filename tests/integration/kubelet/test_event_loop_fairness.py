@@ -10,7 +10,7 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.client import EVENTS, PODS
 from kube32_sim.kubelet.kubelet import YIELD_EVERY, Kubelet
-from kube32_sim.kubelet.pods.reporter import MAX_EVENTS_PER_SYNC
+from kube32_sim.kubelet.publish import MAX_EVENTS_PER_SYNC
 
 SPEC = {"containers": [{"name": "c", "image": "i"}]}
 

@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import CONTAINER_BEHAVIORS, NODES, PODS, SERVICE_ACCOUNTS, Resource
 from kube32_sim.kubelet.linux.images import check_image_name
 from kube32_sim.kubelet.node import addresses
-from kube32_sim.kubelet.sync import PodManager
+from kube32_sim.kubelet.sync import PodSyncer
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
 
 CONFIG_MAPS = Resource("", "v1", "configmaps")
@@ -252,7 +252,7 @@ async def test_steady_probes_need_no_syncs(pods: PodCluster, ready: bool, monkey
     async def record_sync(*arguments: object, **_: object) -> None:
         synced.append(arguments)
 
-    monkeypatch.setattr(PodManager, "sync", record_sync)
+    monkeypatch.setattr(PodSyncer, "sync", record_sync)
     await pods.advance(600)
     assert not synced
 

@@ -15,9 +15,8 @@ from kube32_sim.features.preview.results import CandidatePod
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kubelet.node import addresses
-from kube32_sim.kubelet.node.objects import build_node
 from kube32_sim.kubelet.node.types import load_board_types, load_machine_types
-from kube32_sim.kubelet.platforms import create_ledger
+from kube32_sim.kubelet.platforms import select_platform
 from kube32_sim.kubelet.runtime.cached_pod import CachedPod
 from kube32_sim.kubelet.state.grant import ResourceGrant
 from kube32_sim.kubelet.state.rejection import Rejection
@@ -62,7 +61,7 @@ async def memory_left(cluster: Cluster, node: str = "linux-0") -> int:
 
 
 def test_linux_node_has_no_board_resources_or_labels() -> None:
-    node = build_node("linux-0", MACHINE, MACHINE.compute_allocatable(), 0.0)
+    node = select_platform(MACHINE).node_builder.build_node("linux-0", MACHINE.compute_allocatable(), 0.0)
     amounts = {"cpu": "4", "memory": "16Gi", "ephemeral-storage": "100Gi", "pods": "110"}
     assert node["status"]["capacity"] == amounts
     assert node["status"]["allocatable"] == amounts | {"memory": "15Gi"}
@@ -83,7 +82,7 @@ async def test_kubelet_holds_a_running_pod_only_as_the_stored_bytes() -> None:
 
 
 def test_node_info_reports_simulated_linux() -> None:
-    info = build_node("linux-0", MACHINE, {}, 0.0)["status"]["nodeInfo"]
+    info = select_platform(MACHINE).node_builder.build_node("linux-0", {}, 0.0)["status"]["nodeInfo"]
     assert (info["operatingSystem"], info["architecture"]) == ("linux", "amd64")
     assert all("kube32-sim" in info[key] for key in ("osImage", "kernelVersion", "containerRuntimeVersion"))
     assert "ESP" not in str(info)
@@ -98,7 +97,9 @@ async def test_pod_on_hand_written_node_gets_an_address_from_the_linux_range(run
         await cluster.advance("5s")
         address = ipaddress.ip_address((await cluster.client.get(PODS, "default", "web"))["status"]["podIP"])
     assert address in ipaddress.ip_network("100.64.0.0/10")
-    assert address in ipaddress.ip_network(build_node("big", MACHINE, {}, 0.0)["spec"]["podCIDR"])
+    assert address in ipaddress.ip_network(
+        select_platform(MACHINE).node_builder.build_node("big", {}, 0.0)["spec"]["podCIDR"]
+    )
 
 
 async def test_hand_written_board_with_empty_runs_as_offers_its_capacity() -> None:
@@ -122,14 +123,16 @@ def test_linux_pod_cidrs_use_separate_range() -> None:
     "resource", ["esp32.io/gpio", "esp32.io/gpio-5", "esp32.io/i2c-0", "esp32.io/rmt-tx", "hardware.kube32.io/wifi"]
 )
 def test_linux_node_rejects_board_resources(resource: str) -> None:
-    rejection = create_ledger(MACHINE).check(pod("p", pod_spec({resource: "1"})))
+    rejection = select_platform(MACHINE).create_ledger().check(pod("p", pod_spec({resource: "1"})))
     assert isinstance(rejection, Rejection)
     assert rejection.reason == f"OutOf{resource}"
     assert rejection.message.endswith("requested: 1, used: 0, capacity: 0")
 
 
 def test_allocatable_does_not_depend_on_running_pods() -> None:
-    allocatable = create_ledger(MACHINE).compute_allocatable([ResourceGrant({"memory": 100 * MI, "cpu": 2})])
+    allocatable = (
+        select_platform(MACHINE).create_ledger().compute_allocatable([ResourceGrant({"memory": 100 * MI, "cpu": 2})])
+    )
     assert allocatable == MACHINE.compute_allocatable()
 
 
@@ -191,13 +194,15 @@ async def test_linux_node_rejection_is_reported_in_pod_status() -> None:
 
 def machine(memory: int) -> JsonObject:
     """Build an ordinary node with this much allocatable memory."""
-    node = build_node("linux-0", MACHINE, MACHINE.compute_allocatable() | {"memory": memory}, 0.0)
+    node = select_platform(MACHINE).node_builder.build_node(
+        "linux-0", MACHINE.compute_allocatable() | {"memory": memory}, 0.0
+    )
     return {**node, "metadata": {**node["metadata"], "resourceVersion": "5"}}
 
 
 def board(name: str = "esp32-node-01") -> JsonObject:
     node_type = load_board_types()["esp32-s3"]
-    node = build_node(name, node_type, node_type.compute_allocatable(), 0.0)
+    node = select_platform(node_type).node_builder.build_node(name, node_type.compute_allocatable(), 0.0)
     return {**node, "metadata": {**node["metadata"], "resourceVersion": "5"}}
 
 

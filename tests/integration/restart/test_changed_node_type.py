@@ -9,8 +9,8 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.kubelet.node.objects import build_full_status_patch, build_node
 from kube32_sim.kubelet.node.types import get_builtin_node_types
+from kube32_sim.kubelet.platforms import select_platform
 from kube32_sim.kubelet.restore.imported_nodes import format_runs_as_annotation
 from tests.support.objects import pod
 from tests.support.restart import RestartableCluster
@@ -68,6 +68,8 @@ async def test_changed_label_affects_only_new_pods(tmp_path: Path) -> None:
 
 def test_status_patch_removes_board_resources() -> None:
     board, linux = get_builtin_node_types()["esp32-s3-psram8"], get_builtin_node_types()["linux"]
-    node = build_node("n", board, board.compute_allocatable(), 0)
-    patch = build_full_status_patch(node, linux, linux.compute_allocatable(), 0)["capacity"]
+    node = select_platform(board).node_builder.build_node("n", board.compute_allocatable(), 0)
+    patch = select_platform(linux).node_builder.build_full_status_patch(node, linux.compute_allocatable(), 0)[
+        "capacity"
+    ]
     assert {name for name in patch if patch[name] is None} == node["status"]["capacity"].keys() - {"cpu", "memory"}

@@ -7,6 +7,7 @@ from kube32_sim.client import Client
 from kube32_sim.kubelet.linux import pod_lifecycle
 from kube32_sim.kubelet.runtime.cached_pod import CachedPod
 from kube32_sim.kubelet.runtime.container_ids import format_container_id
+from kube32_sim.kubelet.runtime.interface import RuntimeFeatures
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.runtime.pod_runtime import NodeHandle, PodRuntime
 from kube32_sim.kubelet.state.pod import AdvanceResult, PodState, TerminatedState, create_pod_state
@@ -40,7 +41,7 @@ def deleted(obj: dict[str, Any], grace: int = 30) -> dict[str, Any]:
 def advance(obj: dict[str, Any], state: PodState, now: float) -> AdvanceResult:
     """Advance a pod whose containers follow only its annotations and the defaults."""
     runtime = ContainerRuntime(VirtualClock(), LogStore())
-    node = NodeHandle(runtime, cast(Client, None), host_ip="", on_board=False, wake=lambda _: None)
+    node = NodeHandle(runtime, cast(Client, None), host_ip="", features=RuntimeFeatures(), wake=lambda _: None)
     return pod_lifecycle.advance(obj, state, PodRuntime(node, CachedPod(obj)), now)
 
 
@@ -50,7 +51,7 @@ def start(obj: dict[str, Any]) -> AdvanceResult:
 
 def exited(code: int, started: float, finished: float, name: str = "app", restarts: int = 0) -> TerminatedState:
     """Build the outcome of an attempt. The times are offsets from T0."""
-    container_id = format_container_id("u", name, restarts, on_board=False)
+    container_id = format_container_id("u", name, restarts)
     return TerminatedState(code, T0 + started, T0 + finished, container_id=container_id)
 
 

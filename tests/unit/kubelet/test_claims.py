@@ -8,8 +8,8 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kubelet.board.admission import get_grant_restore_sort_key
 from kube32_sim.kubelet.node.types import KIB, PSRAM, SD, get_builtin_node_types
-from kube32_sim.kubelet.platforms import create_ledger
-from kube32_sim.kubelet.pods.admission import ResourceLedger
+from kube32_sim.kubelet.platforms import select_platform
+from kube32_sim.kubelet.pods.ledger import ResourceLedger
 from kube32_sim.kubelet.restore.imported_nodes import ImportedNodeType
 from kube32_sim.kubelet.state.grant import ResourceGrant
 from kube32_sim.kubelet.state.rejection import Rejection
@@ -33,7 +33,7 @@ def volumes(*names: str) -> list[JsonObject]:
 
 
 def board(name: str) -> ResourceLedger:
-    return create_ledger(replace(get_builtin_node_types()[name], control_plane=name == "generic"))
+    return select_platform(replace(get_builtin_node_types()[name], control_plane=name == "generic")).create_ledger()
 
 
 def admit(ledger: ResourceLedger, obj: JsonObject) -> ResourceGrant:
@@ -171,6 +171,6 @@ def test_restored_counted_claims_do_not_take_named_pins() -> None:
 
 def test_imported_board_checks_only_counts() -> None:
     amounts = {"memory": 9 * KIB, "esp32.io/gpio": 1}
-    ledger = create_ledger(ImportedNodeType("imported", is_board=True, allocatable_amounts=amounts))
+    ledger = select_platform(ImportedNodeType("imported", is_board=True, allocatable_amounts=amounts)).create_ledger()
     admit(ledger, pod("gpio-19"))
     assert reject(ledger, pod("gpio")).endswith("requested 1, available 0")

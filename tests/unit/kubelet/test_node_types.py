@@ -7,8 +7,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kube32_sim.kubelet.node import addresses
-from kube32_sim.kubelet.node.objects import build_heartbeat_patch, build_lease, format_amounts
+from kube32_sim.kubelet.node.objects import build_lease, format_amounts
 from kube32_sim.kubelet.node.types import KIB, Chip, NodeType, load_board_types
+from kube32_sim.kubelet.platforms import select_platform
 
 NAMES = sorted(load_board_types())
 
@@ -89,9 +90,11 @@ def c3() -> NodeType:
 
 def test_transition_time_changes_only_with_status() -> None:
     free = c3().compute_allocatable()
-    node = {"status": build_heartbeat_patch(c3(), free, None, 100.0)}
+    node = {"status": select_platform(c3()).node_builder.build_heartbeat_patch(free, None, 100.0)}
     node["status"]["conditions"][0] |= {"status": "Unknown", "lastTransitionTime": "1970-01-01T00:03:00Z"}
-    conditions = {c["type"]: c for c in build_heartbeat_patch(c3(), free, node, 200.0)["conditions"]}
+    conditions = {
+        c["type"]: c for c in select_platform(c3()).node_builder.build_heartbeat_patch(free, node, 200.0)["conditions"]
+    }
     assert conditions["MemoryPressure"]["lastTransitionTime"] == "1970-01-01T00:01:40Z"
     assert conditions["MemoryPressure"]["lastHeartbeatTime"] == "1970-01-01T00:03:20Z"
     assert conditions["Ready"]["lastTransitionTime"] == "1970-01-01T00:03:20Z"

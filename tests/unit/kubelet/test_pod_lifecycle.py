@@ -6,7 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.kubelet.linux.pod_lifecycle import POWER_LOSS_FAILURE, fail_after_power_loss, reject_pod
+from kube32_sim.kubelet.linux.pod_lifecycle import POWER_LOSS_FAILURE, fail_after_power_loss
+from kube32_sim.kubelet.pods.transitions import reject_pod
 from kube32_sim.kubelet.runtime.unsimulated import STDIN_ONCE_SECONDS
 from kube32_sim.kubelet.state.pod import AdvanceResult, PodLifecycleEvent, create_pod_state
 from kube32_sim.kubelet.state.rejection import Rejection

@@ -8,9 +8,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.util.clock import format_rfc3339
-from kube32_sim.kubelet.linux.pod_lifecycle import reject_pod
-from kube32_sim.kubelet.pods.status import build_status_patch, generate_pod_status
-from kube32_sim.kubelet.restore.pods import restore_pod_state
+from kube32_sim.kubelet.linux.restore import restore_pod_state
+from kube32_sim.kubelet.linux.status import generate_pod_status
+from kube32_sim.kubelet.pods.status import build_status_patch
+from kube32_sim.kubelet.pods.transitions import reject_pod
 from kube32_sim.kubelet.state.pod import AdvanceResult, PodState, create_pod_state
 from kube32_sim.kubelet.state.rejection import Rejection
 from tests.unit.kubelet.pods import T0, advance, deleted, pod, simulate, start

@@ -20,7 +20,7 @@ from kube32_sim.scheduler.kestrel.translation.unsupported import FieldProblem
 from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 
 if TYPE_CHECKING:
-    from kube32_sim.kubelet.pods.admission import ResourceLedger
+    from kube32_sim.kubelet.pods.ledger import ResourceLedger
     from kube32_sim.kubelet.state.grant import ResourceGrant
 
 
@@ -129,10 +129,10 @@ class DryRunScheduler:
         """Return a node's ledger, which starts with its existing pods, or None if the node admits every pod."""
         if node in self.kubelet_nodes and node not in self._ledgers:
             from kube32_sim.kubelet.board.admission import get_grant_restore_sort_key  # slow to import
-            from kube32_sim.kubelet.platforms import create_ledger  # slow to import
+            from kube32_sim.kubelet.platforms import select_platform  # slow to import
 
             node_type = find_node_type(self.kubelet_nodes[node])
-            self._ledgers[node] = create_ledger(node_type) if node_type else None
+            self._ledgers[node] = select_platform(node_type).create_ledger() if node_type else None
             pods = self.existing_pods.get(node, ())
             for pod in sorted(pods, key=lambda pod: (not is_running(pod.obj), get_grant_restore_sort_key(pod.obj))):
                 self._grant(pod)

@@ -1,4 +1,4 @@
-"""Check that the PersistentVolumes of a node's pods are attached and can be mounted, before the pods start."""
+"""Check that the sources of a pod's volumes exist, and that its PersistentVolumes are attached and can be mounted."""
 
 from __future__ import annotations
 

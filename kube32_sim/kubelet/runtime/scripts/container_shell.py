@@ -8,7 +8,7 @@ from math import inf
 
 from kube32_sim.apimachinery.remote_command import KILLED_EXIT_CODE, ProcessStreams, RemoteCommandError
 from kube32_sim.apimachinery.util.timers import Callback, do_nothing
-from kube32_sim.kubelet.runtime.interface import HookKind, ProbeResult, find_volume
+from kube32_sim.kubelet.runtime.interface import HookKind, ProbeKind, ProbeResult, find_volume
 from kube32_sim.kubelet.runtime.pod_data import PodData, expand_references, find_unknown_reference
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
 from kube32_sim.kubelet.runtime.program import ProgramListener
@@ -17,7 +17,7 @@ from kube32_sim.kubelet.runtime.scripts.files import create_shell_state
 from kube32_sim.kubelet.runtime.scripts.inputs import ShellInputs
 from kube32_sim.kubelet.runtime.scripts.projections import read_projection
 from kube32_sim.kubelet.runtime.scripts.runner import ScheduledSession, ScriptRunner
-from kube32_sim.kubelet.runtime.scripts.state import ShellState
+from kube32_sim.kubelet.runtime.scripts.state import RunningProbe, ShellState
 from kube32_sim.shell import NotSimulated, Output, Session, StartError, Volume
 
 MAX_PROBE_OUTPUT_BYTES = 10 << 10  # as upstream
@@ -106,18 +106,30 @@ class ContainerShell:
             state.container.unwatch(self._on_file_change)
             state.release()
 
-    async def run_probe(self, command: Sequence[str], timeout: float) -> ProbeResult | str:
-        """Run an exec probe for at most `timeout` seconds. Return its result, or why it is not simulated."""
+    async def run_probe(self, kind: ProbeKind, command: Sequence[str], timeout: float) -> ProbeResult | str:
+        """Run an exec probe for at most `timeout` seconds, or continue it in a fork.
+
+        Return its result, or why it is not simulated.
+        """
         state = self.open(await self.read_inputs())
         if obstacle := find_unknown_reference(command, state.variables):
             return obstacle
-        now = self._owner.clock.now()
-        session = Session(state.container, [expand_references(word, state.variables) for word in command], now)
+        if kind not in state.probes:
+            now = self._owner.clock.now()
+            session = Session(state.container, [expand_references(word, state.variables) for word in command], now)
+            state.probes[kind] = RunningProbe(session, now + timeout)
+        result = await self._wait_for_probe(state.probes[kind], command, timeout)
+        del state.probes[kind]
+        return result
+
+    async def _wait_for_probe(self, probe: RunningProbe, command: Sequence[str], timeout: float) -> ProbeResult | str:
+        def collect(piece: Output) -> None:
+            probe.output += piece.data[: MAX_PROBE_OUTPUT_BYTES - len(probe.output)]
+
+        session, deadline = probe.session, probe.deadline
         session.needs_exit_code = False
-        output = bytearray()
         scheduled = self.schedule(session)
-        scheduled.write = lambda piece: output.extend(piece.data[: MAX_PROBE_OUTPUT_BYTES - len(output)])
-        deadline = now + timeout
+        scheduled.write = collect
         while session.result is None:
             # The time that a probe waits for its turn does not count.
             is_late = scheduled.is_waiting and session.wake_time >= deadline
@@ -128,12 +140,13 @@ class ContainerShell:
                 message = f'command timed out: "{" ".join(command)}" timed out after {timeout:g}s'
                 return ProbeResult(success=False, output=message, stable=False)
             await scheduled.wait_for_turn_end(deadline if is_late else inf)
+            probe.has_read_api_objects |= scheduled.has_read_api_objects
         if isinstance(session.result, NotSimulated):
             return str(session.result)
-        is_stable = session.is_repeatable and not scheduled.has_read_api_objects
+        is_stable = session.is_repeatable and not probe.has_read_api_objects
         if isinstance(session.result, StartError):
             return ProbeResult(success=False, output=f"{EXEC_START_ERROR_PREFIX}{session.result}", stable=is_stable)
-        return ProbeResult(success=session.result == 0, output=output.decode(errors="replace"), stable=is_stable)
+        return ProbeResult(success=session.result == 0, output=probe.output.decode(errors="replace"), stable=is_stable)
 
     async def run_hook(self, kind: HookKind, command: Sequence[str]) -> bool | str:
         """Run a lifecycle hook, or continue it in a fork. Return whether it succeeded, or why it is not simulated."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from kube32_sim.kubelet.runtime.interface import HookKind
+from kube32_sim.kubelet.runtime.interface import HookKind, ProbeKind
 from kube32_sim.shell import Container, Fork, Session, Volume
 
 TERMINATION_LOG = "termination-log"
@@ -16,6 +16,16 @@ class LazyVolume(NamedTuple):
 
     name: str
     digest: int | None = None
+
+
+@dataclass(slots=True)
+class RunningProbe:
+    """An exec probe that has not finished. It times out at the Unix time `deadline`."""
+
+    session: Session
+    deadline: float
+    output: bytes = b""
+    has_read_api_objects: bool = False
 
 
 @dataclass(slots=True)
@@ -40,6 +50,7 @@ class ShellState:
     lazy_volumes: dict[Volume, LazyVolume]
     main: Session | None = None
     hooks: dict[HookKind, Session] = field(default_factory=dict)
+    probes: dict[ProbeKind, RunningProbe] = field(default_factory=dict)
     sessions: dict[Session, None] = field(default_factory=dict)
 
     def add_unknown_writer(self) -> None:
@@ -67,5 +78,6 @@ class ShellState:
             lazy_volumes={fork.copy_volume(volume): lazy for volume, lazy in self.lazy_volumes.items()},
             main=self.main and fork.copy_session(self.main),
             hooks={kind: fork.copy_session(session) for kind, session in self.hooks.items()},
+            probes={kind: replace(run, session=fork.copy_session(run.session)) for kind, run in self.probes.items()},
             sessions=dict.fromkeys(map(fork.copy_session, self.sessions)),
         )

@@ -20,9 +20,8 @@ from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunSched
 from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel.filters import evaluate_node, find_static_rejection_reason
-from kube32_sim.kubelet.node.objects import build_node
 from kube32_sim.kubelet.node.types import detect_node_type, load_board_types, load_machine_types
-from kube32_sim.kubelet.platforms import create_ledger
+from kube32_sim.kubelet.platforms import select_platform
 from kube32_sim.kubelet.state.grant import ResourceGrant
 from kube32_sim.scheduler.cache import ZONE_LABEL
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
@@ -170,7 +169,9 @@ def propose_node_additions(
     zones = sorted({get_labels(node).get(ZONE_LABEL, "") for node in state.nodes} - {""})[:_MAX_ZONES]
     built = {
         kind: NodeTemplate(
-            build_node(_generate_unique_name(f"{kind}-new", taken), item, item.compute_allocatable(), 0.0)
+            select_platform(item).node_builder.build_node(
+                _generate_unique_name(f"{kind}-new", taken), item.compute_allocatable(), 0.0
+            )
         )
         for kind, item in node_types.items()
     }
@@ -190,7 +191,9 @@ def _has_room(scheduler: DryRunScheduler, pod: JsonObject, node: JsonObject) -> 
     """Return whether a pod passes the basic filters and the admission of an empty node, which saves hopeless trials."""
     result = evaluate_node(scheduler.policy, scheduler.get_request(pod), scheduler.cache.model.read_node(node))
     node_type = find_node_type(node)
-    is_admitted = node_type is None or isinstance(create_ledger(node_type).check(pod, node), ResourceGrant)
+    is_admitted = node_type is None or isinstance(
+        select_platform(node_type).create_ledger().check(pod, node), ResourceGrant
+    )
     return is_admitted and not isinstance(result, str)
 
 

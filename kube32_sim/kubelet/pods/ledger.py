@@ -1,6 +1,6 @@
-"""Account for the resources that pods hold on a node, and decide whether another pod can start.
+"""Account for the resources that pods hold on a node, and decide whether another pod fits.
 
-Kubelets and `preview` share this code. Boards follow kube32, and other nodes follow the upstream kubelet.
+Kubelets and `preview` share this code. `linux/predicates.py` and `board/admission.py` extend it with their own rules.
 """
 
 from __future__ import annotations
@@ -41,6 +41,11 @@ class ResourceLedger:
         """Return the resources that an already running pod holds, without checking capacity or reserving them."""
         return ResourceGrant(compute_effective_pod_requests(pod["spec"], _get_container_requests, {}))
 
+    @staticmethod
+    def get_restore_sort_key(pod: JsonObject) -> tuple[bool, str]:
+        """Return a sort key for the order in which running pods are given to `restore`: oldest first."""
+        return False, (pod.get("status") or {}).get("startTime") or ""
+
     def check(self, pod: JsonObject, node: JsonObject | None = None) -> ResourceGrant | Rejection:
         """Return the resources to grant to a new pod, or a rejection if it does not fit. Nothing is reserved.
 
@@ -56,7 +61,7 @@ class ResourceLedger:
         return grant
 
     def compute_allocatable(self, grants: Iterable[ResourceGrant]) -> Amounts:
-        """Return the amounts for the node's `status.allocatable`. `grants` is ignored unless the node is a board."""
+        """Return the amounts for the node's `status.allocatable`. Upstream's do not depend on the pods' `grants`."""
         return dict(self._total)
 
 

@@ -1,0 +1,91 @@
+"""Build the Node of a board, as kube32's kubelet reports it."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Mapping
+
+from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis import kube32
+from kube32_sim.apis.core.node_state import list_constant_resources
+from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
+from kube32_sim.kubelet.node.objects import (
+    NO_MEMORY_PRESSURE,
+    READY,
+    RESOURCE_ALIASES,
+    NodeBuilder,
+    NodeCondition,
+    format_amounts,
+    index_conditions_by_type,
+)
+from kube32_sim.kubelet.node.types import KIB
+from kube32_sim.version import KUBE32_VERSION
+
+MEMORY_PRESSURE_THRESHOLD = 24 * KIB  # of free memory on a board
+_BOARD_INFO = {
+    "kubeletVersion": KUBE32_VERSION,
+    "osImage": "ESP-IDF v6.1",
+    "kernelVersion": "FreeRTOS V10.5.1",
+    "containerRuntimeVersion": "wasm3://0.5.0",
+}
+
+_MEMORY_PRESSURE = ("MemoryPressure", "True", "KubeletHasMemoryPressure", "kubelet has insufficient memory available")
+_FACTORY_FIRMWARE = {
+    kube32.FIRMWARE_VERSION: "0.1.0",
+    kube32.FIRMWARE_SHA256: hashlib.sha256(b"kube32-sim factory firmware").hexdigest(),
+    kube32.FIRMWARE_SLOT: "ota_0",
+    kube32.FIRMWARE_STATE: "Confirmed",
+}
+
+
+class BoardNodeBuilder(NodeBuilder):
+    """The `NodeBuilder` for boards."""
+
+    foreign_entries = ("DiskPressure", "PIDPressure", "Hostname")
+
+    def build_annotations(self, existing: Mapping[str, str]) -> dict[str, str]:
+        # Firmware that has been installed survives a restart of the simulator.
+        annotations = {key: existing.get(key, factory) for key, factory in _FACTORY_FIRMWARE.items()}
+        if self.node_type.definition:
+            annotations[BOARD_DEFINITION] = self.node_type.definition
+        return annotations
+
+    def build_spec(self, name: str) -> JsonObject:
+        return {}
+
+    def complete_status(self, status: JsonObject, name: str, node: JsonObject | None) -> None:
+        status["daemonEndpoints"] = {"kubeletEndpoint": {"Port": 7000}}
+        status["nodeInfo"] = _BOARD_INFO
+        if "FirmwareUpdate" not in index_conditions_by_type(node):
+            status["conditions"].append(
+                {"type": "FirmwareUpdate", "status": "False", "reason": "UpToDate", "message": "firmware is up to date"}
+            )
+
+    def list_conditions(self, free: Mapping[str, int], node: JsonObject | None) -> tuple[NodeCondition, ...]:
+        is_full = "memory" in free and free["memory"] < MEMORY_PRESSURE_THRESHOLD
+        return READY, _MEMORY_PRESSURE if is_full else NO_MEMORY_PRESSURE
+
+    def get_reported_amounts(self, free: Mapping[str, int], node: JsonObject | None) -> Mapping[str, int]:
+        if node is None or not (constant := list_constant_resources(node)):
+            return free
+        # A kubelet that takes over a board with newer firmware must report as it does, or its pods would count twice.
+        totals = self.node_type.compute_allocatable()
+        return {name: totals.get(name, amount) if name in constant else amount for name, amount in free.items()}
+
+    def format_resources(self, values: Mapping[str, int]) -> dict[str, str]:
+        """Also list each resource under its `esp.io/` alias. An imported board gets only the aliases that it had."""
+        resources = format_amounts(values)
+        for name, alias in RESOURCE_ALIASES.items():
+            if name in resources and (self.node_type.is_fully_specified or alias in resources):
+                resources[alias] = resources[name]
+        return resources
+
+    def keeps_unknown_resources(self, before: JsonObject, status: JsonObject) -> bool:
+        return False
+
+    def find_capacity_changes(self, old: JsonObject, new: JsonObject) -> Mapping[str, str | None]:
+        return {}
+
+    def get_instructions(self, node: JsonObject | None) -> object:
+        return None if node is None else get_annotations(node).get(kube32.FIRMWARE_TARGET)

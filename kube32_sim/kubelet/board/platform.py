@@ -1,0 +1,119 @@
+"""The `Platform` of boards. The rules themselves are in the other modules of this package."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.sim.annotations import NodeFault
+from kube32_sim.kubelet.board import admission, lifecycle
+from kube32_sim.kubelet.board.firmware import FirmwareUpdater
+from kube32_sim.kubelet.board.modules import load_module
+from kube32_sim.kubelet.board.node import BoardNodeBuilder
+from kube32_sim.kubelet.board.restore import restore_board_state
+from kube32_sim.kubelet.board.status import generate_board_status, has_transitioned
+from kube32_sim.kubelet.interface import NodeContext, Platform, StartProblems
+from kube32_sim.kubelet.node.types import NodeType
+from kube32_sim.kubelet.pods.environment import check_environment
+from kube32_sim.kubelet.pods.ledger import ResourceLedger
+from kube32_sim.kubelet.pods.worker import PodWorker
+from kube32_sim.kubelet.retry import try_call
+from kube32_sim.kubelet.runtime.container_ids import WASM_ID_PREFIX
+from kube32_sim.kubelet.runtime.interface import RuntimeFeatures, RuntimeView
+from kube32_sim.kubelet.state.kubelet import PodEntry
+from kube32_sim.kubelet.state.pod import BROWNOUT_MESSAGE, AdvanceResult, PodState
+from kube32_sim.options import KubeletRules
+
+
+class BoardPlatform(Platform):
+    """A node that follows kube32's kubelet. An imported board may have no chip, and then has no firmware or modules."""
+
+    runtime_features = RuntimeFeatures(
+        WASM_ID_PREFIX, runs_all_containers=False, runs_probes=False, reports_assumptions=False
+    )
+    reports_unstarted_pods = False
+    stops_finished_pods = False
+    deletion_latency = 0.0
+
+    def __init__(self, node_type: NodeType, rules: KubeletRules) -> None:
+        self.node_builder = BoardNodeBuilder(node_type)
+        self._node_type = node_type
+        self._rules = rules
+
+    def create_ledger(self) -> ResourceLedger:
+        return admission.BoardLedger(self._node_type, admission.RUNTIME_OVERHEAD if self._rules.loads_modules else 0)
+
+    def on_fault_change(self, before: NodeFault, context: NodeContext) -> None:
+        """Do nothing, because a board has neither an eviction manager nor a graceful shutdown."""
+
+    def on_power_loss(self, context: NodeContext) -> None:
+        FirmwareUpdater(context).on_reset()
+
+    async def before_pods(self, context: NodeContext) -> None:
+        if context.state.is_running and self._node_type.chip is not None:
+            await try_call(FirmwareUpdater(context).sync, f"updating the firmware of {context.name}")
+
+    async def after_pods(self, context: NodeContext) -> None:
+        """Do nothing, because a board neither disrupts pods nor attaches volumes."""
+
+    def get_effective_pod(self, pod: JsonObject) -> JsonObject:
+        return lifecycle.trim_pod_for_board(pod)
+
+    def on_pod_update(self, worker: PodWorker, old: JsonObject) -> None:
+        """Do nothing, because a board reads a pod's spec only when it starts the container."""
+
+    async def prepare_pod(self, worker: PodWorker, context: NodeContext) -> None:
+        """Do nothing, because a board attaches no volumes."""
+
+    def needs_start_check(self, entry: PodEntry, state: PodState) -> bool:
+        return False  # Every restart sets `admit_at`.
+
+    async def check_start(self, worker: PodWorker, context: NodeContext) -> StartProblems:
+        config_errors = await check_environment(worker.runtime, self.get_effective_pod(worker.pod))
+        if not self._rules.loads_modules or self._node_type.chip is None:
+            return StartProblems(config_errors=config_errors)
+        problems = await load_module(context.client, worker.pod, context.name, self._node_type.chip)
+        return problems._replace(config_errors=config_errors)
+
+    def admit(self, worker: PodWorker, problems: StartProblems, context: NodeContext, now: float) -> AdvanceResult:
+        return admission.admit(worker, problems, context, now)
+
+    def evict(self, worker: PodWorker, context: NodeContext, now: float) -> None:
+        """Do nothing, because a board does not evict pods."""
+
+    def resize(self, worker: PodWorker, state: PodState, context: NodeContext, now: float) -> AdvanceResult | None:
+        return None
+
+    def advance(self, pod: JsonObject, state: PodState, runtime: RuntimeView, now: float) -> AdvanceResult:
+        return lifecycle.advance_on_board(pod, state, runtime, now)
+
+    def enforce_limits(self, worker: PodWorker, state: PodState, now: float) -> None:
+        """Do nothing, because a board does not limit storage."""
+
+    def holds_resources(self, state: PodState) -> bool:
+        return not state.is_terminal and state.admit_at is None  # that is, only while the container runs
+
+    def recover_from_reset(
+        self, pod: JsonObject, state: PodState, runtime: RuntimeView, reset_at: float, now: float
+    ) -> AdvanceResult:
+        return AdvanceResult(lifecycle.reboot_board(state, reset_at, now, BROWNOUT_MESSAGE))
+
+    def recover_from_power_loss(
+        self, pod: JsonObject, state: PodState, runtime: RuntimeView, stopped_at: float, now: float
+    ) -> AdvanceResult:
+        return AdvanceResult(lifecycle.reboot_board(state, stopped_at, now, message=""))
+
+    def should_write_status(self, entry: PodEntry, state: PodState, *, is_deleting: bool) -> bool:
+        if is_deleting and not entry.pod["metadata"].get("finalizers"):
+            return False
+        return has_transitioned(entry.outbox.published, state)
+
+    def generate_status(self, pod: JsonObject, state: PodState, host_ip: str, pod_ip: str) -> JsonObject:
+        return generate_board_status(pod, state, host_ip, pod_ip)
+
+    def restore_state(self, pod: JsonObject, now: float) -> PodState | None:
+        return restore_board_state(pod, now)
+
+    def restore_allocations(self, worker: PodWorker, state: PodState, context: NodeContext) -> None:
+        if state.blocked is None:
+            worker.runtime.record.pod_ip = worker.runtime.host_ip
+        if self.holds_resources(state):
+            context.pods.set_grant(worker, context.pods.ledger.restore(worker.pod))

@@ -1,0 +1,49 @@
+"""Generate the status of a pod on a board, as kube32's kubelet does."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.kubelet.pods.status import (
+    build_addresses,
+    build_base_status,
+    build_conditions,
+    build_container_lists,
+    build_container_status,
+    build_waiting_state,
+)
+from kube32_sim.kubelet.state.pod import PodState
+from kube32_sim.kubelet.state.rejection import CAPABILITY_FAILURE, IMAGE_ERROR, Rejection
+
+
+def generate_board_status(pod: JsonObject, state: PodState, host_ip: str, pod_ip: str) -> JsonObject:
+    """Return the full status of a pod that `trim_pod_for_board` returned, with the kubelet's fields updated."""
+    status = build_base_status(pod, state)
+    if (rejection := state.blocked or state.failure) is not None:
+        status |= _build_board_rejection(pod, state, rejection)
+    else:
+        status |= build_addresses(host_ip, pod_ip) | build_container_lists(pod, state)
+    status["conditions"] = build_conditions(pod, state)
+    return status
+
+
+def has_transitioned(before: PodState | None, after: PodState) -> bool:
+    """Return whether a board writes a new status. It reports only its own changes, and ignores other clients' edits."""
+    if before is None:
+        return True
+    return (before.containers, before.failure, before.blocked) != (after.containers, after.failure, after.blocked)
+
+
+def _build_board_rejection(pod: JsonObject, state: PodState, rejection: Rejection) -> JsonObject:
+    """Return the container statuses of a pod that a board has rejected, for now or for good.
+
+    The result is empty for a final rejection other than a capability or image failure.
+    """
+    if rejection.reason == CAPABILITY_FAILURE:
+        cause: JsonObject = {"terminated": {"exitCode": 1, "reason": rejection.reason}}
+    elif state.blocked is not None or rejection.reason == IMAGE_ERROR:
+        cause = build_waiting_state(rejection.reason, rejection.message)
+    else:
+        return {}
+    status = build_container_status(pod, pod["spec"]["containers"][0], state.containers[0])
+    status.pop("containerID", None)
+    return {"containerStatuses": [status | {"imageID": "", "state": cause}]}

@@ -1,0 +1,132 @@
+"""The `Platform` of Linux nodes. The rules themselves are in the other modules of this package."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_finished
+from kube32_sim.apis.sim.annotations import NodeFault
+from kube32_sim.kubelet.interface import NodeContext, Platform, StartProblems
+from kube32_sim.kubelet.linux import admission, disruptions, pod_lifecycle, resize, volume_manager
+from kube32_sim.kubelet.linux.node import LinuxNodeBuilder
+from kube32_sim.kubelet.linux.restore import restore_pod_state
+from kube32_sim.kubelet.linux.start_checks.pod import check_start
+from kube32_sim.kubelet.linux.start_checks.volumes import list_attachable_volumes
+from kube32_sim.kubelet.linux.status import generate_pod_status
+from kube32_sim.kubelet.node.types import NodeType
+from kube32_sim.kubelet.pods.ledger import ResourceLedger
+from kube32_sim.kubelet.pods.worker import PodWorker
+from kube32_sim.kubelet.runtime.allocated_resources import build_allocated_pod
+from kube32_sim.kubelet.runtime.interface import RuntimeFeatures, RuntimeView
+from kube32_sim.kubelet.state.kubelet import PodEntry
+from kube32_sim.kubelet.state.pod import BROWNOUT_MESSAGE, AdvanceResult, PodState, is_waiting_for_hook
+from kube32_sim.options import KubeletRules
+
+
+class LinuxPlatform(Platform):
+    """A node that follows the upstream kubelet. `rules` says which of its behaviors the profile enables."""
+
+    runtime_features = RuntimeFeatures()
+    reports_unstarted_pods = True
+    stops_finished_pods = True
+
+    def __init__(self, node_type: NodeType, rules: KubeletRules) -> None:
+        self.node_builder = LinuxNodeBuilder(node_type)
+        self.deletion_latency = rules.pod_stop_latency
+        self._node_type = node_type
+        self._rules = rules
+
+    def create_ledger(self) -> ResourceLedger:
+        if not self._rules.checks_placement:
+            return ResourceLedger(self._node_type)
+        # The predicates import the `kubernetes` scheduler's model, which would slow the start of other profiles.
+        from kube32_sim.kubelet.linux.predicates import PredicateLedger
+
+        return PredicateLedger(self._node_type)
+
+    def on_fault_change(self, before: NodeFault, context: NodeContext) -> None:
+        disruptions.on_fault_change(before, context)
+
+    def on_power_loss(self, context: NodeContext) -> None:
+        """Do nothing, because a power loss affects only the pods."""
+
+    async def before_pods(self, context: NodeContext) -> None:
+        if self._rules.waits_for_volumes:
+            volume_manager.requeue_attached_pods(context)
+
+    async def after_pods(self, context: NodeContext) -> None:
+        await disruptions.disrupt_pods(context)
+        if self._rules.waits_for_volumes:
+            await volume_manager.report_volumes_in_use(context)
+
+    def get_effective_pod(self, pod: JsonObject) -> JsonObject:
+        return pod
+
+    def on_pod_update(self, worker: PodWorker, old: JsonObject) -> None:
+        entry = worker.entry
+        if old["spec"] != worker.pod["spec"]:
+            entry.needs_resize = True
+        if entry.state is not None and not entry.needs_resume and get_annotations(old) != get_annotations(worker.pod):
+            worker.runtime.warn_about_memory_limits()
+
+    async def prepare_pod(self, worker: PodWorker, context: NodeContext) -> None:
+        if self._rules.waits_for_volumes and worker.entry.volumes is None:
+            worker.entry.volumes = await list_attachable_volumes(context.client, worker.pod)
+
+    def needs_start_check(self, entry: PodEntry, state: PodState) -> bool:
+        return admission.needs_another_check(entry, state)
+
+    async def check_start(self, worker: PodWorker, context: NodeContext) -> StartProblems:
+        return await check_start(worker, context)
+
+    def admit(self, worker: PodWorker, problems: StartProblems, context: NodeContext, now: float) -> AdvanceResult:
+        return admission.admit(worker, problems, context, now)
+
+    def evict(self, worker: PodWorker, context: NodeContext, now: float) -> None:
+        disruptions.evict_for_fault(worker.entry, context.status.node or {}, now)
+
+    def resize(self, worker: PodWorker, state: PodState, context: NodeContext, now: float) -> AdvanceResult | None:
+        if not worker.entry.needs_resize or worker.entry.grant is None:
+            return None
+        return resize.resize_pod(worker, state, context, now)
+
+    def advance(self, pod: JsonObject, state: PodState, runtime: RuntimeView, now: float) -> AdvanceResult:
+        return pod_lifecycle.advance(pod, state, runtime, now)
+
+    def enforce_limits(self, worker: PodWorker, state: PodState, now: float) -> None:
+        disruptions.enforce_storage_limits(worker, state, now)
+
+    def holds_resources(self, state: PodState) -> bool:
+        return not state.is_terminal
+
+    def recover_from_reset(
+        self, pod: JsonObject, state: PodState, runtime: RuntimeView, reset_at: float, now: float
+    ) -> AdvanceResult:
+        return pod_lifecycle.restart_after_reset(pod, state, runtime, reset_at, now, BROWNOUT_MESSAGE)
+
+    def recover_from_power_loss(
+        self, pod: JsonObject, state: PodState, runtime: RuntimeView, stopped_at: float, now: float
+    ) -> AdvanceResult:
+        if self._rules.survives_power_loss:
+            return pod_lifecycle.restart_after_reset(pod, state, runtime, stopped_at, now)
+        if is_finished(pod):
+            return AdvanceResult(state)
+        return pod_lifecycle.fail_after_power_loss(state, stopped_at, now)
+
+    def should_write_status(self, entry: PodEntry, state: PodState, *, is_deleting: bool) -> bool:
+        return not is_waiting_for_hook(state.all_containers)
+
+    def generate_status(self, pod: JsonObject, state: PodState, host_ip: str, pod_ip: str) -> JsonObject:
+        return generate_pod_status(pod, state, host_ip, pod_ip)
+
+    def restore_state(self, pod: JsonObject, now: float) -> PodState | None:
+        return restore_pod_state(pod, now)
+
+    def restore_allocations(self, worker: PodWorker, state: PodState, context: NodeContext) -> None:
+        pod = worker.pod
+        # A pod that has not reported an address gets one when it is admitted again, after the others have theirs.
+        if state.blocked is None and (state.admit_at is None or "podIP" in pod["status"]):
+            admission.assign_address(worker, context)
+        worker.entry.needs_resize = resize.is_resize_requested(pod)
+        allocated = build_allocated_pod(pod) if worker.entry.needs_resize else pod
+        context.pods.set_grant(worker, context.pods.ledger.restore(allocated))

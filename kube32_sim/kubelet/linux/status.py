@@ -1,0 +1,47 @@
+"""Generate the status of a pod on a Linux node, as the upstream kubelet does."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.kubelet.pods.status import build_addresses, build_base_status, build_conditions, build_container_lists
+from kube32_sim.kubelet.runtime.allocated_resources import get_allocated_resources, get_resizable_resources
+from kube32_sim.kubelet.state.pod import PodState
+
+
+def generate_pod_status(pod: JsonObject, state: PodState, host_ip: str, pod_ip: str) -> JsonObject:
+    """Return the pod's full status with the kubelet's fields updated from `state`."""
+    status = build_base_status(pod, state)
+    if state.failure is not None and state.stopping_since is None and not pod_ip:
+        return status  # The pod was rejected.
+    status |= build_addresses(host_ip, pod_ip if pod_ip == host_ip or _has_seen_sandbox(state) else "")
+    status |= build_container_lists(pod, state)
+    _add_resources(status, pod, state)
+    status["conditions"] = build_conditions(pod, state)
+    return status
+
+
+def _add_resources(status: JsonObject, pod: JsonObject, state: PodState) -> None:
+    """Add the resources of the pod and its containers. While a resize is pending, they stay as last reported."""
+    spec = pod["spec"]
+    containers = (*(spec.get("initContainers") or ()), *spec["containers"])
+    resources = {container["name"]: get_resizable_resources(container) for container in containers}
+    if state.pending_resize is not None:
+        resources |= get_allocated_resources(pod)
+    elif "resources" in spec:
+        status["resources"] = get_resizable_resources(spec)
+    init_statuses = status["initContainerStatuses"] if state.init_containers else ()
+    for entry in (*init_statuses, *status["containerStatuses"]):
+        entry["resources"] = resources[entry["name"]]
+        if requests := entry["resources"].get("requests"):
+            entry["allocatedResources"] = requests
+
+
+def _has_seen_sandbox(state: PodState) -> bool:
+    """Return whether the kubelet knows the pod's address. It reads it only after trying to start a container."""
+    return any(
+        container.running
+        or container.last_terminated
+        or (container.waiting and container.waiting.reason)
+        or (container.terminated and container.terminated.container_id)
+        for container in state.all_containers
+    )

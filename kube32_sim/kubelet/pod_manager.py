@@ -1,0 +1,191 @@
+"""Keep the state of a node's pods current between their syncs: after watch events, restarts and resets."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_finished, list_all_container_statuses, list_running_containers
+from kube32_sim.apis.sim.annotations import validate_sim_annotations
+from kube32_sim.client import WatchEvent
+from kube32_sim.kubelet.interface import NodeContext, Platform
+from kube32_sim.kubelet.pods.worker import PodWorker
+from kube32_sim.kubelet.runtime.cached_pod import CachedPod
+from kube32_sim.kubelet.state.kubelet import PodKey
+from kube32_sim.kubelet.state.pod import AdvanceResult
+
+MAX_CHECKPOINTS = 100  # per pod; older ones are dropped
+
+
+class PodManager:
+    """Changes the state of one node's pods, and runs their containers to match. It makes no API requests."""
+
+    def __init__(self, platform: Platform, context: NodeContext) -> None:
+        self._platform = platform
+        self._context = context
+        self._clock = context.clock
+        self._pods = context.pods
+
+    # Taking a step.
+
+    def advance(self, worker: PodWorker, now: float) -> AdvanceResult:
+        """Apply all transitions of an admitted pod that are due by `now`, and return the last result."""
+        entry = worker.entry
+        assert entry.state is not None
+        pod = self._platform.get_effective_pod(worker.pod)
+        due = entry.due
+        result = self._platform.advance(pod, entry.state, worker.runtime, now)
+        # If a script ends as soon as it starts, go on at once instead of publishing a status that is already outdated.
+        while self.apply(worker, result):
+            entry.due = due  # The script's exit has requested a sync, which is no longer needed.
+            result = self._platform.advance(pod, result.state, worker.runtime, self._clock.now())
+        return result
+
+    def apply(self, worker: PodWorker, result: AdvanceResult) -> bool:
+        """Adopt a pod's new state and carry out its effects. Return whether a script ended as soon as it started."""
+        worker.entry.state = result.state
+        outbox = worker.entry.outbox
+        if self._context.rules.reports_progress:
+            outbox.events += result.events
+            outbox.checkpoints = (outbox.checkpoints + result.checkpoints)[-MAX_CHECKPOINTS:]
+        else:
+            outbox.events += tuple(event for event in result.events if event.type == "Warning")
+        if not self._platform.holds_resources(result.state):
+            self._pods.set_grant(worker, None)
+        return worker.run_containers(result)
+
+    # Following the API server.
+
+    def replace_all(self, pods: list[JsonObject]) -> None:
+        """Replace the tracked pods with the result of a list request, and make all of them due."""
+        listed = set(map(get_pod_key, pods))
+        for worker in [worker for worker in self._pods if worker.runtime.key not in listed]:
+            self._pods.remove(worker)
+        for pod in pods:
+            self._observe(CachedPod(pod))
+        self.requeue_all()
+
+    def requeue_all(self) -> None:
+        """Make every pod due, and have its status compared with the stored one."""
+        for worker in self._pods:
+            worker.entry.due = 0.0
+            worker.entry.outbox.published = None
+
+    def on_event(self, event: WatchEvent) -> bool:
+        """Update the tracked pods from a watch event. Return False if it only repeats the kubelet's own write."""
+        pod = event.object
+        worker = self._pods.get(get_pod_key(pod))
+        version = pod["metadata"]["resourceVersion"]
+        if event.type == "DELETED":
+            if worker is not None and worker.runtime.uid == pod["metadata"]["uid"]:
+                self._pods.remove(worker)
+        elif worker is not None and worker.entry.cached.resource_version == version:
+            worker.entry.cached.compact(event.reload)
+            worker.entry.outbox.unseen_writes = ()
+            return False
+        elif worker is not None and version in worker.entry.outbox.unseen_writes:
+            return False  # The kubelet has cached a later write of its own.
+        else:
+            self._observe(CachedPod(pod, event.reload))
+        return True
+
+    def _observe(self, cached: CachedPod) -> None:
+        pod = cached.get_object()
+        worker = self._pods.get(get_pod_key(pod))
+        if worker is not None and worker.runtime.uid != pod["metadata"]["uid"]:
+            self._pods.remove(worker)
+            worker = None
+        if worker is None:
+            self._pods.add(cached)
+            return
+        entry = worker.entry
+        old = worker.pod
+        if is_finished(pod) and entry.is_active:
+            self._on_finished_by_client(worker, pod)
+        if entry.state is not None and not entry.needs_resume and get_annotations(old) != get_annotations(pod):
+            self.advance(worker, self._clock.now())  # The old annotations decide what the containers did until now.
+        worker.set_pod(cached)
+        self._platform.on_pod_update(worker, old)
+        entry.outbox.unseen_writes = ()
+        entry.due = 0.0
+
+    def _on_finished_by_client(self, worker: PodWorker, pod: JsonObject) -> None:
+        """Handle a final phase that another client has set, such as the pod garbage collector.
+
+        If that client has also reported the ends of the containers, the next sync adopts its status.
+        """
+        kept_statuses = list_all_container_statuses(pod) == list_all_container_statuses(worker.pod)
+        must_stop = self._platform.stops_finished_pods and (kept_statuses or bool(list_running_containers(pod)))
+        worker.entry.outbox.owes_final_status = must_stop
+        if not must_stop:
+            worker.entry.state = None
+        self._pods.set_grant(worker, None)
+
+    # Restoring pods that an earlier kubelet has started.
+
+    def restore_all(self) -> None:
+        """Restore every pod that has no state, so that the running pods hold their resources before any is admitted."""
+        get_sort_key = self._pods.ledger.get_restore_sort_key
+        for worker in sorted(self._pods, key=lambda worker: get_sort_key(worker.pod)):
+            if worker.entry.state is None:
+                self.restore(worker, self._platform.get_effective_pod(worker.pod))
+
+    def restore(self, worker: PodWorker, pod: JsonObject) -> None:
+        """Restore a pod's state, address and resources from the status in `pod`, if a kubelet has reported one."""
+        state = self._platform.restore_state(pod, self._clock.now())
+        if state is None:
+            return
+        entry = worker.entry
+        entry.state = state
+        entry.outbox.warnings = validate_sim_annotations("Pod", pod["metadata"])  # The earlier kubelet reported them.
+        if not state.is_terminal:
+            entry.needs_resume = True
+            self._platform.restore_allocations(worker, state, self._context)
+
+    def resume(self, worker: PodWorker) -> None:
+        """Give the containers of a restored pod to the runtime. Call this only while the node has power."""
+        worker.entry.needs_resume = False
+        containers = () if worker.entry.state is None else worker.entry.state.all_containers
+        worker.runtime.resume(
+            [container.running for container in containers if container.running is not None],
+            has_ended_attempts=any(container.terminated or container.last_terminated for container in containers),
+        )
+
+    # Losing and regaining power.
+
+    def power_off(self) -> None:
+        """End the containers' programs. The pods' states stay as they are until the node has booted."""
+        for worker in self._pods:
+            worker.runtime.stop_all_except()
+
+    def power_on(self, stopped_at: float) -> None:
+        """Restart or fail the unfinished pods of a node that has been off since `stopped_at`.
+
+        Unsent Events are discarded. Pods that were bound while the node was off are unaffected.
+        """
+        now = self._clock.now()
+        for worker in self._pods:
+            if (state := worker.entry.state) is not None:
+                worker.entry.outbox.events = ()
+                pod = self._platform.get_effective_pod(worker.pod)
+                self.apply(worker, self._platform.recover_from_power_loss(pod, state, worker.runtime, stopped_at, now))
+
+    def halt(self) -> None:
+        """Prepare for a reboot: advance all pods to the current time, discard their unsent Events and power off."""
+        for worker in self._pods:
+            if worker.entry.state is not None:
+                self.advance(worker, self._clock.now())
+                worker.entry.outbox.events = ()
+        self.power_off()
+
+    def finish_boot(self, reset_at: float) -> None:
+        """Restart the unfinished pods of a node that has booted from a reset at `reset_at`."""
+        now = self._clock.now()
+        for worker in self._pods:
+            if (state := worker.entry.state) is not None:
+                pod = self._platform.get_effective_pod(worker.pod)
+                self.apply(worker, self._platform.recover_from_reset(pod, state, worker.runtime, reset_at, now))
+        self.requeue_all()
+
+
+def get_pod_key(pod: JsonObject) -> PodKey:
+    return pod["metadata"]["namespace"], pod["metadata"]["name"]

@@ -1,0 +1,112 @@
+"""Track the pods of one node, and the resources and addresses that they hold."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+
+from kube32_sim.apis.core.pod.requests import Amounts
+from kube32_sim.client import Client
+from kube32_sim.kubelet.pods.ledger import ResourceLedger
+from kube32_sim.kubelet.pods.worker import PodWorker
+from kube32_sim.kubelet.runtime.cached_pod import CachedPod
+from kube32_sim.kubelet.runtime.interface import RuntimeFeatures
+from kube32_sim.kubelet.runtime.manager import ContainerRuntime
+from kube32_sim.kubelet.runtime.pod_runtime import NodeHandle, PodRuntime
+from kube32_sim.kubelet.state.grant import ResourceGrant
+from kube32_sim.kubelet.state.kubelet import KubeletState, PodEntry, PodKey
+from kube32_sim.kubelet.state.rejection import RESIZE_DEFERRED
+
+
+class PodTable:
+    """The workers and the ledger for the pods in a kubelet's state. Both are derived from that state.
+
+    Args:
+        ledger: An empty ledger.
+        wake: Called when a pod becomes due for a reason other than a watch event, such as the exit of a script.
+    """
+
+    def __init__(
+        self,
+        state: KubeletState,
+        ledger: ResourceLedger,
+        runtime: ContainerRuntime,
+        client: Client,
+        host_ip: str,
+        features: RuntimeFeatures,
+        wake: Callable[[], None],
+    ) -> None:
+        self.ledger = ledger
+        self._state = state
+        self._wake = wake
+        self._node = NodeHandle(runtime, client, host_ip, features, self._wake_pod)
+        self._workers = {key: self._create_worker(entry) for key, entry in state.pods.items()}
+        for entry in state.pods.values():
+            if entry.grant is not None:
+                ledger.add(entry.grant)
+
+    def __iter__(self) -> Iterator[PodWorker]:
+        """Iterate over the pods in order of arrival."""
+        return iter(self._workers.values())
+
+    def __contains__(self, worker: PodWorker) -> bool:
+        """Return False if a worker's pod has been removed, even if another pod has taken its name."""
+        return self._workers.get(worker.runtime.key) is worker
+
+    def get(self, key: PodKey) -> PodWorker | None:
+        return self._workers.get(key)
+
+    def add(self, cached: CachedPod) -> PodWorker:
+        """Track a new pod, which is due for a sync at once."""
+        worker = self._create_worker(PodEntry(cached))
+        self._workers[worker.runtime.key] = worker
+        self._state.pods[worker.runtime.key] = worker.entry
+        return worker
+
+    def remove(self, worker: PodWorker) -> None:
+        """Forget a pod, end its containers and free all that it holds."""
+        del self._workers[worker.runtime.key]
+        del self._state.pods[worker.runtime.key]
+        self.set_grant(worker, None)
+        self.release_address(worker)
+        worker.runtime.remove()
+
+    def set_grant(self, worker: PodWorker, grant: ResourceGrant | None) -> None:
+        """Replace the resources that a pod holds."""
+        entry = worker.entry
+        if entry.grant is not None:
+            self.ledger.remove(entry.grant)
+            self._retry_deferred_resizes(freed_by=entry)
+        if grant is not None:
+            self.ledger.add(grant)
+        entry.grant = grant
+
+    def release_address(self, worker: PodWorker) -> None:
+        """Let other pods use a pod's address. As upstream, the status of a finished pod still shows it."""
+        if self._state.pod_addresses.get(worker.runtime.pod_ip) == worker.runtime.key:
+            del self._state.pod_addresses[worker.runtime.pod_ip]
+
+    def compute_allocatable(self) -> Amounts:
+        """Return the allocatable resources to report in the node's status.
+
+        Only pods whose stored phase is Running can reduce them, because the scheduler accounts for the other pods.
+        """
+        return self.ledger.compute_allocatable(
+            entry.grant for entry in self._state.pods.values() if entry.grant is not None and entry.cached.running
+        )
+
+    def _create_worker(self, entry: PodEntry) -> PodWorker:
+        return PodWorker(entry, PodRuntime(self._node, entry.cached))
+
+    def _wake_pod(self, runtime: PodRuntime) -> None:
+        worker = self._workers.get(runtime.key)
+        if worker is not None and worker.runtime is runtime:
+            worker.entry.due = 0.0
+            self._wake()
+
+    def _retry_deferred_resizes(self, freed_by: PodEntry) -> None:
+        for entry in self._state.pods.values():
+            pending = None if entry.state is None else entry.state.pending_resize
+            if pending is not None and pending.reason == RESIZE_DEFERRED and entry is not freed_by:
+                entry.needs_resize = True
+                entry.due = 0.0
+                self._wake()
