@@ -190,8 +190,9 @@ class LazyComponents:
         self._unsubscribe = lambda: None
 
     async def _run(self) -> None:
-        self._controllers.start()
+        # The kubelets come first, because the node controller asks which of them the fork has inherited.
         await self._kubelets.start(resume=True)
+        self._controllers.start()
 
     async def stop(self) -> None:
         self._cancel_triggers()

@@ -37,9 +37,14 @@ STALL_THRESHOLD = 5.0
 
 
 class LocalLease(Protocol):
-    """The Lease renewals of an in-process kubelet. See `kube32_sim.kubelet.node.heartbeats.LeaseRenewer`."""
+    """The Lease renewals of an in-process kubelet. See `kube32_sim.kubelet.node.heartbeats.LeaseRenewer`.
+
+    Attributes:
+        is_inherited: The kubelet continues its parent cluster's in a fork, so no renewal can have gone unobserved.
+    """
 
     interval: float
+    is_inherited: bool
 
     @property
     def is_routine(self) -> bool: ...
@@ -245,8 +250,14 @@ class NodeMonitorBase(Controller):
         if old is not None and time in ("", old.time):
             self._renewals[name] = old._replace(duration=duration)
         else:
-            at = self._get_renewal_time(parse_optional_time(time))
+            reported = parse_optional_time(time)
+            is_from_parent = old is None and self._is_inherited(name)
+            at = reported if reported is not None and is_from_parent else self._get_renewal_time(reported)
             self._renewals[name] = LeaseRenewal(time=time, duration=duration, at=at, fresh=self._has_reconciled)
+
+    def _is_inherited(self, name: str) -> bool:
+        lease = self._timeouts.find_local_lease(name)
+        return lease is not None and lease.is_inherited
 
     def _get_renewal_time(self, reported: float | None) -> float:
         """Return the Unix time to record for a Lease renewal.
@@ -384,7 +395,9 @@ class NodeMonitorBase(Controller):
             stalled = now > health.deadline + STALL_THRESHOLD + 2 * self._timeouts.interval
             if health.grace_start > now or (stalled and self._get_next_renewal_time(name) != inf):
                 health.grace_start = now
-            times.append(health.grace_start)
+            # The start of a fork is not a restart, so it gives the nodes that the fork inherits no new grace period.
+            if health.grace_start != self._started or not self._is_inherited(name):
+                times.append(health.grace_start)
         if renewal is not None and renewal.time and renewal.at <= now and (renewal.fresh or not unknown):
             times.append(renewal.at)
         if self._timeouts.external is not None:

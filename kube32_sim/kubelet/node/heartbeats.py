@@ -30,6 +30,7 @@ class LeaseRenewer:
 
     def __init__(self, node: NodeStatusManager, clock: Clock, interval: float, state: RenewalState) -> None:
         self.interval = interval
+        self.is_inherited = state.renew_at is not None
         self._node = node
         self._clock = clock
         self._state = state

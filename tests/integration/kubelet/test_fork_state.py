@@ -78,7 +78,7 @@ POD_SPECS: dict[str, JsonObject] = {
     "server": {"containers": [container(resources=SMALL)]},
     "pin": {"containers": [container(resources={"limits": {"esp32.io/gpio": "1"}})]},
     "sleep": {"containers": [container(image="busybox", command=["sleep", "17"])]},
-    "crash": {"containers": [script("echo $RANDOM; sleep 2.3; exit 1")]},
+    "exit": {"containers": [script("echo $RANDOM; sleep 2.3; exit 1")]},
     "count": {"containers": [script("for i in 1 2 3 4 5 6 7 8 9; do echo $i; sleep 3; done")]},
     "trap": {"containers": [script("trap 'echo term; sleep 7; exit 3' TERM; sleep 900 & wait")]},
     "variable": {"containers": [script("echo $MODE; sleep 11", env=MODE)]},
