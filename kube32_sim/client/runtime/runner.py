@@ -45,6 +45,7 @@ YIELD_EVERY = 16  # keys reconciled between yields to the event loop
 SLOW_RECONCILE_SECONDS = 0.005
 SLOW_RECONCILE_PAUSE_FACTOR = 3
 MAX_PAUSE_SECONDS = 3.0  # A reconciliation also seems slow if the process was suspended during it.
+REVISIT_SECONDS = 2.0  # how long a pass works on waiting keys before it returns to those that have changed again
 MANY_PODS = 32  # from this number on, recounting pods after every change is too expensive
 INITIAL_BACKOFF, MAX_BACKOFF = 0.01, 60.0  # seconds; doubles after each failure of a key
 QUOTED_NAME = re.compile('"[^"]*"')  # ignored when comparing errors, as generated names differ on every attempt
@@ -321,10 +322,27 @@ class ControllerRunner:
         self._metrics.passes += 1
         if self._sweep is not None:
             await self._run_sweep(self._sweep(self._informer, now))
-        for key in await self._pop_dirty_keys():
-            await self._reconcile(key)
+        await self._reconcile_all(await self._pop_dirty_keys())
         for key in self._queue.pop_due(now):
             await self._reconcile(key)
+
+    async def _reconcile_all(self, keys: Iterable[str]) -> None:
+        """Reconcile the keys of a pass. If that takes long, also return to the earlier ones that have changed again.
+
+        A pass that creates the pods of a hundred large workloads takes minutes. Without the revisits, none of them
+        would report a ready pod until the pods of the last one had been created.
+        """
+        period = max(REVISIT_SECONDS, self._interval or 0.0)
+        revisit_at = self._clock.monotonic() + period
+        visited = set()
+        for key in keys:
+            if self._clock.monotonic() >= revisit_at:
+                for changed in [other for other in self._dirty if other in visited]:
+                    del self._dirty[changed]
+                    await self._reconcile(changed)
+                revisit_at = self._clock.monotonic() + period
+            await self._reconcile(key)
+            visited.add(key)
 
     async def _run_sweep(self, keys: Iterator[str | None]) -> None:
         try:
