@@ -157,3 +157,21 @@ async def test_repeated_failure_is_logged_once_until_it_changes_or_clears(caplog
         caplog.clear()
         await env.clock.advance(600.0)
         assert [record.levelno for record in caplog.records if record.levelno >= logging.WARNING] == [logging.ERROR]
+
+
+async def test_long_pass_returns_to_keys_that_have_changed_again():
+    async def take_a_second_and_change_a(*arguments, **options):
+        env.clock.jump_forward(env.clock.now() + 1)
+        await env.put("a", time=str(env.clock.now()))
+
+    def handle(key, now):
+        return ReconcileResult(() if key == "d/a" else (Delete(MAPS, "d", "other", "u"),))
+
+    async with runner_environment() as env:
+        env.client.delete = take_a_second_and_change_a
+        for name in "abcdef":
+            await env.put(name)
+        controller = FakeController(handle)
+        env.run(controller, None)
+        await env.clock.settle()
+        assert "".join(key[-1] for _, key in controller.seen) == "abcadeafa"
