@@ -213,7 +213,8 @@ async def _read_behaviors(client: Client, behaviors: BehaviorSet) -> None:
     try:
         behaviors.replace_all((await client.list(CONTAINER_BEHAVIORS)).items)
     except UnreachableError:
-        return  # The watch retries.
+        # The server is not up yet. `_watch_behaviors` reads the objects once it is.
+        return
     except ApiError as error:
         if error.code == 403:
             log.warning("ContainerBehaviors do not apply on these nodes until they can be read: %s", error.message)

@@ -91,7 +91,8 @@ def _add_request(claims: HardwareClaims, name: str, amount: int) -> None:
         number = parse_number(name.removeprefix(prefix))
         if number is None:
             claims.problem = f"{name} is invalid: {prefix} must be followed by a number"
-        else:  # kube32 ignores the amount, even if it is 0.
+        else:
+            # On kube32, naming a pin, channel or bus claims it whatever the requested amount is, even 0.
             unit = _NAMED_PREFIXES[prefix], number
             claims.named[unit] = prefix == _INPUT_PREFIX and claims.named.get(unit, True)
 
@@ -163,7 +164,8 @@ class UnitAllocator:
             elif resource in (RMT_TX, RMT_RX):
                 pin = chip.rmt_tx_pin if resource == RMT_TX else chip.rmt_rx_pin
                 self._claim_pins(resource.replace("esp32", "kube32"), () if pin is None else (pin,), annotations)
-        for resource in (GPIO, ADC):  # Last, so that they cannot take the pins of the pod's own buses.
+        # Pins that are requested by count come last, so that they cannot take the pins of the pod's own buses.
+        for resource in (GPIO, ADC):
             self._claim_lowest(resource, claims.counts.get(resource, 0))
         return Counter(resource for resource, number in self.units if number in self._offered[resource])
 
@@ -176,7 +178,9 @@ class UnitAllocator:
             self._reject_unless_running(f"the pod claims {label} twice")
         elif unit in self._owners:
             self._reject_unless_running(f"Hardware Collision: {label} already claimed by {self._owners[unit]}")
-            self._claim_lowest(resource, 1)  # The pod is running, so claim another unit to keep the total correct.
+            # Only a pod that is already running gets here. Give it a free unit instead, so that the node's count of
+            # used units stays correct.
+            self._claim_lowest(resource, 1)
         else:
             self.units.append(unit)
 

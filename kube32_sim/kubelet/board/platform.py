@@ -64,7 +64,8 @@ class BoardPlatform(Platform):
         """Do nothing, because a board attaches no volumes."""
 
     def needs_start_check(self, entry: PodEntry, state: PodState) -> bool:
-        return False  # Every restart sets `admit_at`.
+        # A board admits a pod again before every restart, so `admit_at` already covers all the checks that are needed.
+        return False
 
     async def check_start(self, worker: PodWorker, context: NodeContext) -> StartProblems:
         config_errors = await check_environment(worker.runtime, self.get_effective_pod(worker.pod))
@@ -89,7 +90,8 @@ class BoardPlatform(Platform):
         """Do nothing, because a board does not limit storage."""
 
     def holds_resources(self, state: PodState) -> bool:
-        return not state.is_terminal and state.admit_at is None  # that is, only while the container runs
+        # While `admit_at` is set, the pod waits for a start or a restart, and other pods can take its memory and pins.
+        return not state.is_terminal and state.admit_at is None
 
     def recover_from_reset(
         self, pod: JsonObject, state: PodState, runtime: RuntimeView, reset_at: float, now: float

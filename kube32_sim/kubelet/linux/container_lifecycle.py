@@ -27,12 +27,14 @@ from kube32_sim.kubelet.runtime.interface import (
 from kube32_sim.kubelet.state.pod import (
     EXIT_SIGKILL,
     EXIT_SIGTERM,
+    PROBE_FIELDS,
     ContainerState,
     PodLifecycleEvent,
     ProbeState,
     Stop,
     TerminatedState,
     Waiting,
+    create_probe_states,
     format_pod,
 )
 from kube32_sim.kubelet.state.rejection import CONFIG_ERROR
@@ -105,7 +107,8 @@ class ContainerLifecycle:
     def _step_waiting(self, container: ContainerState, now: float) -> ContainerState:
         image = self.spec.get("image", "")
         waiting = container.waiting
-        if waiting is not None and waiting.image != image:  # A new image is not subject to the old one's backoff.
+        # If the spec has a new image, end the wait at once: the back-off belongs to the old image.
+        if waiting is not None and waiting.image != image:
             return container._replace(waiting=None, backoff=None)
         pull = self.runtime.get_image_pull(container.name)
         if waiting is not None and now < get_wait_end(waiting, pull) < inf:
@@ -138,13 +141,13 @@ class ContainerLifecycle:
             restarts=restarts,
             backoff=container.backoff,
             image=self.spec.get("image", ""),
-            probes=probes.create_probe_states(self.spec),
+            probes=create_probe_states(self.spec),
             in_post_start=bool(hook),
         )
         return started if started.in_post_start else self._begin_probing(started, attempt, now)
 
     def _begin_probing(self, container: ContainerState, attempt: Attempt, now: float) -> ContainerState:
-        # The startup probe holds back the others.
+        # Readiness and liveness probes begin only after the startup probe, if there is one, has passed.
         first_kinds = ("startup",) if self.spec.get("startupProbe") else ("readiness", "liveness")
         scheduled = (
             self._schedule_first_probe(probe, attempt, now) if probe.kind in first_kinds else probe
@@ -209,7 +212,8 @@ class ContainerLifecycle:
         if container.stop is not None and container.stop.restart:
             return container.wait_for_restart(terminated, terminated.finished, backoff=None)
         delay = compute_next_backoff(container.backoff, terminated)
-        # After a failed probe, upstream restarts a container whatever its exit code, unless the back-off defers that.
+        # Upstream restarts a container that it killed for a failed probe whatever its exit code, even 0 under
+        # OnFailure. If a back-off delays the restart, the exit code decides as usual.
         is_unhealthy = container.stop is not None and not container.in_post_start
         is_replaced = is_unhealthy and not delay and self.should_restart(EXIT_SIGTERM)
         if not is_replaced and not self.should_restart(terminated.code):
@@ -219,9 +223,11 @@ class ContainerLifecycle:
             self.record("Warning", "NotSimulated", message)
         if delay:
             self.effects.events.append(build_backoff_event(self.pod, container.name, self._field_path))
-        if start_error := self._find_start_error(container, terminated):  # Upstream reports it instead of the exit.
+        # After a failed start or postStart hook, upstream shows the error as a waiting state instead of the exit.
+        if start_error := self._find_start_error(container, terminated):
             exited = exited._replace(waiting=start_error, terminated=None, last_terminated=terminated)
-        elif container.stop is not None:  # The kubelet kills and restarts a container without a status in between.
+        elif container.stop is not None:
+            # The kubelet itself stopped the container. Upstream then publishes no terminated state before the restart.
             return container.wait_for_restart(terminated, terminated.finished + delay, delay)
         return exited._replace(restart_at=terminated.finished + delay, backoff=delay)
 
@@ -265,7 +271,7 @@ class ContainerLifecycle:
     def _step_probe(self, container: ContainerState, attempt: Attempt, index: int, now: float) -> ContainerState:
         """Schedule, request or apply one of a container's probes."""
         probe = container.probes[index]
-        settings = self.spec[probes.PROBE_FIELDS[probe.kind]]
+        settings = self.spec[PROBE_FIELDS[probe.kind]]
         if not _is_probe_active(container, probe):
             return container if probe.due is None else _with_probe(container, index, probe._replace(due=None))
         if probe.due is None:
@@ -294,7 +300,7 @@ class ContainerLifecycle:
         return container
 
     def _schedule_first_probe(self, probe: ProbeState, attempt: Attempt, now: float) -> ProbeState:
-        settings = self.spec[probes.PROBE_FIELDS[probe.kind]]
+        settings = self.spec[PROBE_FIELDS[probe.kind]]
         return probe._replace(due=max(now, probes.get_first_probe_time(settings, attempt.started_at)))
 
     def _kill_unhealthy(

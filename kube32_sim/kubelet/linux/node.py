@@ -69,7 +69,8 @@ class LinuxNodeBuilder(NodeBuilder):
         return format_amounts(values)
 
     def keeps_unknown_resources(self, before: JsonObject, status: JsonObject) -> bool:
-        # If the node already ran Linux, a client has added those resources as extended resources.
+        # If the Node was a board before, such resources are left over from that. If it already ran Linux, a client has
+        # added them as extended resources, and they must stay.
         return bool((before.get("nodeInfo") or {}).get("osImage") == status["nodeInfo"]["osImage"])
 
     def find_capacity_changes(self, old: JsonObject, new: JsonObject) -> Mapping[str, str | None]:

@@ -135,7 +135,8 @@ class _PodLifecycle:
     def advance(self, now: float) -> AdvanceResult:
         unreported: PodState | None = None  # the state at the previous time, if no checkpoint has it yet
         while True:
-            # Changes to the pod and to the runtime's answers have no time of their own, so the last step is at `now`.
+            # Step through the time of each transition that is due. The last step is always at `now`, and is the only
+            # one that sees a deletion or a new ephemeral container, because we do not know when those happened.
             time = min(now, max(self._get_next_time(), self.state.updated_at))
             self.state = self.state._replace(updated_at=time)
             if time == now:
@@ -268,7 +269,8 @@ class _PodLifecycle:
         elif self.state.stopping_since is None and self.is_done():
             if is_running:
                 self._add_checkpoint()
-            self._begin_to_stop(now)  # Sidecars and ephemeral containers must stop.
+            # The pod's outcome is decided, but its sidecars and ephemeral containers may still be running.
+            self._begin_to_stop(now)
         elif self.state.stopping_since is not None and not is_running:
             if self.state.failure is None and not self._must_stop and not is_terminating(self.pod):
                 self._checkpoints.append(self._build_state()._replace(is_phase_held=True))

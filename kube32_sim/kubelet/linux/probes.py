@@ -9,21 +9,11 @@ from __future__ import annotations
 from math import floor
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.kubelet.runtime.interface import ProbeKind, ProbeResult
+from kube32_sim.kubelet.runtime.interface import ProbeResult
 from kube32_sim.kubelet.state.pod import ProbeState
 
-PROBE_FIELDS: dict[ProbeKind, str] = {
-    "startup": "startupProbe",
-    "readiness": "readinessProbe",
-    "liveness": "livenessProbe",
-}
-_TOLERANCE_SECONDS = 1e-4  # for the rounding of Unix times
-
-
-def create_probe_states(spec: JsonObject, *, started: bool = False, ready: bool = False) -> tuple[ProbeState, ...]:
-    """Return the unscheduled states of the probes that a container defines, with the startup probe first."""
-    passing = {"startup": started, "readiness": ready, "liveness": True}
-    return tuple(ProbeState(kind, passing[kind]) for kind, field in PROBE_FIELDS.items() if spec.get(field))
+# Unix times are rounded, so a probe that is exactly on time could otherwise seem early, and be scheduled twice.
+_TOLERANCE_SECONDS = 1e-4
 
 
 def get_first_probe_time(settings: JsonObject, started_at: float) -> float:

@@ -45,7 +45,8 @@ def _resume_restarts(pod: JsonObject, state: PodState) -> PodState:
             containers.append(container)
     resumed = state.with_containers(tuple(containers))
     is_done = all(container.terminated for container in resumed.containers)
-    return state if is_done else resumed  # The sidecars of a pod that is done were stopped for good.
+    # If all regular containers have ended for good, the kubelet has stopped the sidecars, so they must not restart.
+    return state if is_done else resumed
 
 
 def _needs_environment_check(container: ContainerState) -> bool:

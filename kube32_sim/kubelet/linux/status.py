@@ -12,7 +12,8 @@ def generate_pod_status(pod: JsonObject, state: PodState, host_ip: str, pod_ip: 
     """Return the pod's full status with the kubelet's fields updated from `state`."""
     status = build_base_status(pod, state)
     if state.failure is not None and state.stopping_since is None and not pod_ip:
-        return status  # The pod was rejected.
+        # As upstream, a pod that was rejected at admission gets no addresses, container statuses or conditions.
+        return status
     status |= build_addresses(host_ip, pod_ip if pod_ip == host_ip or _has_seen_sandbox(state) else "")
     status |= build_container_lists(pod, state)
     _add_resources(status, pod, state)

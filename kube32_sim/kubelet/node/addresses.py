@@ -32,7 +32,8 @@ def compute_node_cidr_index(name: str, *, linux: bool = False) -> int:
         return BOARD_CIDR_COUNT + (zlib.crc32(prefix.encode()) + number) % MACHINE_CIDR_COUNT
     if prefix in _BOARD_PREFIXES:
         first = _BOARD_PREFIXES.index(prefix) * (BOARD_CIDR_COUNT // len(_BOARD_PREFIXES))
-        return (first + number - (prefix == NODE_PREFIX)) % BOARD_CIDR_COUNT  # Default names count from 1.
+        # The default names count from 1, as in `esp32-node-01`, and the others from 0.
+        return (first + number - (prefix == NODE_PREFIX)) % BOARD_CIDR_COUNT
     return (zlib.crc32(prefix.encode()) + number) % BOARD_CIDR_COUNT
 
 

@@ -87,7 +87,9 @@ class LeaseRenewer:
 
     def _can_skip(self) -> bool:
         if self._node.is_silent:
-            return not self._state.was_routine  # The listeners must hear of the first missed renewal on time.
+            # The node controller does not poll a healthy Lease, and relies on the callback for the first missed
+            # renewal. That occurrence must therefore fire on time. The later ones change nothing.
+            return not self._state.was_routine
         return self.is_routine
 
     def _on_timer(self) -> None:
@@ -182,7 +184,8 @@ class StatusReporter:
         # can derive the same schedule from `lastHeartbeatTime`.
         self._state.pending = PendingReport(free, now, counts_from=now // 1 if node.is_report_deferred else now)
         node.is_report_deferred = False
-        self._cancel_timer()  # No routine heartbeat may overtake the request.
+        # Stop the routine heartbeats until `send` is done, or one could be written while the older report is delayed.
+        self._cancel_timer()
         return True
 
     def _needs_report(self, free: Amounts, now: float) -> bool:

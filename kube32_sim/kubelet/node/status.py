@@ -237,7 +237,8 @@ class NodeStatusManager:
             if error.reason != "AlreadyExists":
                 raise
             existing = await self._client.get(LEASES, LEASE_NAMESPACE, self.name)
-            owners = lease["metadata"]["ownerReferences"]  # An earlier Node of this name may own the Lease.
+            # The Lease may still be owned by a deleted Node of the same name, and would be garbage collected with it.
+            owners = lease["metadata"]["ownerReferences"]
             await self._update_lease({**existing, "metadata": {**existing["metadata"], "ownerReferences": owners}})
 
     async def _update_lease(self, lease: JsonObject) -> None:
@@ -345,7 +346,9 @@ class NodeStatusManager:
             return  # The watch already delivered a newer version.
         known_revision = max(_get_revision(self.node), self.state.heartbeat_revision)
         if self.state.is_report_deferred and _get_revision(node) > known_revision:
-            self.state.reported = None  # The scheduler treats any write as a status report, so report now.
+            # The scheduler takes any write to a board's Node as a report that includes its running pods. Another client
+            # has just written, so send the deferred report now, before the scheduler overcommits the board.
+            self.state.reported = None
             self._on_change()
         if changes := self._builder.find_capacity_changes(self.node or node, node):
             self.state.reported = None

@@ -14,7 +14,9 @@ from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.state.kubelet import PodEntry
 from kube32_sim.kubelet.state.rejection import RETRY_SECONDS
 
-MIN_WAIT = 60.0  # seconds before a pod's retries may pause; by then, their period no longer grows
+# Seconds from a pod's arrival until its retries may pause. Resuming assumes a constant period, and the retries of a
+# failed mount are more frequent at first.
+MIN_WAIT = 60.0
 
 
 class AdmissionRetries:
@@ -33,7 +35,8 @@ class AdmissionRetries:
         is_waiting = state.config_errors or (state.blocked is not None and state.blocked.reason in RETRY_SECONDS)
         if not is_waiting:
             return
-        # One failed attempt is not enough: it may have missed a write that had not reached the kubelet yet.
+        # The first failed attempt may have missed a write that had not reached the kubelet yet. So only begin to listen
+        # for writes now, and pause if the next attempt fails with no write in between.
         if not entry.awaits_write:
             entry.awaits_write = self._runtime.call_on_next_write(partial(self.resume, entry))
             return

@@ -13,7 +13,8 @@ from kube32_sim.kubelet.node.types import NodeType, parse_amount
 from kube32_sim.kubelet.state.grant import ResourceGrant, Unit
 from kube32_sim.kubelet.state.rejection import Rejection
 
-IGNORED_RESOURCES = ("cpu", "ephemeral-storage", "pods")  # checked only by `PredicateLedger`
+# The basic ledger does not limit these resources. `PredicateLedger` does, under the `kubernetes` profile.
+IGNORED_RESOURCES = ("cpu", "ephemeral-storage", "pods")
 
 
 class ResourceLedger:

@@ -84,7 +84,8 @@ def _compute_phase(pod: JsonObject, state: PodState) -> str:
 def build_status_patch(old: JsonObject, new: JsonObject) -> JsonObject:
     """Return a merge patch with the top-level status fields that changed."""
     patch = {key: value for key, value in new.items() if old.get(key) != value}
-    if "conditions" in patch:  # The API server restores a null `lastProbeTime`, and is faster without any nulls.
+    # Leave out `lastProbeTime: null`. The API server adds it back, and applies a patch faster if it has no nulls.
+    if "conditions" in patch:
         patch["conditions"] = [_omit_nulls(condition) for condition in patch["conditions"]]
     return patch
 
@@ -102,7 +103,7 @@ def build_container_lists(pod: JsonObject, state: PodState) -> JsonObject:
         ("ephemeralContainers", "ephemeralContainerStatuses", state.ephemeral_containers),
     )
     for spec_field, status_field, containers in sections:
-        # An ephemeral container that was added to a finished pod has no state.
+        # The spec can be longer than the state, because an ephemeral container added to a finished pod never starts.
         for spec, container in zip(pod["spec"].get(spec_field) or (), containers, strict=False):
             status = build_container_status(pod, spec, container)
             if spec_field == "initContainers" and not is_sidecar(spec):
@@ -238,8 +239,10 @@ def _merge_conditions(pod: JsonObject, desired: Iterator[Condition], now: float)
     before = {condition.get("type"): condition for condition in _get_conditions(pod)}
     generation = pod["metadata"].get("generation")
     merged = [_build_condition(before.pop(condition.type, None), condition, generation, now) for condition in desired]
-    before.pop(RESIZE_PENDING, None)  # It is present only while it is true.
-    if "PodScheduled" not in before:  # Like a real kubelet, add it for manually bound pods.
+    # Unlike the others, this condition is removed instead of becoming False when it no longer applies.
+    before.pop(RESIZE_PENDING, None)
+    # A pod that was created with `nodeName` has no PodScheduled condition until its kubelet adds one.
+    if "PodScheduled" not in before:
         merged.append(_build_condition(None, Condition("PodScheduled", True), generation, now))
     return merged + list(before.values())
 
@@ -254,7 +257,8 @@ def _build_condition(old: JsonObject | None, desired: Condition, generation: int
     }
     if generation:
         condition["observedGeneration"] = generation
-    if old is not None and "lastProbeTime" in old:  # Omitting it would count as a change.
+    # Keep the stored `lastProbeTime`, or an unchanged condition would compare as changed and cause a write.
+    if old is not None and "lastProbeTime" in old:
         condition["lastProbeTime"] = old["lastProbeTime"]
     if desired.reason:
         condition["reason"] = desired.reason

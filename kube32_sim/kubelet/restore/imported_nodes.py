@@ -85,10 +85,13 @@ def parse_runs_as_annotation(text: str, node: JsonObject) -> NodeType | None:
     status = node.get("status") or {}
     total = {name: quantity.parse_value(amount) for name, amount in (status.get("capacity") or {}).items()}
     is_board = reports_free_resources(node)
-    if is_board and not allocatable:  # A board's `status.allocatable` may already exclude running pods.
+    # If the annotation lists nothing, use the capacity. A board's `status.allocatable` would be too small, because it
+    # excludes the running pods.
+    if is_board and not allocatable:
         allocatable = total
     chip = own_type.chip if own_type else None
-    if chip and allocatable.get("memory") != allocatable.get(PSRAM):  # Early firmware reports two separate pools.
+    # A board with one pool reports the same amount for memory and PSRAM. Early firmware has two pools on any chip.
+    if chip and allocatable.get("memory") != allocatable.get(PSRAM):
         chip = replace(chip, shared_pool=False)
     return ImportedNodeType(
         name=own_type.name if own_type else "imported",

@@ -8,7 +8,6 @@ from typing import NamedTuple
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_optional_time
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating, list_all_container_statuses
-from kube32_sim.kubelet.linux.probes import create_probe_states
 from kube32_sim.kubelet.pods.restarts import INITIAL_BACKOFF
 from kube32_sim.kubelet.runtime.container_ids import format_imported_id, is_imported
 from kube32_sim.kubelet.runtime.interface import Attempt, is_sidecar
@@ -22,6 +21,7 @@ from kube32_sim.kubelet.state.pod import (
     TerminatedState,
     Waiting,
     create_pod_state,
+    create_probe_states,
 )
 from kube32_sim.kubelet.state.rejection import (
     CONFIG_ERROR,
@@ -118,7 +118,8 @@ def _restore_waiting(
 ) -> ContainerState:
     last = container.last_terminated
     if last is None:
-        container = container._replace(image="")  # The status shows the spec's image, which was never pulled.
+        # `image` must name the image of the last attempt. This container has had none, although its status names one.
+        container = container._replace(image="")
     wait = Waiting(waiting.get("reason") or "", waiting.get("message") or "", spec.get("image", ""))
     if wait.reason == IMAGE_ERROR:
         return container._replace(waiting=wait._replace(until=now + PULL_ERROR_SECONDS))
@@ -140,7 +141,8 @@ def has_had_turn(container: ContainerState) -> bool:
 def _count_passed_init_containers(state: PodState) -> int:
     ordered = state.init_containers + state.containers
     for index, container in enumerate(state.init_containers):
-        # A sidecar that is restarting has been passed if a later container has had its turn.
+        # A sidecar never succeeds, and may be waiting for a restart. The pod has got past it if the kubelet has tried
+        # to start any later container.
         if not container.succeeded and not any(map(has_had_turn, ordered[index + 1 :])):
             return index
     return len(state.init_containers)

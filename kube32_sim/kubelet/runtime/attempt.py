@@ -162,7 +162,9 @@ class AttemptRuntime:
         if record.is_running and record.exit is None and not record.obstacle:
             record.obstacle = reason
             record.given_up_at = self._owner.clock.now()
-            if record.shell is not None:  # The rest of the script might update a file that a probe checks.
+            # The rest of the script will not run, but it might have updated its files. Make them unknown, so that a
+            # probe does not fail on a stale heartbeat file.
+            if record.shell is not None:
                 record.shell.root.forget_written_files()
                 record.shell.shared_memory.forget_written_files()
             self._owner.handle_given_up(record)
@@ -241,6 +243,7 @@ class AttemptRuntime:
 
     def _find_obstacle(self, command: Sequence[str]) -> str:
         obstacle = self._owner.find_shell_obstacle(self.name)
-        if obstacle or self.record.shell is not None:  # An earlier command may have written the program.
+        # Once the shell has run a command, that may have created the program, so only the shell can tell if it exists.
+        if obstacle or self.record.shell is not None:
             return obstacle
         return commands.find_program_obstacle(self._owner.get_container_spec(self.name), command[0])

@@ -47,7 +47,8 @@ class CachedPod:
         """Return a container's spec and kind. Raise KeyError if there is none with that name."""
         if self._decoded is None:
             return find_container(self.peek_object(), name)
-        if self._containers is None:  # A sync looks up every container several times.
+        # Index the containers while the pod is decoded, because a sync looks up each of them several times.
+        if self._containers is None:
             self._containers = {spec["name"]: (spec, kind) for spec, kind in iter_containers(self._decoded)}
         return self._containers[name]
 
@@ -55,7 +56,8 @@ class CachedPod:
         """Release the decoded pod until the next call of `get_object`. `reload` replaces the earlier argument."""
         self._reload = reload or self._reload
         if self._reload is None:
-            encoded = bytes(memoryview(orjson.dumps(self._decoded)))  # The copy drops orjson's spare capacity.
+            # orjson allocates more memory than its result needs. Copying the bytes frees the excess.
+            encoded = bytes(memoryview(orjson.dumps(self._decoded)))
             self._reload = partial(orjson.loads, encoded)
         self._decoded = None
         self._containers = None

@@ -14,7 +14,8 @@ from kube32_sim.version import PROVIDER
 
 WASM_ID_PREFIX = "kube32://"
 _SIMULATED_ID = re.compile(rf"(?:{re.escape(PROVIDER)}|{WASM_ID_PREFIX})[0-9a-f]{{64}}")
-_IMPORTED = "<imported>"  # not a valid object name
+# Takes the place of a behavior's name in an imported container's ID. No real behavior can have this name.
+_IMPORTED = "<imported>"
 
 
 def compute_digest(*parts: str) -> str:

@@ -106,7 +106,7 @@ class ContainerExecutor:
             raise self._function_error
 
     async def forward_stdin(self, pod: JsonObject, container: str, streams: ProcessStreams) -> None:
-        # Without this, `kubectl run -i` would print nothing and report success.
+        # If the container's command is not run, say so. Otherwise, `kubectl run -i` would print nothing and succeed.
         for explanation in explain_containers(pod, self._runtime):
             if explanation.name == container and explanation.source == "Default":
                 notice = f"kube32-sim: container {container}: {explanation.message}\n"

@@ -83,7 +83,8 @@ class ExecFunctionCall:
     async def run(self, pod: JsonObject, container: str, command: list[str]) -> ExecResult | None:
         """Return the function's answer, or None if it has none. Its exceptions propagate."""
         request = ExecRequest(pod, container, command, self._wait_for_stdin)
-        # An executor's threads are joined at exit, where a function that never returns would hang the test run.
+        # Use a daemon thread instead of an executor. Python joins an executor's threads at exit, so a function that
+        # never returns would hang the test run.
         threading.Thread(target=self._call, args=(request,), name="kube32-sim exec function", daemon=True).start()
         try:
             while not self._result.done():
@@ -99,7 +100,9 @@ class ExecFunctionCall:
         data = bytearray()
         end_key = b""
         while not end_key and (chunk := await self._streams.read_stdin()):
-            if self._streams.tty:  # The client's own terminal is in raw mode.
+            # With a terminal, the client sends raw keys. Do what a terminal driver would: translate Enter, end the
+            # input at Ctrl-D and echo the rest.
+            if self._streams.tty:
                 chunk, end_key, _ = chunk.replace(b"\r", b"\n").partition(_END_OF_INPUT_KEY)
                 await ExecResult(chunk).write_to(self._streams)
             data += chunk

@@ -77,7 +77,8 @@ def _list_idle_deployment_images(runtime: PodRuntime) -> list[str]:
     names = [name for name, each in runtime.running.items() if each.record.obstacle and each.record.behavior is None]
     pod = runtime.pod
     owners = pod["metadata"].get("ownerReferences") or ()
-    if not any(owner["kind"] in ("ReplicaSet", "Deployment") for owner in owners):  # kube32 has no ReplicaSets.
+    # Under the `kube32` profile, a Deployment owns its pods directly.
+    if not any(owner["kind"] in ("ReplicaSet", "Deployment") for owner in owners):
         return []
     return [
         spec.get("image", "") for spec in map(runtime.get_container_spec, names) if not is_wasm_container(pod, spec)
@@ -114,7 +115,8 @@ def _explain(pod: JsonObject, status: JsonObject, runtime: ContainerRuntime) -> 
         behavior = record.behavior
         obstacle = record.obstacle
         is_local = record.local_rule is not None and not obstacle
-    else:  # It has not started, or another kubelet started it.
+    else:
+        # There is no record, because the container has not started or another kubelet started it.
         is_local = not container_id and runtime.find_local_rule(pod, spec, kind) is not None
         behaviors = runtime.behaviors
         behavior = behaviors.find_by_container_id(container_id) if container_id else behaviors.find(pod, spec)

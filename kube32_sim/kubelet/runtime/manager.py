@@ -163,7 +163,8 @@ class ContainerRuntime:
         return self._script_runner
 
     def _on_behaviors_changed(self, changed: list[ContainerBehavior]) -> None:
-        # Probes, and pulls that are in progress, are all that a change can affect in an existing container.
+        # A running attempt keeps the behavior with which it started, except for probe answers and image pulls. Only a
+        # change to those needs a sync of the existing pods.
         if any(behavior.probes or behavior.exec or behavior.image_pull for behavior in changed):
             for pod in self.pods.values():
                 pod.wake()

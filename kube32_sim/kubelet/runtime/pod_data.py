@@ -106,7 +106,9 @@ class PodData:
         if match := _SUBSCRIPT.fullmatch(path):
             return str((pod["metadata"].get(match[1]) or {}).get(match[2], ""))
         if path in ("status.podIP", "status.podIPs"):
-            return self._owner.pod_ip or "0.0.0.0"  # Sub-paths are checked before the pod has an address.
+            # `check_sub_paths` expands variables before the pod has an address, and any address gives it the same
+            # result.
+            return self._owner.pod_ip or "0.0.0.0"
         if path in ("status.hostIP", "status.hostIPs"):
             return self._owner.host_ip
         value = get_nested(pod, path) or ""
@@ -234,7 +236,8 @@ def _decode_data(resource: DataResource, data: JsonObject) -> dict[str, bytes]:
     return {key: (value or "").encode(errors="replace") for key, value in data.items()}
 
 
-@lru_cache(maxsize=256)  # Containers then share the strings.
+# The cache lets all containers share one copy of each Service's variables, which saves memory.
+@lru_cache(maxsize=256)
 def _format_service_variables(
     service: str, address: str | None, ports: Sequence[tuple[str | None, int, str]]
 ) -> Mapping[str, str]:

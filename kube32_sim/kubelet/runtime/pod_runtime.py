@@ -48,10 +48,12 @@ if TYPE_CHECKING:
     from kube32_sim.kubelet.runtime.scripts.runner import ScriptRunner
 
 MAX_TERMINATION_MESSAGE_LENGTH = 4096
-MIN_MEMORY_LIMIT = 1 << 20  # bytes; the container runtime's own setup needs more
+# In bytes. With a lower limit, runc itself would be killed while it sets the container up.
+MIN_MEMORY_LIMIT = 1 << 20
 
 LOG_CHECK_BYTES = 64 << 10  # how much a log grows between two checks of the pod's disk usage
-MAX_LOG_FILE_BYTES = 10 << 20  # upstream rotates a larger log, and compresses the older files
+# A log counts toward ephemeral storage only up to this size, at which upstream rotates and compresses it.
+MAX_LOG_FILE_BYTES = 10 << 20
 _SUCCESS = ProbeResult(success=True)
 _NO_RUN = AttemptBehavior()
 
@@ -180,7 +182,7 @@ class PodRuntime:
         policy = self.get_container_spec(attempt.name).get("terminationMessagePolicy")
         if not message and exit_code and policy == "FallbackToLogsOnError":
             tail = self._node.runtime.logs.get_tail(self.pod, attempt.name, attempt.restart_count)
-            # An attempt that ends at once has not written its behavior's log yet.
+            # Fall back to the behavior's log, which an attempt that ends as soon as it starts has not written yet.
             message = sources.get_annotated_log(self.pod) or tail.decode(errors="replace") or run.log or ""
         return message[-MAX_TERMINATION_MESSAGE_LENGTH:]
 
@@ -227,7 +229,8 @@ class PodRuntime:
         spec, kind = self.cached.find_container(attempt.name)
         record = AttemptRecord(attempt, runtime.behaviors.find_by_container_id(attempt.container_id))
         record.lacks_history = record.has_unknown_files = lacks_history
-        # Annotations cannot end an init container, so an imported one is left to finish by itself.
+        # A container imported from a real cluster keeps running until an annotation ends it. Annotations do not apply
+        # to init containers, which would then block their pod forever, so those run like any other.
         if lacks_history and kind != "init" and is_imported(attempt.container_id):
             record.obstacle = sources.IMPORTED
         elif rule := runtime.find_local_rule(self.pod, spec, kind):
@@ -296,13 +299,16 @@ class PodRuntime:
         return any(started.record.exit is not None for started in self._start(attempts, running, resumed=False))
 
     def _start(self, attempts: Iterable[Attempt], running: Collection[str], *, resumed: bool) -> list[AttemptRuntime]:
-        # A script must be able to see which of the containers that start with it are not run.
+        # Add all attempts before starting any. Adding one that is not simulated makes its volumes unknown, and a script
+        # that shares those volumes must see that from its first command.
         added = [self._add_attempt(attempt, resumed=resumed) for attempt in attempts]
         self.stop_all_except(running)
         started = [attempt for attempt in added if attempt.record.is_running]
         for attempt in started:
             attempt.start()
-            if attempt.record.local_rule is not None:  # Only now, because it has copied the files that scripts wrote.
+            # A local program may write anything to its volumes. Mark them unknown only after its start, which copies
+            # the files that scripts have written there.
+            if attempt.record.local_rule is not None:
                 self._set_unknown_writer(attempt.record, is_running=True)
         return started
 

@@ -60,9 +60,11 @@ def resolve_plan(
     annotated = parse_annotations(pod) if kind == "container" else NOT_ANNOTATED
     behavior = record.behavior
     own = _get_own_plan(pod, spec, kind, record)
-    if record.exit is not None and is_end_described(pod, kind, run):  # The container outlives its program.
+    # The program has exited, but an annotation or a behavior keeps the container running. Nothing is left to handle
+    # SIGTERM, so the container stops as soon as it has both been signalled and lost its program.
+    if record.exit is not None and is_end_described(pod, kind, run):
         own = own._replace(stop_after=_get_time_since_sigterm(record, record.exit.time))
-    # A reason such as OOMKilled belongs to the exit code of its source.
+    # A reason such as OOMKilled explains one exit code. Drop it if a source of higher rank replaces that code.
     overrides_exit_code = annotated.exit_code not in (None, run.exit_code)
     reason = run.reason or (own.reason if run.exit_code is None else "")
     return AttemptPlan(
@@ -87,7 +89,7 @@ def _get_own_plan(pod: JsonObject, spec: JsonObject, kind: ContainerKind, record
     duration = unsimulated.get_assumed_duration(pod, spec, kind)
     if record.given_up_at is None:
         return AttemptPlan(duration)
-    # Nothing can have happened before the script was given up.
+    # The script was running until it was given up, so neither an assumed exit nor a stop can be dated earlier.
     stop_after = _get_time_since_sigterm(record, record.given_up_at)
     return AttemptPlan(max(duration, record.given_up_at - started_at), stop_after=stop_after)
 

@@ -69,7 +69,7 @@ def format_command_notice(spec: JsonObject, record: AttemptRecord, outcome: str)
     """Say why a container's own command is not run, what happens instead, and how to change that."""
     command = [*(spec.get("command") or ()), *(spec.get("args") or ())]
     image = spec.get("image", "")
-    # Equal warnings are shown once, so the text must tell commands apart.
+    # Name the command as well as the image. Equal warnings are shown only once, which would hide other commands.
     selector = f'image "{image}"' + (f" or the command {_quote(command)}" if command else "")
     skipped = describe_skipped_command(record.behavior, record.obstacle)
     if record.behavior is None:

@@ -88,7 +88,8 @@ class PersistentVolumes:
 
     def __init__(self) -> None:
         self._store: Store | None = None
-        self._by_uid: dict[str, WritableVolume] = {}  # of the claim for which it was provisioned, or else of the volume
+        # The key is the UID of the claim for which the volume was provisioned, or else that of the PersistentVolume.
+        self._by_uid: dict[str, WritableVolume] = {}
         self._by_node: dict[str, dict[Path, WritableVolume]] = {}
         self._new_nodes: set[str] = set()
 
@@ -125,7 +126,8 @@ class PersistentVolumes:
             return VolumeLocation(self._ensure_volume(stored.uid), mode=0o777)
         volume = bound.get_object()
         spec = volume["spec"]
-        if spec.get("persistentVolumeReclaimPolicy") == "Recycle":  # Each claim finds it emptied.
+        # A recycled volume is emptied between claims, so its files belong to the pair of volume and claim.
+        if spec.get("persistentVolumeReclaimPolicy") == "Recycle":
             return VolumeLocation(self._ensure_volume(f"{bound.uid}/{stored.uid}"))
         if spec.get("hostPath") and not _is_provisioned(volume):
             return self.find_host_path(spec["hostPath"], node)
@@ -156,7 +158,8 @@ class PersistentVolumes:
         volume = volumes[path] = WritableVolume(is_known=is_new)
         if not is_new and not path_type.startswith("Directory"):
             volume.kind = "file" if path_type.startswith("File") else None
-        # Two trees cannot show each other's changes.
+        # Overlapping host paths are kept as separate file trees, so a write through one would not show in the other.
+        # Make all of them unknown instead of giving a wrong answer.
         for other in (*overlapping, volume) if overlapping else ():
             other.set_unknown_writer("an overlapping host path", is_running=True)
         return VolumeLocation(volume, mode=0o755 if is_new else None)
@@ -183,7 +186,9 @@ class PersistentVolumes:
             if not any(spec.get(field) for field in ("volumeName", "dataSource", "dataSourceRef")):
                 self._by_uid[stored.uid] = WritableVolume(is_known=True)
         elif stored.get_object()["spec"].get("volumeName") != _PROVISIONED_PREFIX + stored.uid:
-            self._drop_volume(stored.uid)  # A provisioned volume can outlive its claim.
+            # Drop the files that belong to the claim itself. Those of a provisioned volume are excluded above, because
+            # that volume can outlive its claim.
+            self._drop_volume(stored.uid)
 
     def _drop_volume(self, key: str) -> None:
         if volume := self._by_uid.pop(key, None):

@@ -23,6 +23,13 @@ EXIT_SIGTERM = 143
 EXIT_POWER_LOSS = 255  # reported when no kubelet observed the exit
 
 
+PROBE_FIELDS: dict[ProbeKind, str] = {
+    "startup": "startupProbe",
+    "readiness": "readinessProbe",
+    "liveness": "livenessProbe",
+}
+
+
 class TerminatedState(NamedTuple):
     """The outcome of a finished attempt. `reason` overrides Completed or Error."""
 
@@ -272,6 +279,12 @@ def create_pod_state(pod: JsonObject, now: float) -> PodState:
         init_containers=tuple(ContainerState(container["name"]) for container in spec.get("initContainers") or ()),
         containers=tuple(ContainerState(container["name"]) for container in spec["containers"]),
     )
+
+
+def create_probe_states(spec: JsonObject, *, started: bool = False, ready: bool = False) -> tuple[ProbeState, ...]:
+    """Return the unscheduled states of the probes that a container defines, with the startup probe first."""
+    passing = {"startup": started, "readiness": ready, "liveness": True}
+    return tuple(ProbeState(kind, passing[kind]) for kind, field in PROBE_FIELDS.items() if spec.get(field))
 
 
 def interrupt_attempt(attempt: Attempt, code: int, now: float, message: str = "") -> TerminatedState:

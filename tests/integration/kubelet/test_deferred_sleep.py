@@ -108,3 +108,19 @@ async def test_unobserved_sleep_has_no_files(monkeypatch: pytest.MonkeyPatch) ->
         assert not create.called
         await execute(pods, "true")
         assert create.called
+
+
+@pytest.mark.parametrize("is_observed", [False, True])
+async def test_deferred_sleep_ends_on_time(is_observed: bool) -> None:
+    async with running_pod_cluster() as pods:
+        await pods.advance(3)
+        await pods.create(sleeper("7"), restartPolicy="Never")
+        await pods.advance(6.9)
+        if is_observed:
+            await execute(pods, "true")
+        async with pods.cluster.fork() as fork:
+            for side in (pods, PodCluster(fork)):
+                assert await side.get_state() == "Running"
+                await side.advance(0.1)
+                terminated = (await side.get_container())["state"]["terminated"]
+                assert (terminated["exitCode"], terminated["finishedAt"]) == (0, "2026-01-01T00:00:10Z")

@@ -62,6 +62,18 @@ async def test_fork_does_not_see_what_a_partitioned_node_has_missed() -> None:
                 assert (await side.get_container())["state"]["terminated"]["finishedAt"] == "2026-01-01T00:00:10Z"
 
 
+async def test_node_that_fails_in_a_fork_becomes_not_ready_when_it_does_in_the_parent() -> None:
+    await compare_with_fork("kube32", "linux", [Action("stopped", 4)], [Action("config-map", 31)])
+
+
+async def test_fork_does_not_recreate_a_deleted_node() -> None:
+    async with running_pod_cluster() as parent:
+        await parent.client.delete(NODES, "", NODE)
+        async with parent.cluster.fork() as fork:
+            await fork.advance(60)
+            assert not (await fork.client.list(NODES)).items
+
+
 def exec_probe(text: str, **settings: int) -> JsonObject:
     return {"exec": {"command": ["sh", "-c", text]}, "periodSeconds": 4, **settings}
 
@@ -90,6 +102,14 @@ POD_SPECS: dict[str, JsonObject] = {
             script("touch /tmp/ok; sleep 9; rm /tmp/ok; sleep 900", livenessProbe=exec_probe("cat /tmp/ok"))
         ],
         "terminationGracePeriodSeconds": 6,
+    },
+    "flapping": {
+        "containers": [
+            script(
+                "while true; do touch /tmp/ok; sleep 1; rm /tmp/ok; sleep 2; done",
+                readinessProbe=exec_probe("cat /tmp/ok", failureThreshold=1),
+            )
+        ]
     },
     "slow-probe": {
         "containers": [script("sleep 900", readinessProbe=exec_probe("echo a; sleep 3; false", timeoutSeconds=5))]
