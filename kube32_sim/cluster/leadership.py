@@ -64,7 +64,7 @@ class LocalKubelets:
         clock: Clock,
         ids: IdGenerator,
         runtime: ContainerRuntime,
-        states: dict[str, KubeletState],
+        states: dict[str, KubeletState] | None = None,
     ) -> None:
         """Prepare the kubelets without starting them. `states` is passed to `KubeletGroup`."""
         self._states = states
