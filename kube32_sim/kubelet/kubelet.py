@@ -34,6 +34,7 @@ from kube32_sim.kubelet.pods.table import PodTable
 from kube32_sim.kubelet.publish import PodPublisher
 from kube32_sim.kubelet.retry import INITIAL_RETRY_DELAY, MAX_RETRY_DELAY, list_and_watch, sleep_until, try_call
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
+from kube32_sim.kubelet.runtime.timers import call_after_scripts
 from kube32_sim.kubelet.state.kubelet import KubeletState, PodKey, Step
 from kube32_sim.kubelet.sync import PodSyncer
 from kube32_sim.options import DEFAULT_KUBELET_RULES, HeartbeatConfig, KubeletRules
@@ -177,8 +178,8 @@ class Kubelet:
     async def _reattach(self) -> None:
         """Continue in a fork. The timers follow from the state, so only the containers and the Node need attention."""
         for worker in self._pods:
-            worker.runtime.reattach()
             self._retries.resume(worker.entry)  # The write that they were waiting for may be what started this fork.
+        self._pods.reattach_containers()
         await try_call(self._node.reattach, f"reading node {self.name}")
 
     async def _join(self, *, resume: bool) -> None:
@@ -304,7 +305,7 @@ class Kubelet:
         state = self.state
         if not state.is_woken:
             deadline = state.get_next_deadline()
-            cancel_timer = do_nothing if deadline == inf else self._clock.call_at(deadline, self._wake)
+            cancel_timer = do_nothing if deadline == inf else call_after_scripts(self._clock, deadline, self._wake)
             try:
                 while not state.is_woken:
                     await self._signal.wait()

@@ -70,6 +70,13 @@ class PodTable:
         self.release_address(worker)
         worker.runtime.remove()
 
+    def reattach_containers(self) -> None:
+        """Continue the containers that were running when this fork was made."""
+        attempts = [attempt for worker in self for attempt in worker.runtime.adopt_records()]
+        # Scripts that wake at the same time take turns in the order in which they went to sleep, so keep that order.
+        for attempt in sorted(attempts, key=lambda attempt: attempt.record.last_turn):
+            attempt.reattach()
+
     def set_grant(self, worker: PodWorker, grant: ResourceGrant | None) -> None:
         """Replace the resources that a pod holds."""
         entry = worker.entry

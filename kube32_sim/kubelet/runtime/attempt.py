@@ -13,6 +13,7 @@ from kube32_sim.kubelet.runtime.interface import HookKind, HookResult, ProbeKind
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
 from kube32_sim.kubelet.runtime.program import SIGTERM, Program, ProgramExit
 from kube32_sim.kubelet.runtime.records import AttemptRecord, ExecProbe
+from kube32_sim.kubelet.runtime.timers import call_after_scripts
 from kube32_sim.storage.logs import Stream
 
 if TYPE_CHECKING:
@@ -119,7 +120,7 @@ class AttemptRuntime:
         self.record.sigterm_due = time
         clock = self._owner.clock
         if time > clock.now():
-            self._cancel_sigterm = clock.call_at(time, self._send_sigterm_now)
+            self._cancel_sigterm = call_after_scripts(clock, time, self._send_sigterm_now)
         else:
             self._send_sigterm_now()
 

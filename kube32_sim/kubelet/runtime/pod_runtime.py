@@ -271,13 +271,11 @@ class PodRuntime:
             if any(behavior is not None and len(behavior.runs) > 1 for behavior in behaviors):
                 self.record.earlier_failures = await count_earlier_failures(self.client, pod)
 
-    def reattach(self) -> None:
-        """Continue the attempts that were running when this fork was made."""
-        for name, record in self.record.attempts.items():
-            if record.is_running:
-                self.running[name] = AttemptRuntime(self, record)
-        for attempt in self.running.values():
-            attempt.reattach()
+    def adopt_records(self) -> list[AttemptRuntime]:
+        """Return an attempt for each one that was running when this fork was made. The caller must reattach them."""
+        records = self.record.attempts
+        self.running = {name: AttemptRuntime(self, record) for name, record in records.items() if record.is_running}
+        return list(self.running.values())
 
     def resume(self, attempts: Sequence[Attempt], *, has_ended_attempts: bool) -> None:
         """Take over the attempts that the pod's status shows as running, after a restart or a snapshot load.

@@ -54,6 +54,7 @@ class AttemptRecord:
         exit: Set once the program has exited. A ContainerBehavior can keep the container running after that.
         sigterm_due: The Unix time at which the program gets SIGTERM, once the kubelet has asked for that.
         sigterm_at: The Unix time at which the program got SIGTERM.
+        last_turn: The position of its script's latest turn among the turns of all scripts in the cluster.
         log_bytes: How much the attempt has logged.
         probes: The latest run of each exec probe.
         hook_starts: The Unix time at which each lifecycle hook started.
@@ -74,6 +75,7 @@ class AttemptRecord:
     exit: ProgramExit | None = None
     sigterm_due: float | None = None
     sigterm_at: float | None = None
+    last_turn: int = 0
     log_bytes: int = 0
     probes: Mapping[ProbeKind, ExecProbe] = field(default_factory=lambda: _EMPTY)
     hook_starts: Mapping[HookKind, float] = field(default_factory=lambda: _EMPTY)

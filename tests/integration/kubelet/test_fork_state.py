@@ -66,6 +66,11 @@ async def test_node_that_fails_in_a_fork_becomes_not_ready_when_it_does_in_the_p
     await compare_with_fork("kube32", "linux", [Action("stopped", 4)], [Action("config-map", 31)])
 
 
+@pytest.mark.parametrize("pod", ["flapping", "pair"])
+async def test_fork_orders_simultaneous_scripts_and_probes_like_its_parent(pod: str) -> None:
+    await compare_with_fork("kubernetes", "linux", [Action(pod, 6)], [])
+
+
 async def test_fork_does_not_recreate_a_deleted_node() -> None:
     async with running_pod_cluster() as parent:
         await parent.client.delete(NODES, "", NODE)
@@ -106,8 +111,8 @@ POD_SPECS: dict[str, JsonObject] = {
     "flapping": {
         "containers": [
             script(
-                "while true; do touch /tmp/ok; sleep 1; rm /tmp/ok; sleep 2; done",
-                readinessProbe=exec_probe("cat /tmp/ok", failureThreshold=1),
+                "while true; do touch /tmp/ok; sleep 8; rm /tmp/ok; sleep 8; done",
+                readinessProbe=exec_probe("date; cat /tmp/ok", failureThreshold=1),
             )
         ]
     },
@@ -132,6 +137,13 @@ POD_SPECS: dict[str, JsonObject] = {
             container("sidecar", restartPolicy="Always"),
         ],
         "containers": [script("sleep 5; exit $(cat /shared/code)", **SHARED)],
+        "volumes": EMPTY_DIR,
+    },
+    "pair": {
+        "containers": [
+            script("while true; do sleep 2; cat /shared/a; done", **SHARED),
+            script("while true; do date +%s > /shared/a; sleep 6; done", "writer", **SHARED),
+        ],
         "volumes": EMPTY_DIR,
     },
     "mount": {

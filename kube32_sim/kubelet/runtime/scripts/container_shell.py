@@ -214,6 +214,8 @@ class ContainerShell:
         for volume in self._filled:  # The next turn sees the API objects as they are then.
             volume.is_stale = True
         self._filled.clear()
+        if session.is_main:
+            self._record.last_turn = self._runner.turn_count
         if session.is_finished and self._record.shell is not None:
             self._record.shell.sessions.pop(session, None)
             self._scheduled.pop(session, None)

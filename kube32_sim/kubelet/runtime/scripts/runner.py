@@ -122,6 +122,7 @@ class ScriptRunner:
     def __init__(self, clock: Clock, budget: Budget) -> None:
         self.clock = clock
         self.budget = budget
+        self.turn_count = 0
         self._ready: dict[ScheduledSession, None] = {}
         self._current: ScheduledSession | None = None
         self._deferred: dict[Callback, None] = {}
@@ -166,6 +167,7 @@ class ScriptRunner:
     async def _give_turn(self, scheduled: ScheduledSession) -> None:
         del self._ready[scheduled]
         self._current = scheduled
+        self.turn_count += 1
         try:
             await self._run_until_blocked(scheduled)
         finally:

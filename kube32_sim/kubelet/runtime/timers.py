@@ -1,0 +1,24 @@
+"""Order a kubelet's timers after those of its scripts."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.apimachinery.util.timers import Callback
+
+
+def call_after_scripts(clock: Clock, when: float, callback: Callback) -> Callback:
+    """Schedule a callback like `Clock.call_at`, but after the scripts that wake at the same time have had their turns.
+
+    A clock fires simultaneous timers in the order in which they were set, and a fork sets them in another order than
+    its parent did. Without this rule, a probe could see a script's change to a file in only one of the two.
+    """
+
+    def move_to_the_back() -> None:
+        nonlocal cancel
+        cancel = clock.call_at(when, callback)
+
+    def cancel_current() -> None:
+        cancel()
+
+    cancel = clock.call_at(when, move_to_the_back)
+    return cancel_current
