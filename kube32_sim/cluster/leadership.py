@@ -91,6 +91,7 @@ class LocalKubelets:
         if self._options.boards:
             await self._ensure_kubelet_group().start()
         if resume:
+            await self._ensure_kubelet_group().start_inherited()
             nodes = iter_running_nodes(self._store, self._clock.now(), include_ready=self.resumes_ready_nodes)
             await self._ensure_kubelet_group().resume(nodes)
         self._unsubscribe = self._store.subscribe(self._on_event, [NODES])

@@ -7,7 +7,6 @@ import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, suppress
 from dataclasses import replace
-from itertools import chain
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
@@ -44,7 +43,7 @@ class KubeletGroup:
 
     `nodes` holds (node name, node type name) pairs. `client_factory` returns the API client for a node name.
     The group keeps the state of each of its kubelets in `states`, by node name, until it stops. In a fork, `states`
-    starts with copies of the parent's, from which `resume` continues.
+    starts with copies of the parent's, from which `start_inherited` continues.
     """
 
     def __init__(
@@ -117,17 +116,22 @@ class KubeletGroup:
         await self._start_kubelets(new)
         return len(new)
 
-    async def resume(self, nodes: Iterable[tuple[str, NodeType]]) -> None:
-        """Start a kubelet for each inherited state, and for each of `nodes` that has none.
+    async def start_inherited(self) -> None:
+        """Start a kubelet for each state that a fork has inherited. It continues where its parent's kubelet was."""
+        inherited = [(name, state.node_type) for name, state in self._states.items() if name not in self._kubelets]
+        await self._add_kubelets(inherited, resume=False)
 
-        The latter continue from their existing Nodes and Leases, and register again only if necessary.
+    async def resume(self, nodes: Iterable[tuple[str, NodeType]]) -> None:
+        """Start kubelets that continue from their existing Nodes and Leases, registering again only if necessary.
+
+        Nodes that already have a kubelet in this group are skipped.
         """
-        inherited = {name: state.node_type for name, state in self._states.items() if name not in self._kubelets}
-        others = ((name, node_type) for name, node_type in nodes if name not in inherited)
-        for number, (name, node_type) in enumerate(chain(inherited.items(), others), 1):
-            kubelet = self._create_kubelet(name, node_type)
-            self._kubelets[kubelet.name] = kubelet
-            kubelet.start(resume=True)
+        await self._add_kubelets((node for node in nodes if node[0] not in self._kubelets), resume=True)
+
+    async def _add_kubelets(self, nodes: Iterable[tuple[str, NodeType]], *, resume: bool) -> None:
+        for number, (name, node_type) in enumerate(nodes, 1):
+            kubelet = self._kubelets[name] = self._create_kubelet(name, node_type)
+            kubelet.start(resume=resume)
             if number % RESUME_BATCH_SIZE == 0:
                 await yield_to_loop()
 
