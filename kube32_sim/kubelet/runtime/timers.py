@@ -12,6 +12,7 @@ def call_after_scripts(clock: Clock, when: float, callback: Callback) -> Callbac
     A clock fires simultaneous timers in the order in which they were set, and a fork sets them in another order than
     its parent did. Without this rule, a probe could see a script's change to a file in only one of the two.
     """
+    cancel: Callback
 
     def move_to_the_back() -> None:
         nonlocal cancel

@@ -73,6 +73,7 @@ async def test_fork_orders_simultaneous_scripts_and_probes_like_its_parent(pod: 
 
 async def test_fork_does_not_recreate_a_deleted_node() -> None:
     async with running_pod_cluster() as parent:
+        await parent.advance(1)
         await parent.client.delete(NODES, "", NODE)
         async with parent.cluster.fork() as fork:
             await fork.advance(60)

@@ -90,7 +90,7 @@ def c3() -> NodeType:
 
 def test_transition_time_changes_only_with_status() -> None:
     free = c3().compute_allocatable()
-    node = {"status": select_platform(c3()).node_builder.build_heartbeat_patch(free, None, 100.0)}
+    node = {"metadata": {}, "status": select_platform(c3()).node_builder.build_heartbeat_patch(free, None, 100.0)}
     node["status"]["conditions"][0] |= {"status": "Unknown", "lastTransitionTime": "1970-01-01T00:03:00Z"}
     conditions = {
         c["type"]: c for c in select_platform(c3()).node_builder.build_heartbeat_patch(free, node, 200.0)["conditions"]
