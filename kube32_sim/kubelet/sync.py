@@ -109,25 +109,25 @@ class PodSyncer:
 
         Return None for a pod that was deleted before its admission, if it needs no final status.
         """
-        platform, context, manager, entry = self._platform, self._context, self._manager, worker.entry
-        now = context.clock.now()
+        entry = worker.entry
+        now = self._context.clock.now()
         if inputs.problems is not None:
-            manager.apply(worker, platform.admit(worker, inputs.problems, context, now))
+            self._manager.apply(worker, self._platform.admit(worker, inputs.problems, self._context, now))
             # Retries may pause only while every change causes a write. In a partition, a pod can end without one.
             if can_write:
                 self._retries.pause_if_futile(entry, now)
         if entry.state is None:
-            if not platform.reports_unstarted_pods:
+            if not self._platform.reports_unstarted_pods:
                 return None
             entry.state = create_pod_state(worker.pod, now)
         worker.warn_about_annotations()
         if inputs.fault is not None:
             self._inject_fault(worker, inputs.fault, now)
-        if (resized := platform.resize(worker, entry.state, context, now)) is not None:
-            manager.apply(worker, resized)
-        result = manager.advance(worker, now)
+        if (resized := self._platform.resize(worker, entry.state, self._context, now)) is not None:
+            self._manager.apply(worker, resized)
+        result = self._manager.advance(worker, now)
         entry.requeue(result.requeue_at)
-        platform.enforce_limits(worker, result.state, now)
+        self._platform.enforce_limits(worker, result.state, now)
         return result
 
     def _inject_fault(self, worker: PodWorker, fault: PodFault, now: float) -> None:

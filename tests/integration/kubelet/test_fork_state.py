@@ -13,8 +13,10 @@ from hypothesis import strategies as st
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished
+from kube32_sim.apis.kube32 import FIRMWARE_TARGET
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client import CONFIG_MAPS, EVENTS, LEASES, NODES, PODS
+from tests.support.firmware import stage_firmware
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
 from tests.support.properties import property_settings
 from tests.support.scripts import EMPTY_DIR, KEEP, SHARED, script
@@ -69,6 +71,20 @@ async def test_node_that_fails_in_a_fork_becomes_not_ready_when_it_does_in_the_p
 @pytest.mark.parametrize("pod", ["flapping", "pair"])
 async def test_fork_orders_simultaneous_scripts_and_probes_like_its_parent(pod: str) -> None:
     await compare_with_fork("kubernetes", "linux", [Action(pod, 6)], [])
+
+
+@pytest.mark.parametrize("seconds", [3, 6, 20])  # during the download, the reboot and the verification
+async def test_fork_continues_a_firmware_update(seconds: int) -> None:
+    async with running_pod_cluster("kube32", board="esp32-s3") as parent:
+        annotations = {FIRMWARE_TARGET: await stage_firmware(parent.cluster.url, "2.0.0")}
+        await parent.client.patch(NODES, "", "esp32-node-01", {"metadata": {"annotations": annotations}})
+        await parent.advance(seconds)
+        async with parent.cluster.fork() as fork:
+            await parent.advance(60)
+            await fork.advance(60)
+            result = await observe(PodCluster(fork))
+            assert result == await observe(parent)
+            assert any("FirmwareUpdated" in event for event in result["events"])
 
 
 async def test_fork_does_not_recreate_a_deleted_node() -> None:

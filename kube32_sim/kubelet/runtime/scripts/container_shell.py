@@ -126,7 +126,8 @@ class ContainerShell:
         def collect(piece: Output) -> None:
             probe.output += piece.data[: MAX_PROBE_OUTPUT_BYTES - len(probe.output)]
 
-        session, deadline = probe.session, probe.deadline
+        session = probe.session
+        deadline = probe.deadline
         session.needs_exit_code = False
         scheduled = self.schedule(session)
         scheduled.write = collect
