@@ -533,3 +533,16 @@ async def test_linux_node_rejects_a_windows_pod(pods: PodCluster) -> None:
     await pods.create(os={"name": "windows"})
     status = await pods.get_status()
     assert (status["phase"], status["reason"]) == ("Failed", "PodOSNotSupported")
+
+
+async def test_deferred_resize_does_not_hold_the_resources_that_it_waits_for() -> None:
+    def requesting(cpu: str) -> JsonObject:
+        return container(resources={"requests": {"cpu": cpu}})
+
+    async with running_pod_cluster() as pods:
+        for name in "ab":
+            await pods.create(requesting("1"), name=name)
+        await pods.patch({"containers": [requesting("3500m")]}, "resize", name="a")
+        await pods.patch({"containers": [requesting("3")]}, "resize", name="b")
+        assert (await pods.get_condition("PodResizePending", name="a"))["reason"] == "Deferred"
+        assert (await pods.get_container(name="b"))["allocatedResources"] == {"cpu": "3"}

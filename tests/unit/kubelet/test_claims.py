@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.kubelet.board.admission import get_grant_restore_sort_key
+from kube32_sim.kubelet.board.admission import BoardLedger, compute_board_usage, get_grant_restore_sort_key
 from kube32_sim.kubelet.node.types import KIB, PSRAM, SD, get_builtin_node_types
 from kube32_sim.kubelet.platforms import select_platform
 from kube32_sim.kubelet.pods.ledger import ResourceLedger
@@ -174,3 +174,24 @@ def test_imported_board_checks_only_counts() -> None:
     ledger = select_platform(ImportedNodeType("imported", is_board=True, allocatable_amounts=amounts)).create_ledger()
     admit(ledger, pod("gpio-19"))
     assert reject(ledger, pod("gpio")).endswith("requested 1, available 0")
+
+
+@pytest.mark.parametrize(
+    ("name", "expected"),
+    [
+        ("esp32-c3", {"memory": 24 * KIB}),
+        ("esp32-s3-psram8", {"memory": 21 * KIB, PSRAM: 4 * KIB}),
+    ],
+)
+def test_runtime_overhead_is_added_to_the_memory_of_each_pod(name: str, expected: dict[str, int]) -> None:
+    node_type = get_builtin_node_types()[name]
+    assert node_type.chip is not None
+    separate_pools = replace(node_type, chip=replace(node_type.chip, shared_pool=False))
+    assert admit(BoardLedger(separate_pools, overhead=20 * KIB), pod("psram=4Ki")).amounts == expected
+
+
+def test_board_usage_counts_the_pins_of_buses_only_for_a_known_board() -> None:
+    pods = [pod("i2c"), pod("gpio=3")]
+    unknown = compute_board_usage(pods)
+    assert (unknown["memory"], unknown["esp32.io/i2c"], unknown["esp32.io/gpio"]) == (2 * KIB, 1, 3)
+    assert compute_board_usage(pods, get_builtin_node_types()["esp32-s3"])["esp32.io/gpio"] == 5

@@ -6,10 +6,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kube32_sim.kubelet.linux import probes
+from kube32_sim.kubelet.linux.container_lifecycle import get_grace_period
 from kube32_sim.kubelet.linux.pod_lifecycle import POWER_LOSS_FAILURE, fail_after_power_loss
 from kube32_sim.kubelet.pods.transitions import reject_pod
 from kube32_sim.kubelet.runtime.unsimulated import STDIN_ONCE_SECONDS
-from kube32_sim.kubelet.state.pod import AdvanceResult, PodLifecycleEvent, create_pod_state
+from kube32_sim.kubelet.state.pod import AdvanceResult, PodLifecycleEvent, ProbeState, create_pod_state
 from kube32_sim.kubelet.state.rejection import Rejection
 from tests.unit.kubelet.pods import T0, advance, deleted, exited, pod, reasons, running_flags, simulate, start
 
@@ -303,3 +305,16 @@ def test_state_does_not_depend_on_sync_frequency(
     assert once.state == step.state
     assert once.requeue_at == step.requeue_at
     assert len(once.events) == event_count
+
+
+def test_grace_period_defaults_to_thirty_seconds() -> None:
+    assert get_grace_period(pod()) == 30
+
+
+def test_probe_fails_after_three_failures_and_passes_after_one_success_by_default() -> None:
+    probe = ProbeState("readiness", passing=True)
+    verdicts = []
+    for success in (False, False, False, True):
+        probe = probes.apply_result(probe, {}, success)
+        verdicts.append(probe.passing)
+    assert verdicts == [True, True, False, True]

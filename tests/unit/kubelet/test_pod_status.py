@@ -224,3 +224,19 @@ def test_stopped_sidecar_does_not_restart_if_a_pod_that_is_done_is_restored() ->
     assert restored is not None
     step = advance(obj, restored, T0 + 3)
     assert (step.starts, step.state.is_terminal) == ((), True)
+
+
+def test_restored_pull_counts_from_the_start_of_the_pod() -> None:
+    obj = pod("pulling", "running")
+    obj["status"] |= {
+        "startTime": format_rfc3339(T0),
+        "containerStatuses": [
+            {"name": "pulling", "state": {"waiting": {"reason": "ContainerCreating"}}},
+            {"name": "running", "state": {"running": {"startedAt": format_rfc3339(T0)}}},
+        ],
+    }
+    state = restore_pod_state(obj, T0 + 5)
+    assert state is not None
+    pulling, running = state.containers
+    assert pulling.waiting is not None
+    assert (pulling.waiting.pulling_since, running.waiting) == (T0, None)
