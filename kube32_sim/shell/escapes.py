@@ -6,23 +6,22 @@ import string
 from typing import Literal
 
 from kube32_sim.shell.errors import quote, unsupported
-from kube32_sim.shell.system.limits import exceeded
+from kube32_sim.shell.system.meter import Meter
 from kube32_sim.shell.text import skip
 
 CONTROL_ESCAPES = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v", "\\": "\\"}
-_MAX_ESCAPES = 50_000
+_ESCAPES_PER_STEP = 8
 _VARYING = "cuUEe\"'?x"  # Implementations disagree on these, unless the caller says otherwise.
 
 
-def decode_escapes(text: str, octal: Literal["plain", "after zero"], extra: str = "") -> str:
+def decode_escapes(text: str, meter: Meter, octal: Literal["plain", "after zero"], extra: str = "") -> str:
     r"""Replace the escapes in `text`, and raise NotSimulated for those on which implementations disagree.
 
     Args:
         octal: Whether a byte is written as `\NNN` or as `\0NNN`.
         extra: Which of `\x`, `\e`, `\"` and `\'` the implementation is known to have.
     """
-    if text.count("\\") > _MAX_ESCAPES:
-        raise exceeded(f"{_MAX_ESCAPES:,} escapes in a string")
+    meter.charge(text.count("\\") // _ESCAPES_PER_STEP)
     parts = []
     position = 0
     while (start := text.find("\\", position)) >= 0 and start + 1 < len(text):

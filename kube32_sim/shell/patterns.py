@@ -53,6 +53,7 @@ class Pattern:
     def __init__(self, text: str, meter: Meter) -> None:
         self._meter = meter
         self._elements: tuple[_Element, ...] = ()
+        self._masks: dict[bool, dict[str, int]] = {False: {}, True: {}}  # for each value of `from_end`
         self.literal: str | None = text
         if has_wildcards(text) or "\\" in text:
             if len(text) > _MAX_PATTERN_BYTES:
@@ -75,7 +76,7 @@ class Pattern:
         self._meter.charge(1 + len(elements) // _CHARACTERS_PER_STEP)
         # Bit N of `states` is set if the first N elements match the text so far.
         stars = sum(1 << position for position, element in enumerate(elements) if element is None)
-        masks: dict[str, int] = {}
+        masks = self._masks[from_end]
         states = 1
         for length in range(len(text) - start + 1):
             states |= (states & stars) << 1

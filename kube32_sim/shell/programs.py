@@ -7,6 +7,7 @@ from functools import partial
 from kube32_sim.shell.language.invocation import run_shell
 from kube32_sim.shell.system.processes import Program
 from kube32_sim.shell.utilities import (
+    awk,
     changes,
     conditions,
     copying,
@@ -26,6 +27,7 @@ PROGRAMS: dict[str, Program] = {
     "bash": partial(run_shell, dialect="bash"),
     "dash": partial(run_shell, dialect="dash"),
     "[": conditions.bracket,
+    "awk": awk.awk,
     "base64": copying.base64,
     "basename": listing.basename,
     "cat": copying.cat,

@@ -15,7 +15,10 @@ from kube32_sim.shell.text import is_digits
 _MAX_PATTERN_BYTES = 1024
 _MAX_PROGRAM_MEMORY = 256 << 10
 _MAX_REPEAT = 255
-_WORK_PER_STEP = 2048  # instructions times bytes, which bounds the time of a search
+# In the worst case, RE2 runs each of its instructions for each byte of the text, and copies the positions of all groups
+# each time. A step pays for this many such runs without groups, and every `_GROUPS_PER_WORK` groups add as much again.
+_WORK_PER_STEP = 2048
+_GROUPS_PER_WORK = 8
 _OPERATORS = "(){|+?"  # A basic expression has these after a backslash, and an extended one without.
 _SHORTHANDS = {"s": r"[[:space:]]", "S": r"[^[:space:]]", "w": r"\w", "W": r"\W", "b": r"\b"}
 _SPECIAL = ".[]\\*^$(){}|+?"
@@ -47,7 +50,8 @@ class Regex:
         """Return the spans of the leftmost longest match and its groups. A group without a match has (-1, -1)."""
         if self._depends_on_locale and not text.isascii():
             raise unsupported("matching a character class with non-ASCII text, which depends on the locale,")
-        self._meter.charge(1 + len(text) * self._size // _WORK_PER_STEP)
+        weight = 1 + self.groups // _GROUPS_PER_WORK
+        self._meter.charge(weight + weight * len(text) * self._size // _WORK_PER_STEP)
         match = self._program.search(text.encode("latin-1"), start)
         return None if match is None else [match.span(group) for group in range(self.groups + 1)]
 
@@ -147,9 +151,11 @@ def _translate_count(pattern: str, position: int, is_extended: bool) -> tuple[st
 def _translate_bracket(pattern: str, position: int) -> tuple[str, int]:
     output = "[^" if pattern.startswith("^", position) else "["
     start = position = position + len(output) - 1
-    while position < len(pattern) and pattern[position].isascii() and pattern[start] != ":":
+    while position < len(pattern) and pattern[position].isascii():
         character = pattern[position]
         if character == "]" and position > start:
+            if pattern[start] == pattern[position - 1] == ":" and position > start + 1:
+                break  # GNU's grep and sed take `[:digit:]` for a misspelled `[[:digit:]]`, and BusyBox does not.
             return output + "]", position + 1
         if pattern.startswith(("[:", "[.", "[="), position):
             name = pattern[position + 2 :].partition(":]")[0]

@@ -8,6 +8,7 @@ from math import inf
 from typing import NamedTuple
 
 from kube32_sim.shell.errors import HistoryLost, NotSimulated, StartError, UnknownFailure, unsupported
+from kube32_sim.shell.system.assumptions import AssumptionKind
 from kube32_sim.shell.system.container import Container
 from kube32_sim.shell.system.limits import BUFFER_BYTES, MAX_HISTORY_STEPS, exceeded
 from kube32_sim.shell.system.loader import PROGRAM_DIRECTORIES, start_command
@@ -140,6 +141,11 @@ class Session:
         return self._kernel.is_repeatable and not self._kernel.access.has_written
 
     @property
+    def assumptions(self) -> Mapping[AssumptionKind, Sequence[str]]:
+        """What the command has assumed about its image so far, as clauses that can follow "assumes that"."""
+        return self._kernel.assumptions.by_kind
+
+    @property
     def handles_signals(self) -> bool:
         """Whether a process has a trap for a signal other than SIGINT, which shells catch anyway."""
         return any(process.caught - {SIGNALS["INT"]} for process in self._kernel.processes)
@@ -232,9 +238,9 @@ class Session:
             self.on_wake()
 
     def time_out(self) -> None:
-        """Kill a command that has taken too long. If an unknown variable may be the cause, it is not simulated."""
-        if self._kernel.assumption:
-            self.give_up(self._kernel.create_assumption_error())
+        """Kill a command that has taken too long. If an assumption may be the cause, it is not simulated."""
+        if self._kernel.assumptions.suspect:
+            self.give_up(self._kernel.assumptions.create_error())
             self.on_wake()
         self.kill()
 
@@ -342,8 +348,8 @@ class Session:
         status = kernel.root.status
         if status is None:
             return
-        if status and kernel.assumption and self.result is None and not kernel.root.was_killed:
-            raise kernel.create_assumption_error()
+        if status and kernel.assumptions.suspect and self.result is None and not kernel.root.was_killed:
+            raise kernel.assumptions.create_error()
         if isinstance(status, UnknownFailure) and self.needs_exit_code:
             raise status.create_error()
         self.result = int(status)

@@ -14,9 +14,9 @@ ENVIRONMENT = {"PATH": "/usr/bin:/bin", "HOME": "/root"}
 _PROGRAMS = frozenset(f"{directory}/{name}" for name in PROGRAMS for directory in ("/usr/bin", "/bin"))
 _ABSENT = frozenset({"missing-program"})
 IMAGES = {
-    "ash": Image("ash", "busybox", _PROGRAMS, _ABSENT),
-    "dash": Image("dash", "gnu", _PROGRAMS, _ABSENT),
-    "bash": Image("bash", "gnu", _PROGRAMS, _ABSENT),
+    "ash": Image("ash", "busybox", _PROGRAMS, _ABSENT, has_old_bash=False),
+    "dash": Image("dash", "gnu", _PROGRAMS, _ABSENT, has_old_bash=False),
+    "bash": Image("bash", "gnu", _PROGRAMS, _ABSENT, has_old_bash=False),
     "unknown": Image(),
 }
 

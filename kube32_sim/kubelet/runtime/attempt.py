@@ -41,10 +41,6 @@ class AttemptOwner(PodHandle, Protocol):
 
     def report_assumed_success(self, name: str, subject: str, command: Sequence[str], obstacle: str) -> None: ...
 
-    def add_notice(self, name: str, subject: str, notice: str) -> None: ...
-
-    def wake(self) -> None: ...
-
 
 @dataclass(slots=True)
 class _ExecProbe:

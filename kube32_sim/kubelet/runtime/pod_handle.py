@@ -42,6 +42,12 @@ class PodHandle(Protocol):
     def warn(self, text: str) -> None:
         """Tell the user about a limit of the simulation that affects the pod."""
 
+    def add_notice(self, name: str, subject: str, notice: str) -> None:
+        """Tell the user what is assumed about a container, once for each subject. The Event needs a `wake`."""
+
+    def wake(self) -> None:
+        """Make the kubelet sync the pod."""
+
     def report_network_probes(self, record: AttemptRecord) -> None:
         """Tell the user about the network probes that succeed, although the container's script listens on no port."""
 

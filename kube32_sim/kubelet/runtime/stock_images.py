@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Literal, NamedTuple
 
@@ -36,22 +37,32 @@ class StockImage(NamedTuple):
     Attributes:
         shells: The path and dialect of every shell in the image.
         command: The default command.
-        directories: Directories that exist, other than those in `empty_directories`.
-        empty_directories: Directories that exist and are empty.
-        optional_entries: The entries of `/` that only some tags have. It has no others than those and the directories.
+        listed_directories: Directories whose entries are all known, so that any other name in them is absent. Each
+            maps to its entries that the other attributes do not mention, separated by spaces. Those are unknown, and
+            may exist in only some tags. The usual parents of mount paths are listed, so that a script fails as it
+            would on a node if its mount was forgotten.
+        other_directories: Directories that exist, and have unknown files.
         links: Symbolic links to directories.
         unknown_variables: Variables whose values depend on the tag.
         omitted_utilities: Utilities that the image lacks, or that differ there from the simulated ones.
+        user_names, group_names: As in `kube32_sim.shell.Image`.
+        root_groups: The supplementary groups that /etc/group gives to root.
+        owners: The user and group ID of each directory that does not belong to root.
+        old_bash_tags: A regular expression for the start of the tags whose Bash is older than 5.2.
     """
 
     name: str
     shells: Mapping[str, Literal["ash", "dash", "bash"]]
     toolset: Literal["busybox", "gnu"]
     command: tuple[str, ...]
-    directories: tuple[str, ...]
-    empty_directories: tuple[str, ...]
-    optional_entries: tuple[str, ...]
+    listed_directories: Mapping[str, str]
+    other_directories: tuple[str, ...]
     links: Mapping[str, str]
+    user_names: Mapping[int, str | None]
+    group_names: Mapping[int, str | None]
+    root_groups: tuple[int, ...] = ()
+    owners: Mapping[str, int] = {}
+    old_bash_tags: str = ""
     unknown_variables: tuple[str, ...] = ()
     omitted_utilities: tuple[str, ...] = ()
     user: int = 0
@@ -66,6 +77,11 @@ class StockImage(NamedTuple):
             return (f"/bin/{name}",) if name in _ALPINE_BIN else (f"/usr/bin/{name}",)
         return (f"/bin/{name}", f"/usr/bin/{name}")
 
+    def has_old_bash(self, reference: str) -> bool:
+        """Return whether the tag in a reference to this image is one whose Bash is older than 5.2."""
+        tag = reference.partition("@")[0].partition(":")[2]
+        return bool(self.old_bash_tags and re.match(self.old_bash_tags, tag))
+
     def lacks_shell(self, program: str) -> bool:
         """Return whether a name or a path in a standard directory is that of a shell which the image does not have."""
         directory, _, name = program.rpartition("/")
@@ -74,35 +90,62 @@ class StockImage(NamedTuple):
         return not any(path == program if directory else path.endswith(f"/{name}") for path in self.shells)
 
 
+_NOBODY = 65534
+_USER_NAMES = {0: "root", _NOBODY: "nobody"}
+_ALPINE_ROOT_GROUPS = {
+    1: "bin", 2: "daemon", 3: "sys", 4: "adm", 6: "disk", 10: "wheel", 11: "floppy", 20: "dialout", 26: "tape",
+    27: "video",
+}  # fmt: skip
+
 _BUSYBOX = StockImage(
     name="busybox",
     shells={"/bin/sh": "ash", "/bin/ash": "ash"},
     toolset="busybox",
     command=("sh",),
-    directories=("/bin", "/dev", "/etc", "/proc", "/sys", "/usr/bin", "/usr/sbin", "/var/spool"),
-    empty_directories=("/home", "/root", "/tmp", "/var/www"),
-    optional_entries=("lib", "lib64", "run"),
+    listed_directories={
+        **dict.fromkeys(("/home", "/root", "/tmp", "/var", "/var/www", "/usr", "/usr/sbin"), ""),
+        "/": "lib lib64 run",
+        "/etc": "localtime mtab network nsswitch.conf shadow",
+        "/var/spool": "mail",
+    },
+    other_directories=("/bin", "/dev", "/proc", "/sys", "/usr/bin"),
     links={},
+    user_names=_USER_NAMES,
+    group_names={0: "root", 10: "wheel", _NOBODY: "nobody"},
+    root_groups=(10,),
+    owners={"/home": _NOBODY, "/usr/sbin": 1, "/var/www": 33},
     omitted_utilities=("pgrep",),  # Only Alpine's build of BusyBox has `pgrep -u`.
 )
 _LINUX_DIRECTORIES = (
-    *("/bin", "/dev", "/etc", "/lib", "/media", "/proc", "/run", "/sbin", "/sys"),
-    *("/usr/bin", "/usr/local/bin", "/usr/sbin", "/var/lib", "/var/log"),
+    *("/bin", "/dev", "/etc", "/lib", "/proc", "/sbin", "/sys"),
+    *("/usr/bin", "/usr/local", "/usr/local/bin", "/usr/sbin"),
 )
 _ALPINE = StockImage(
     name="alpine",
     shells=_BUSYBOX.shells,
     toolset="busybox",
     command=("/bin/sh",),
-    directories=_LINUX_DIRECTORIES,
-    empty_directories=("/home", "/mnt", "/opt", "/root", "/srv", "/tmp", "/var/tmp"),
-    optional_entries=(),
+    listed_directories={
+        **dict.fromkeys(("/", "/home", "/mnt", "/opt", "/root", "/srv", "/tmp", "/var/tmp"), ""),
+        "/media": "cdrom floppy usb",
+        "/run": "lock",
+        "/usr": "etc include lib libexec share src",
+        "/var": "empty local lock mail opt spool",
+        "/var/cache": "apk misc",
+        "/var/lib": "apk misc udhcpd",
+        "/var/log": "apk.log",
+    },
+    other_directories=_LINUX_DIRECTORIES,
     links={"/var/run": "../run"},
+    user_names=_USER_NAMES,
+    group_names={0: "root", **_ALPINE_ROOT_GROUPS, 65533: "nogroup", _NOBODY: "nobody"},
+    root_groups=tuple(_ALPINE_ROOT_GROUPS),
 )
 _BASH = _ALPINE._replace(
     name="bash",
     shells={**_ALPINE.shells, "/usr/local/bin/bash": "bash"},
     command=("bash",),
+    old_bash_tags=r"[34]\b|5\.[01]\b",
     unknown_variables=("_BASH_BASELINE", "_BASH_BASELINE_PATCH", "_BASH_COMMIT", "_BASH_LATEST_PATCH", "_BASH_VERSION"),
 )
 _DEBIAN = StockImage(
@@ -117,13 +160,34 @@ _DEBIAN = StockImage(
     },
     toolset="gnu",
     command=("bash",),
-    directories=(*_LINUX_DIRECTORIES, "/home", "/root"),
-    empty_directories=("/boot", "/mnt", "/opt", "/srv", "/tmp", "/var/tmp"),
-    optional_entries=("lib32", "lib64", "libx32", "bin.usr-is-merged", "lib.usr-is-merged", "sbin.usr-is-merged"),
+    listed_directories={
+        **dict.fromkeys(("/boot", "/media", "/mnt", "/opt", "/srv", "/tmp", "/var/tmp"), ""),
+        "/": "lib32 lib64 libx32 bin.usr-is-merged lib.usr-is-merged sbin.usr-is-merged",
+        "/home": "ubuntu",
+        "/root": ".bashrc .profile .ssh",
+        "/run": "adduser lock log mount systemd utmp",
+        "/usr": "games include lib lib32 lib64 libexec libx32 share src",
+        "/var": "backups local lock mail opt spool",
+        "/var/cache": "adduser apt debconf ldconfig",
+        "/var/lib": "apt dpkg lastlog misc pam shells.state systemd",
+        "/var/log": "alternatives.log apt bootstrap.log btmp dpkg.log faillog lastlog tallylog wtmp",
+    },
+    other_directories=_LINUX_DIRECTORIES,
     links={"/var/run": "/run"},
+    user_names=_USER_NAMES,
+    group_names={0: "root", _NOBODY: "nogroup"},
+    old_bash_tags=r"([6-9]|1[01])\b|jessie|stretch|buster|bullseye",
     omitted_utilities=("kill", "pgrep"),
 )
-_UBUNTU = _DEBIAN._replace(name="ubuntu", command=("/bin/bash",), omitted_utilities=())
+_UBUNTU = _DEBIAN._replace(
+    name="ubuntu",
+    command=("/bin/bash",),
+    omitted_utilities=(),
+    # Only 23.04 and later have the account `ubuntu`, with the ID 1000.
+    user_names={**_DEBIAN.user_names, 1000: None},
+    group_names={**_DEBIAN.group_names, 1000: None},
+    old_bash_tags=r"(1[0-9]|2[01])\.|22\.04|trusty|xenial|bionic|focal|jammy",
+)
 
 STOCK_IMAGES = (_BUSYBOX, _ALPINE, _BASH, _DEBIAN, _UBUNTU)
 _BY_REPOSITORY = {prefix + image.name: image for image in STOCK_IMAGES for prefix in REPOSITORY_PREFIXES}

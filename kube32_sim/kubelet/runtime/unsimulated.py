@@ -25,6 +25,12 @@ FAILURE = "so the container fails"
 
 _MAX_COMMAND_LENGTH = 80
 _SERVER_ALTERNATIVE = 'duration="forever" to keep it running'
+_ASSUMPTION_ADVICE = {
+    "variable": "the image might set any variable that the manifest does not; to be certain, set it in env",
+    "directory": "on a real node, that depends on the files and the user; to be certain, mount an emptyDir there",
+    "shell": "a real image may have another shell, such as dash; to be certain, use only POSIX features or run bash",
+    "account": "the image's /etc/passwd and /etc/group are unknown; to be certain, use `id -u`",
+}
 
 
 def get_assumed_duration(pod: JsonObject, spec: JsonObject, kind: ContainerKind) -> float:
@@ -94,6 +100,11 @@ def format_exec_notice(subject: str, command: Sequence[str], obstacle: str) -> s
     )
 
 
+def format_assumption_notice(subject: str, kind: str, clauses: Sequence[str]) -> str:
+    """Say what a `subject` such as "command" has assumed in order to continue. `kind` is one of the shell's."""
+    return f"its {subject} assumes that {', and that '.join(clauses)}; {_ASSUMPTION_ADVICE[kind]}"
+
+
 def format_network_probe_notice(kind: str) -> str:
     return (
         f"its {kind} probe is not run: there is no pod network; by default it succeeds, although the container's "
@@ -118,7 +129,7 @@ def format_message(container: str, notice: str) -> str:
 
 
 def is_notice(event: JsonObject) -> bool:
-    """Return whether an Event says that a container's command, probe or hook is not run."""
+    """Return whether an Event says that a container's command, probe or hook is not run, or has assumed something."""
     return event.get("reason") == REASON and event.get("message", "").startswith("Container ")
 
 

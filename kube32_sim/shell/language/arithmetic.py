@@ -11,12 +11,15 @@ from functools import lru_cache
 from kube32_sim.shell.errors import NotSimulated, quote, unsupported
 from kube32_sim.shell.language.dialects import Dialects
 from kube32_sim.shell.language.state import Shell
+from kube32_sim.shell.system.assumptions import Assumptions
+from kube32_sim.shell.system.image import Dialect
 from kube32_sim.shell.system.limits import exceeded
 from kube32_sim.shell.text import NAME_CHARACTERS, divide, is_digits, is_name, skip
 
 _MAX_TOKENS = 120  # This also bounds the depth of recursion.
 _MAX_BYTES = 2048
 _BITS = 64
+_OPERAND_CHARACTERS = NAME_CHARACTERS | {"#"}
 _LEVELS = ("||", "&&", "|", "^", "&", "== !=", "< <= > >=", "<< >>", "+ -", "* / %", "**")
 _PRECEDENCE = {symbol: level for level, symbols in enumerate(_LEVELS, 3) for symbol in symbols.split()}
 _ASSIGNMENTS = ("=", "+=", "-=", "*=", "/=", "%=", "&=", "|=", "^=", "<<=", ">>=")
@@ -69,8 +72,8 @@ def evaluate(shell: Shell, text: str) -> int:
     if len(text) > _MAX_BYTES:
         raise exceeded(f"{_MAX_BYTES} bytes for an arithmetic expression")
     if len(text) > 16:
-        shell.meter.charge(len(text) // 16)
-    return _evaluate(shell, _parse(text, shell.dialects))
+        shell.meter.charge(len(text) // 8)
+    return _evaluate(shell, _parse(text, shell.dialects.possible))
 
 
 def _evaluate(shell: Shell, expression: _Expression) -> int:
@@ -122,7 +125,10 @@ def _read(shell: Shell, name: str, index: int | None) -> int:
     text = shell.get_variable(name, index)
     if text is None and "u" in shell.options:
         raise unsupported("an unset variable in arithmetic under set -u")
-    text = (text or "0").strip(" ")
+    text = text or "0"
+    if len(text) > _MAX_BYTES:
+        raise exceeded(f"{_MAX_BYTES} bytes for a value in arithmetic")
+    text = text.strip(" ")
     value = _parse_number(text.removeprefix("-"))
     if value is None:
         raise unsupported(f"arithmetic with the value {quote(text)}")
@@ -142,8 +148,9 @@ def _parse_number(text: str) -> int | None:
 
 
 @lru_cache(maxsize=256)
-def _parse(text: str, dialects: Dialects) -> _Expression:
-    return _Parser(text, dialects).parse()
+def _parse(text: str, possible: tuple[Dialect, ...]) -> _Expression:
+    # All sessions share this cache, so it must not hold the `Assumptions` of one. Arithmetic makes no assumptions.
+    return _Parser(text, Dialects(possible, Assumptions())).parse()
 
 
 class _Parser:
@@ -171,7 +178,7 @@ class _Parser:
         tokens = []
         position = 0
         while (position := skip(text, position, " \t\n")) < len(text):
-            token = text[position : skip(text, position, NAME_CHARACTERS | {"#"})]
+            token = text[position : skip(text, position, _OPERAND_CHARACTERS)]
             token = token or next((symbol for symbol in _SYMBOLS if text.startswith(symbol, position)), "")
             if not token:
                 raise self._reject()

@@ -54,7 +54,8 @@ def apply_options(shell: Shell, arguments: list[str], extra: str = "") -> tuple[
                 continue
             if option not in _OPTION_NAMES.values() or option is None:
                 raise unsupported(f"the shell option in {quote(' '.join(arguments))}")
-            if option == "pipefail" and not shell.dialects.has_extensions():  # Only recent versions have it.
+            if option == "pipefail" and not shell.dialects.allow_extension("pipefail"):
+                # The dash of some tags has this option, so it is not certain to be an error.
                 raise unsupported("pipefail in dash")
             if option == "E":  # It affects only ERR traps, which are not simulated.
                 shell.dialects.require("set -E", "bash")
@@ -83,8 +84,10 @@ def _parse_count(name: str, arguments: list[str], default: int) -> int:
 async def _echo(shell: Shell, arguments: list[str]) -> int:
     text = " ".join(arguments) + "\n"
     if "\\" in text or text.startswith("-"):
-        outputs = {dialect: printing.format_echo(arguments, dialect) for dialect in shell.dialects.possible}
-        if arguments[0] in ("-e", "-ne", "-en") and shell.dialects.has_extensions():
+        outputs = {
+            dialect: printing.format_echo(arguments, dialect, shell.meter) for dialect in shell.dialects.possible
+        }
+        if arguments[0] in ("-e", "-ne", "-en") and shell.dialects.allow_extension("echo -e"):
             outputs.pop("dash", None)
         text = outputs[shell.dialects.possible[0]]
         if len(set(outputs.values())) > 1:
@@ -105,7 +108,7 @@ async def _printf(shell: Shell, arguments: list[str]) -> int:
 
 
 async def _test(shell: Shell, arguments: list[str], *, is_bracket: bool) -> int:
-    if "==" in arguments[1:-1] and not shell.dialects.has_extensions():
+    if "==" in arguments[1:-1] and not shell.dialects.allow_extension("=="):
         if len(arguments) - is_bracket != 3 or arguments[0] in ("!", "(") or arguments[0].startswith("-"):
             raise unsupported("== in dash's test")
         await shell.process.report(f"[: {arguments[0]}: unexpected operator")
@@ -180,7 +183,7 @@ async def _eval(shell: Shell, arguments: list[str]) -> int:
 
 
 async def _source(shell: Shell, arguments: list[str], *, name: str) -> int:
-    if name == "source" and not shell.dialects.has_extensions():
+    if name == "source" and not shell.dialects.allow_extension("source"):
         return await shell.run_program([name])
     if len(arguments) != 1 or ("/" not in arguments[0] and not shell.dialects.is_bash):
         raise unsupported(f"{name} with arguments, or with a search of PATH,")
@@ -298,7 +301,7 @@ async def _trap(shell: Shell, arguments: list[str]) -> int:
         raise unsupported(f"trap {quote(' '.join(arguments))}")
     for condition in conditions:
         await shell.meter.step()
-        if condition.startswith("SIG") and not shell.dialects.has_extensions():
+        if condition.startswith("SIG") and not shell.dialects.allow_extension("trap ... SIGNAME"):
             await shell.process.report(f"trap: {condition}: bad trap")
             return 1
         number = EXIT_TRAP if condition in ("EXIT", "0") else system.parse_signal(condition)

@@ -8,7 +8,7 @@ from kube32_sim.shell.language import arithmetic, fields
 from kube32_sim.shell.language.expansion import expand_pieces, expand_text, expand_words
 from kube32_sim.shell.language.state import Shell
 from kube32_sim.shell.language.syntax import INTEGER_TESTS, Logic, Test, Word
-from kube32_sim.shell.patterns import Pattern, has_wildcards
+from kube32_sim.shell.patterns import has_wildcards
 from kube32_sim.shell.text import is_name
 from kube32_sim.shell.utilities.conditions import COMPARISONS, evaluate_test, test_binary, test_unary
 
@@ -68,7 +68,7 @@ async def _evaluate(shell: Shell, expression: Test | Logic) -> bool:
     if operator in ("=", "==", "!="):
         if any(kind != "quoted" and "(" in text for text, kind in pieces):
             raise unsupported("an extended pattern")
-        return Pattern(fields.build_pattern(pieces), shell.meter).matches(left) != (operator == "!=")
+        return fields.compile_pattern(pieces, shell.meter).matches(left) != (operator == "!=")
     if operator == "=~":
         return _match(shell, left, pieces)
     right = "".join(piece.text for piece in pieces)

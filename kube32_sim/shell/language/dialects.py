@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple, TypeVar
 
 from kube32_sim.shell.errors import NotSimulated, UnknownFailure, unsupported
+from kube32_sim.shell.system.assumptions import Assumptions
 from kube32_sim.shell.system.image import Dialect
 
 T = TypeVar("T")
@@ -14,16 +15,19 @@ class Dialects(NamedTuple):
     """The shells that a script might be running in: one, or all three if the image's `sh` is unknown."""
 
     possible: tuple[Dialect, ...]
+    assumptions: Assumptions
 
     @property
     def is_bash(self) -> bool:
         return self.possible == ("bash",)
 
-    def has_extensions(self) -> bool:
-        """Return whether to accept an extension that ash and Bash share, and that is an error in dash.
+    def allow_extension(self, feature: str) -> bool:
+        """Return whether to accept a feature that ash and Bash share, and that is an error in dash.
 
-        An unknown image is taken to have the extensions that its script uses, just as it has the programs.
+        An unknown `sh` is assumed to have the features that its script uses, and that assumption is recorded.
         """
+        if len(self.possible) > 1:
+            self.assumptions.add("shell", f"the image's sh has `{feature}`")
         return self.possible != ("dash",)
 
     def choose(self, what: str, *, ash: T, dash: T, bash: T) -> T:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Literal
 
@@ -14,7 +15,7 @@ from kube32_sim.shell.language.conditional import run_conditional
 from kube32_sim.shell.language.declarations import assign, declare
 from kube32_sim.shell.language.dialects import Dialects
 from kube32_sim.shell.language.expansion import expand_number, expand_pattern, expand_text, expand_words
-from kube32_sim.shell.language.parser import DECLARATIONS, Parser
+from kube32_sim.shell.language.parser import DECLARATIONS, Parser, estimate_parsing_steps
 from kube32_sim.shell.language.redirections import Redirections
 from kube32_sim.shell.language.state import EXIT_TRAP, Exit, LoopJump, Return, Shell, measure_words
 from kube32_sim.shell.language.syntax import Assignment, Command, ScriptSyntaxError
@@ -63,7 +64,7 @@ class Interpreter(Shell):
         end = len(text.rstrip(" \t\n"))
         status = 0
         try:
-            await self.meter.step(len(text) // 64)
+            await self.meter.step(estimate_parsing_steps(text))
             while (command := parser.parse_line()) is not None:
                 status = await self.execute(command, tail if parser.position >= end else "no")
         except ScriptSyntaxError as error:
@@ -257,10 +258,9 @@ class Interpreter(Shell):
 
     async def _run_simple(self, command: syntax.Simple, tail: Tail) -> int:
         words = command.words
-        is_declaration = any(isinstance(word, Assignment) for word in words)
         arguments = await expand_words(self, [word for word in words if not isinstance(word, Assignment)])
         if not command.redirects:
-            return await self._run_assigned(command, arguments, tail, is_declaration=is_declaration)
+            return await self._run_assigned(command, arguments, tail, None)
         with Redirections(self, self._start_reader) as redirections:
             name = arguments[0] if arguments else None
             if not await redirections.apply(command.redirects):
@@ -272,34 +272,31 @@ class Interpreter(Shell):
                 if command.assignments and not arguments:
                     raise unsupported("an assignment with a failed redirection")
                 return status
-            is_program = name not in BUILTINS and name not in self.functions
-            if name == "exec" or (is_program and self._is_ending(tail)):
-                redirections.keep()
-            return await self._run_assigned(command, arguments, tail, is_declaration=is_declaration)
+            return await self._run_assigned(command, arguments, tail, redirections)
 
     def _get_redirection_status(self) -> int:
         return self.dialects.choose_failure(ash=1, dash=2, bash=1)
 
     async def _run_assigned(
-        self, command: syntax.Simple, arguments: list[str], tail: Tail, *, is_declaration: bool
+        self, command: syntax.Simple, arguments: list[str], tail: Tail, redirections: Redirections | None
     ) -> int:
         """Make a command's assignments, and run it."""
         if not arguments:
-            await self._trace([await assign(self, assignment) for assignment in command.assignments])
+            await self._trace([await assign(self, assignment) for assignment in command.assignments], (), redirections)
             return self.substitution_status or 0
         name = arguments[0]
         if name in DECLARATIONS and name not in self.functions and not command.assignments:
             if name in ("declare", "typeset") and not self.dialects.choose(name, ash=False, dash=False, bash=True):
                 return await self._run_program([name], "no")
             assignments = [word for word in command.words if isinstance(word, Assignment)]
-            await self._trace([*arguments, *await declare(self, name, arguments[1:], assignments)])
+            await self._trace([*arguments, *await declare(self, name, arguments[1:], assignments)], (), redirections)
             return 0
-        if is_declaration:
+        if any(isinstance(word, Assignment) for word in command.words):
             raise unsupported(f"this use of {name}")
         if not command.assignments:
             if "x" in self.options:
-                await self._trace([], arguments)
-            return await self._call(arguments, tail)
+                await self._trace([], arguments, redirections)
+            return await self._call(arguments, tail, redirections)
         if name in SPECIAL_BUILTINS and (name != "exec" or len(arguments) == 1):
             raise unsupported(f"an assignment before {name}")
         self.variables.push_scope()
@@ -309,21 +306,27 @@ class Interpreter(Shell):
                 self.variables.make_local(assignment.name)
                 assigned.append(await assign(self, assignment))
                 self.variables.export(assignment.name)
-            await self._trace(assigned, arguments)
-            return await self._call(arguments, tail)
+            await self._trace(assigned, arguments, redirections)
+            return await self._call(arguments, tail, redirections)
         finally:
             self.variables.pop_scope()
 
-    async def _trace(self, assigned: list[str], arguments: Sequence[str] = ()) -> None:
-        if "x" in self.options and 2 in self.process.streams:
-            words = arguments if self.dialects.possible == ("dash",) else map(shlex.quote, arguments)
-            try:
-                await self.process.write(f"+ {' '.join([*assigned, *words])}\n", 2)
-            except OSError:
-                return
+    async def _trace(self, assigned: list[str], arguments: Sequence[str], redirections: Redirections | None) -> None:
+        """Show a command for `set -x`, on the standard error that the shell had before the command's redirections."""
+        if "x" not in self.options:
+            return
+        stream = self.process.streams.get(2) if redirections is None else redirections.find_original(2)
+        words = arguments if self.dialects.possible == ("dash",) else map(shlex.quote, arguments)
+        if stream is not None:
+            with suppress(OSError):
+                await self.process.write(f"+ {' '.join([*assigned, *words])}\n", stream)
 
-    async def _call(self, arguments: list[str], tail: Tail) -> int:
+    async def _call(self, arguments: list[str], tail: Tail, redirections: Redirections | None) -> int:
         name = arguments[0]
+        if redirections is not None:
+            is_program = name not in BUILTINS and name not in self.functions
+            if name == "exec" or (is_program and self._is_ending(tail)):
+                redirections.keep()
         if name in self.functions:
             return await self._call_function(self.functions[name], arguments[1:])
         if name in BUILTINS:

@@ -13,6 +13,7 @@ from kube32_sim.shell.patterns import Pattern
 from kube32_sim.shell.system.limits import BYTES_PER_STEP, check_size
 from kube32_sim.shell.text import is_digits, is_name
 
+_REPLACEMENTS_PER_STEP = 1024
 _BOUNDARY = Piece("", "boundary")
 _NOT_PLAIN = frozenset("*?]{~")
 _ALL_ELEMENTS: dict[Word | None, str] = {(Text(sign, is_quoted=True),): sign for sign in "@*"}
@@ -52,7 +53,7 @@ async def expand_text(shell: Shell, word: Word, *, is_assignment: bool = False) 
 
 
 async def expand_pattern(shell: Shell, word: Word) -> Pattern:
-    return Pattern(fields.build_pattern(await expand_pieces(shell, word)), shell.meter)
+    return fields.compile_pattern(await expand_pieces(shell, word), shell.meter)
 
 
 async def expand_number(shell: Shell, expression: Word) -> int:
@@ -99,7 +100,7 @@ async def _expand_fields(shell: Shell, word: Word) -> list[str]:
         if "f" not in shell.options and fields.is_pattern(field):
             if any(kind == "expanded" and "\\" in text for text, kind in field):
                 raise unsupported("pathname expansion of a value with a backslash")
-            paths = await fields.expand_pathname(shell.process, fields.build_pattern(field))
+            paths = await fields.expand_pathname(shell, field)
         result += paths or ["".join(piece.text for piece in field)]
         if count % 256 == 0:
             fields.check_count(len(result))
@@ -181,7 +182,10 @@ async def _read_parameter(shell: Shell, part: Parameter, *, is_list: bool) -> Va
         return shell.get_variable(name, None if part.subscript is None else await expand_number(shell, part.subscript))
     if part.subscript is not None:
         raise unsupported(f"an index of ${name}")
-    return list(shell.arguments) if is_list else _read_special(shell, name)
+    if not is_list:
+        return _read_special(shell, name)
+    shell.meter.charge(len(shell.arguments) // (16 * FIELDS_PER_STEP))
+    return list(shell.arguments)
 
 
 def _read_special(shell: Shell, name: str) -> str | None:
@@ -301,7 +305,7 @@ def _remove_affix(value: str, pattern: Pattern, operator: str) -> str:
 
 async def _replace(shell: Shell, part: Parameter, value: str) -> str:
     pieces = await expand_pieces(shell, part.operands[0])
-    pattern = Pattern(fields.build_pattern(pieces), shell.meter)
+    pattern = fields.compile_pattern(pieces, shell.meter)
     replacement = await expand_text(shell, part.operands[1])
     is_anchored = any(kind != "quoted" and text.startswith(("#", "%")) for text, kind in pieces[:1])
     has_slash = not shell.dialects.is_bash and any(kind == "expanded" and "/" in text for text, kind in pieces)
@@ -309,6 +313,7 @@ async def _replace(shell: Shell, part: Parameter, value: str) -> str:
         raise unsupported(f"this replacement in ${part.name}, on which shells disagree,")
     if pattern.literal is not None:
         count = value.count(pattern.literal) if part.operator == "//" else 1
+        await shell.meter.step(len(value) // BYTES_PER_STEP + count // _REPLACEMENTS_PER_STEP)
         check_size(len(value) + count * len(replacement))
         return value.replace(pattern.literal, replacement, count)
     parts: list[str] = []

@@ -7,15 +7,15 @@ from collections.abc import Iterator, Sequence
 from typing import Literal, NamedTuple
 
 from kube32_sim.shell.errors import quote, unsupported
-from kube32_sim.shell.language.state import DEFAULT_SEPARATORS
+from kube32_sim.shell.language.state import DEFAULT_SEPARATORS, Shell
 from kube32_sim.shell.language.syntax import Parameter, Part, Text, Word
 from kube32_sim.shell.patterns import Pattern, escape, has_wildcards
-from kube32_sim.shell.system.limits import MAX_FIELDS, exceeded
+from kube32_sim.shell.system.limits import BYTES_PER_STEP, MAX_FIELDS, check_size, exceeded
 from kube32_sim.shell.system.meter import Meter
-from kube32_sim.shell.system.processes import Process
 from kube32_sim.shell.text import NAME_CHARACTERS, parse_integer
 
 FIELDS_PER_STEP = 16
+_TRANSLATED_BYTES_PER_STEP = 512
 _MAX_BRACES = 32
 _MAX_BRACED_BYTES = 4096
 
@@ -27,7 +27,12 @@ class Piece(NamedTuple):
     kind: Literal["quoted", "literal", "expanded", "boundary"]
 
 
-def build_pattern(pieces: Sequence[Piece]) -> str:
+def compile_pattern(pieces: Sequence[Piece], meter: Meter) -> Pattern:
+    return Pattern(_build_pattern(pieces, meter), meter)
+
+
+def _build_pattern(pieces: Sequence[Piece], meter: Meter) -> str:
+    meter.charge(sum(len(text) for text, kind in pieces if kind == "quoted") // _TRANSLATED_BYTES_PER_STEP)
     return "".join(escape(text) if kind == "quoted" else text for text, kind in pieces)
 
 
@@ -65,15 +70,17 @@ def _tokenize(text: str, separators: str, meter: Meter) -> Iterator[tuple[str, s
     if not separators.isascii():
         raise unsupported("a non-ASCII IFS")
     marked = text.translate(dict.fromkeys(map(ord, set(separators)), "\0"))  # Values never contain null bytes.
-    meter.charge(marked.count("\0") // FIELDS_PER_STEP + len(text) // 512)
+    meter.charge(marked.count("\0") // FIELDS_PER_STEP + len(text) // _TRANSLATED_BYTES_PER_STEP)
     position = 0
     for run in marked.split("\0"):
         position += len(run) + 1
         yield run, text[position - 1 : position]
 
 
-async def expand_pathname(process: Process, pattern: str) -> list[str]:
+async def expand_pathname(shell: Shell, pieces: Sequence[Piece]) -> list[str]:
     """Return the paths that match a pattern, in sorted order."""
+    process = shell.process
+    pattern = _build_pattern(pieces, process.meter)
     process.meter.charge(pattern.count("/"))
     components = pattern.split("/")
     patterns = [Pattern(component, process.meter) for component in components]
@@ -82,29 +89,47 @@ async def expand_pathname(process: Process, pattern: str) -> list[str]:
     paths = [""]
     for position, (component, compiled) in enumerate(zip(components, patterns, strict=True)):
         suffix = "/" if position < len(components) - 1 else ""
-        if compiled.literal is not None:
-            process.meter.charge(len(paths) // FIELDS_PER_STEP)
-            paths = [path + compiled.literal + suffix for path in paths]
-            continue
-        shows_hidden = component.startswith((".", "\\."))
-        if shows_hidden and (compiled.matches(".") or compiled.matches("..")):
-            raise unsupported(f"the pattern {quote(pattern)}, which matches . or .. in some shells,")
         matches = []
+        size = 0
         for path in paths:
-            try:
-                names = await process.files.list_directory(path or ".")
-            except OSError:
-                continue
-            for name in names:
-                await process.meter.step()
-                if (shows_hidden or not name.startswith(".")) and compiled.matches(name):
-                    process.allocate(len(path) + len(name))
-                    matches.append(path + name + suffix)
-        process.allocate(-sum(len(match) - len(suffix) for match in matches))
+            for name in await _match_names(shell, path, compiled, shows_hidden=component.startswith((".", "\\."))):
+                matches.append(path + name + suffix)
+                size += len(matches[-1])
+                check_size(size)
+                await process.meter.step(1 + len(matches[-1]) // BYTES_PER_STEP)
+            check_count(len(matches))
         paths = matches
     if patterns[-1].literal is not None:
         paths = [path for path in paths if await process.files.find(path, follow=False)]
     return sorted(paths)
+
+
+async def _match_names(shell: Shell, directory: str, pattern: Pattern, *, shows_hidden: bool) -> list[str]:
+    """Return the names in a directory that match one component of a path. A literal name need not exist."""
+    if pattern.literal is not None:
+        return [pattern.literal]
+    try:
+        names = await shell.process.files.list_directory(directory or ".")
+    except OSError:
+        return []
+    if shows_hidden and (pattern.matches(".") or pattern.matches("..")) and _matches_dot_entries(shell):
+        names = (".", "..", *names)
+    matches = []
+    for name in names:
+        await shell.meter.step()
+        if (shows_hidden or not name.startswith(".")) and pattern.matches(name):
+            matches.append(name)
+    return matches
+
+
+def _matches_dot_entries(shell: Shell) -> bool:
+    """Return whether a pattern such as `.*` matches the entries `.` and `..`. Only Bash 5.2 and later skip them."""
+    if shell.dialects.choose('matching "." or ".." with a pattern', ash=True, dash=True, bash=False):
+        return True
+    has_old_bash = shell.process.kernel.container.image.has_old_bash
+    if has_old_bash is None:
+        shell.dialects.assumptions.add("shell", "the image has Bash 5.2 or later, in which `.*` skips `.` and `..`")
+    return bool(has_old_bash)
 
 
 def is_pattern(pieces: Sequence[Piece]) -> bool:
@@ -130,7 +155,7 @@ _Atoms = Sequence[Part | str]
 
 
 def _expand_atoms(atoms: _Atoms, meter: Meter) -> Iterator[_Atoms]:
-    meter.charge(len(atoms) // FIELDS_PER_STEP)
+    meter.charge(len(atoms) * (1 + atoms.count("{") // 4) // FIELDS_PER_STEP)
     found = _find_braces(atoms)
     if found is None:
         yield atoms

@@ -8,7 +8,7 @@ from kube32_sim.shell.errors import NotSimulated, unsupported
 from kube32_sim.shell.language.builtins import apply_options, read_script
 from kube32_sim.shell.language.dialects import Dialects
 from kube32_sim.shell.language.evaluator import Interpreter, Tail
-from kube32_sim.shell.language.parser import Parser
+from kube32_sim.shell.language.parser import Parser, estimate_parsing_steps
 from kube32_sim.shell.language.state import DEFAULT_SEPARATORS, Exit
 from kube32_sim.shell.language.syntax import IncompleteScriptError, ScriptSyntaxError, Simple
 from kube32_sim.shell.language.variables import Variables
@@ -26,8 +26,9 @@ _STARTUP_VARIABLES = ("BASH_ENV", "SHELLOPTS", "BASHOPTS", "POSIXLY_CORRECT", "C
 async def run_shell(process: Process, arguments: list[str], dialect: Dialect | None = None) -> int:
     """Run a shell. Without `dialect`, it is the image's `sh`."""
     dialect = dialect or process.kernel.container.image.shell
-    dialects = Dialects(_ALL_DIALECTS if dialect is None else (dialect,))
+    dialects = Dialects(_ALL_DIALECTS if dialect is None else (dialect,), process.kernel.assumptions)
     shell = Interpreter(process, dialects, Variables(process, process.environment))
+    process.error_prefix = shell.name
     _initialize(shell)
     operands, given = apply_options(shell, arguments, "cis")
     operands = operands or []
@@ -38,6 +39,7 @@ async def run_shell(process: Process, arguments: list[str], dialect: Dialect | N
     if "c" in given:
         script, *operands = operands
         shell.name, *operands = operands or [shell.name]
+        process.error_prefix = shell.name
         shell.is_interactive = False
         shell.unset_status = NOT_FOUND
         shell.set_arguments(operands)
@@ -89,6 +91,7 @@ async def _run_file(shell: Interpreter, path: str) -> int:
     except FileNotFoundError as error:
         await shell.process.report(f"can't open '{path}': {error.strerror}")
         return shell.dialects.choose("the exit code for a missing script", ash=2, dash=2, bash=NOT_FOUND)
+    shell.process.error_prefix = path
     return await shell.run_text(script)
 
 
@@ -112,7 +115,7 @@ async def _read_command(shell: Interpreter) -> str | None:
 
 
 async def _is_complete(shell: Interpreter, text: str) -> bool:
-    await shell.meter.step(len(text) // 64)
+    await shell.meter.step(estimate_parsing_steps(text))
     parser = Parser(text, shell.dialects, shell.meter)
     parser.is_partial = True
     try:
@@ -150,14 +153,14 @@ async def _run_interactively(shell: Interpreter) -> int:
 
 async def _run_next_command(shell: Interpreter) -> bool:
     """Read and run one command, and report its errors instead of exiting. Return False at the end of the input."""
-    kernel = shell.process.kernel
-    kernel.assumption = ""
+    assumptions = shell.process.kernel.assumptions
+    assumptions.suspect = ""
     try:
         text = await _read_command(shell)
         if text is None:
             return False
-        if await shell.run_text(text) and kernel.assumption:
-            raise kernel.create_assumption_error()
+        if await shell.run_text(text) and assumptions.suspect:
+            raise assumptions.create_error()
     except Exit as request:
         if not request.is_error:
             raise
@@ -168,7 +171,7 @@ async def _run_next_command(shell: Interpreter) -> bool:
         shell.status = NOT_FOUND
         shell.meter.end_burst()
         await shell.process.report(from_unicode(f"kube32-sim: this command is not run, because {error}"))
-    kernel.assumption = ""
+    assumptions.suspect = ""
     return True
 
 

@@ -33,6 +33,11 @@ _REDIRECT_OPERATORS = ("<<<", "<<-", "<<", "<&", "<>", "<", ">>", ">&", ">|", ">
 _ALL_ARGUMENTS: Word = (syntax.Parameter("@", is_quoted=True),)
 
 
+def estimate_parsing_steps(text: str) -> int:
+    """Return the steps for scanning a script's characters and lines. The parser itself charges for each word."""
+    return len(text) // 64 + text.count("\n") // 8
+
+
 class _Document(NamedTuple):
     """A here-document whose text starts on the next line."""
 
@@ -205,7 +210,7 @@ class Parser(WordParser):
             raise self._unexpected()
         if keyword in _UNSUPPORTED_KEYWORDS:
             raise unsupported(f"the keyword {quote(keyword)}")
-        if keyword == "[[" and not self.dialects.has_extensions():
+        if keyword == "[[" and not self.dialects.allow_extension("[["):
             return None
         parse = {
             "{": self._parse_group,
@@ -295,7 +300,7 @@ class Parser(WordParser):
         return syntax.Case(subject, tuple(branches))
 
     def _parse_function_keyword(self) -> Command:
-        if not self.dialects.has_extensions():
+        if not self.dialects.allow_extension("function"):
             raise unsupported('the keyword "function" in dash')
         return self._parse_function(self._expect_word())
 
@@ -381,7 +386,7 @@ class Parser(WordParser):
 
     def _parse_redirect(self, redirects: list[Redirect]) -> bool:
         """Add the redirection at the current position to `redirects`, and return whether there was one."""
-        if self.is_at("&>") and self.dialects.has_extensions():
+        if self.is_at("&>") and self.dialects.allow_extension("&>"):
             self.accept("&")
             if self.is_at(">>"):
                 self.dialects.require("&>>", "bash")

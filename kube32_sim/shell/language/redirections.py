@@ -31,6 +31,10 @@ class Redirections:
             self._shell.process.set_stream(descriptor, stream)
         self.keep()
 
+    def find_original(self, descriptor: int) -> Stream | None:
+        """Return what a descriptor referred to before the redirections, or None if it was closed."""
+        return self._saved.get(descriptor, self._shell.process.streams.get(descriptor))
+
     def keep(self) -> None:
         for stream in self._saved.values():
             if stream is not None:

@@ -9,11 +9,13 @@ from kube32_sim.shell.errors import NotSimulated, unsupported
 from kube32_sim.shell.language.dialects import Dialects
 from kube32_sim.shell.language.syntax import Command
 from kube32_sim.shell.language.variables import Variables, resolve_index
+from kube32_sim.shell.system.limits import exceeded
 from kube32_sim.shell.system.processes import Process
 from kube32_sim.shell.system.signals import SIGINT, SIGNALS, SIGWINCH
 
 DEFAULT_SEPARATORS = " \t\n"
 EXIT_TRAP = 0
+_MAX_SEPARATORS = 64  # Splitting scans IFS for each word, and charges no steps for that.
 
 _COMMON_VARIABLES = frozenset({"PPID", "LINENO", "PS1", "PS2", "PWD", "OLDPWD", "OPTIND", "SHLVL", "PATH", "_"})
 _EXTENSION_VARIABLES = frozenset(
@@ -117,6 +119,8 @@ class Shell(ABC):
     @property
     def separators(self) -> str:
         value = self.variables.get_text("IFS")
+        if value is not None and len(value) > _MAX_SEPARATORS:
+            raise exceeded(f"{_MAX_SEPARATORS} bytes for IFS")
         return DEFAULT_SEPARATORS if value is None else value
 
     def get_variable(self, name: str, index: int | None = None) -> str | None:
@@ -181,7 +185,7 @@ class Shell(ABC):
         ):
             return self._get_extension(name)
         if not self.process.is_environment_complete:
-            kernel.assumption = kernel.assumption or f"the variable {name}"
+            kernel.assumptions.add("variable", f"the variable {name[:80]} is empty")
         return None
 
     def _get_extension(self, name: str) -> str | dict[int, str]:

@@ -91,6 +91,7 @@ class Variables:
         variable = self._prepare_write(name)
         size = variable.measure()
         variable.value = items
+        self._process.meter.charge(len(items or ()) // _ENTRIES_PER_STEP)
         self._allocate(variable.measure() - size)
 
     def unset(self, name: str, index: int | None = None) -> None:

@@ -30,6 +30,7 @@ METACHARACTERS = " \t\n;&|<>()"
 CONTINUATION = "\\\n"
 _SPECIAL_PARAMETERS = "@*#?$!-"
 _MAX_DEPTH = 24
+_CHARACTERS_PER_STEP = 256
 _DEFAULT_OPERATORS = (":-", ":=", ":?", ":+", "-", "=", "?", "+")
 _PATTERN_OPERATORS = ("##", "#", "%%", "%")
 _CASE_OPERATORS = ("^^", "^", ",,", ",")
@@ -147,15 +148,20 @@ class WordParser(ABC):
         return tuple(parts)
 
     def _append_run(self, parts: list[Part], stops: str, *, is_quoted: bool) -> None:
+        text = self._take_until(stops)
+        if parts and isinstance(last := parts[-1], Text) and last.is_quoted == is_quoted:
+            parts[-1] = Text(last.text + text, is_quoted)
+        else:
+            parts.append(Text(text, is_quoted))
+
+    def _take_until(self, stops: str) -> str:
         text = self.text
         start = end = self.position
         while end < len(text) and text[end] not in stops:
             end += 1
         self.position = end
-        if parts and isinstance(last := parts[-1], Text) and last.is_quoted == is_quoted:
-            parts[-1] = Text(last.text + text[start:end], is_quoted)
-        else:
-            parts.append(Text(text[start:end], is_quoted))
+        self._meter.charge((end - start) // _CHARACTERS_PER_STEP)
+        return text[start:end]
 
     def _expect_closer(self, closer: str) -> None:
         if not self.accept(closer):
@@ -197,7 +203,7 @@ class WordParser(ABC):
                 raise IncompleteScriptError("unterminated quoted string")
             self.position += 2 if self.peek() == "\\" else 1
         extra = "x\"'e" if self.dialects.is_bash else "x\"'"
-        text = decode_escapes(self.text[start : self.position - 1], "plain", extra)
+        text = decode_escapes(self.text[start : self.position - 1], self._meter, "plain", extra)
         if "\0" in text:
             raise self.reject()
         return text
@@ -205,6 +211,7 @@ class WordParser(ABC):
     def _read_backquoted(self, *, is_quoted: bool) -> Command:
         characters = []
         while not self.accept("`"):
+            self._meter.charge(1)
             if not self.peek():
                 raise IncompleteScriptError("missing `")
             if self.accept("\\"):
@@ -212,8 +219,7 @@ class WordParser(ABC):
                     raise self.reject()
                 characters.append(self.accept(*'$`\\"' if is_quoted else "$`\\") or "\\")
             else:
-                characters.append(self.peek())
-                self.position += 1
+                characters.append(self._take_until("`\\"))
         try:
             return self.create_parser("".join(characters)).parse_substitution("")
         except ScriptSyntaxError:

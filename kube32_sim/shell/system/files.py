@@ -10,11 +10,19 @@ from typing import Any, Concatenate, Literal, NamedTuple, ParamSpec, TypeVar
 
 from kube32_sim.shell.errors import NotSimulated, quote, unsupported
 from kube32_sim.shell.system import permissions
+from kube32_sim.shell.system.assumptions import Assumptions
 from kube32_sim.shell.system.history import History
 from kube32_sim.shell.system.image import Identity, User
 from kube32_sim.shell.system.limits import MAX_VOLUME_BYTES, exceeded
 from kube32_sim.shell.system.meter import Meter, pause
-from kube32_sim.shell.system.mounts import Location, MountTable, StaleVolumeError, create_error, unknown_path
+from kube32_sim.shell.system.mounts import (
+    Location,
+    MountTable,
+    StaleVolumeError,
+    create_error,
+    quote_path,
+    unknown_path,
+)
 from kube32_sim.shell.system.permissions import EXECUTE, READ, WRITE
 from kube32_sim.shell.system.volumes import ENTRY_BYTES, Kind, Node, Volume
 
@@ -25,6 +33,8 @@ OpenMode = Literal["read", "write", "append"]
 
 _SET_GROUP_ID = 0o2000
 _STICKY = 0o1000
+_SET_USER_ID = 0o4000
+_ENTRIES_PER_STEP = 12  # directory entries that a system call looks up or lists
 _KERNEL_DIRECTORIES = ("dev", "proc", "sys")
 # A script may create an unknown directory, but many images have these already.
 _USUAL_DIRECTORIES = (
@@ -56,17 +66,44 @@ class OpenFile(NamedTuple):
 
 @dataclass(slots=True)
 class FileAccess:
-    """What the processes of one session share to reach files."""
+    """What the processes of one session share to reach files.
+
+    Attributes:
+        assumed: What the current system call has assumed about a directory, or "".
+    """
 
     mounts: MountTable
     user: User
     history: History
     meter: Meter
+    assumptions: Assumptions
     is_main: bool
     open_files: dict[int, OpenFile] = field(default_factory=dict)
     next_handle: int = 0
     stale_volume: Volume | None = None
     has_written: bool = False
+    assumed: str = ""
+
+    def call(self, function: Callable[[], T]) -> T:
+        """Make a system call, or repeat its recorded outcome during a replay."""
+        self.mounts.visited_entries = 0
+        self.assumed = ""
+        try:
+            result = self.history.call(function, (OSError, NotSimulated))
+        except (OSError, NotSimulated):
+            self._apply_side_effects()
+            raise
+        self._apply_side_effects()
+        return result
+
+    def _apply_side_effects(self) -> None:
+        # A replay skips the call, but must count the same steps and make the same assumption as the original did.
+        steps = self.mounts.visited_entries // _ENTRIES_PER_STEP
+        if recorded := self.history.annotate((steps, self.assumed) if steps or self.assumed else None):
+            steps, assumed = recorded
+            if assumed:
+                self.assumptions.add("directory", assumed)
+            self.meter.charge(steps)
 
     def close(self, handle: int) -> None:
         # A fork starts with the files that were open at the end of the history, so earlier ones are not found.
@@ -83,7 +120,7 @@ def _system_call(method: Callable[Concatenate[Files, P], T]) -> Callable[Concate
         await access.meter.step(2)
         while True:
             try:
-                return access.history.call(lambda: method(files, *args, **kwargs), (OSError, NotSimulated))
+                return access.call(lambda: method(files, *args, **kwargs))
             except StaleVolumeError as error:
                 access.stale_volume = error.volume
             await pause()
@@ -152,6 +189,7 @@ class Files(NamedTuple):
         if node.kind != "directory":
             raise create_error(errno.ENOTDIR)
         self._check_access(node, READ)
+        self.access.mounts.visited_entries += len(node.children)
         children = {name: child for name, child in node.children.items() if child}
         names = [name for name, child in children.items() if child.kind != "unknown"]
         is_complete = node.is_complete and len(names) == len(children)
@@ -193,6 +231,8 @@ class Files(NamedTuple):
         else:
             _check_writable(location)
             self._check_access(node, WRITE)
+            if not self._is_write_permission_known(node):
+                self.access.assumed = f"{quote_path(location.path)} can be written to"
             if mode == "write":
                 location.binding.volume.resize(node, ENTRY_BYTES, 0)
                 node.data = b""
@@ -240,18 +280,48 @@ class Files(NamedTuple):
 
     @_system_call
     def make_directory(self, path: str, permission: int = 0o777, *, may_exist: bool = False) -> None:
-        """Create a directory. One at an unknown path may have existed, and so have unknown files, except in /tmp."""
-        location = self._resolve(path.rstrip("/") or path[:1], follow=may_exist)
-        if location.node is None:
-            is_empty = location.is_known or (not may_exist and is_temporary(location.path))
-            # Scripts take locks with mkdir, and only in a volume could another container have taken one.
-            may_be_lock = self.access.is_main and not self._is_in_image(location)
-            may_fail = not may_exist and (may_be_lock or location.path in _USUAL_DIRECTORIES)
-            if not is_empty and (may_fail or not self._may_change_parent(location)):
-                raise unknown_path(location.path)
-            self._create(location, Node("directory", permission & ~self.umask, is_complete=is_empty))
-        elif not may_exist or location.node.kind != "directory":
-            raise create_error(errno.EEXIST)
+        """Create a directory. With `may_exist`, accept an existing directory or a link to one, as `mkdir -p` does.
+
+        A directory at an unknown path may have existed before, so its files stay unknown. The exception is a plain
+        `mkdir` in /tmp, where a name that a script creates is taken to be new.
+        """
+        location = self._locate_new_directory(path, may_exist=may_exist)
+        if location is None:
+            return
+        is_empty = location.is_known or (not may_exist and is_temporary(location.path))
+        # Scripts use the failure of `mkdir` as a lock, and another container could hold such a lock in a volume.
+        may_be_lock = self.access.is_main and not self._is_in_image(location)
+        may_fail = not may_exist and (may_be_lock or location.path in _USUAL_DIRECTORIES)
+        if not is_empty and (may_fail or not self._may_change_parent(location)):
+            raise unknown_path(location.path)
+        self._create(location, Node("directory", permission & ~self.umask, is_complete=is_empty))
+        if self.access.assumed or not (is_empty or may_exist):
+            self.access.assumed = f"the directory {quote_path(location.path)} can be created"
+
+    @_system_call
+    def make_parent_directory(self, path: str) -> None:
+        """Create a directory on the way to the one that `mkdir -p` was asked for, unless it exists."""
+        location = self._locate_new_directory(path, may_exist=True)
+        if location is None:
+            return
+        if not location.is_known and not self._may_change_parent(location):
+            raise unknown_path(location.path)
+        # The owner must be able to create the next directory, whatever the umask is.
+        node = self._create(location, Node("directory", 0o777 & ~self.umask | 0o300, is_complete=location.is_known))
+        if self.access.assumed:
+            # This directory probably exists, as /var does for `mkdir -p /var/lib/app`. Leaving its mode unknown defers
+            # the assumption to the last directory, whose name is the one that the user recognizes.
+            node.mode = None
+            self.access.assumed = ""
+
+    @_system_call
+    def assume_directory(self, path: str) -> None:
+        """Assume that an unknown path is a directory. Raise NotSimulated in the files of a stock image."""
+        location = self._resolve(path)
+        if self._is_in_stock_image(location):
+            raise unknown_path(location.path)
+        if location.path != "/tmp":
+            self.access.assumed = f"the directory {quote_path(location.path)} exists"
 
     @_system_call
     def make_link(self, target: str, path: str) -> None:
@@ -275,10 +345,13 @@ class Files(NamedTuple):
         if node is None:
             if not with_unknown or not self._may_change_parent(location):
                 raise unknown_path(location.path)
+            if not self._is_parent_known_writable(location):
+                self.access.assumed = f"{quote_path(location.path)} can be removed"
             if location.missing == 1:
                 self._detach(location)
             return
         self._check_removable(location, node)
+        self.access.mounts.visited_entries += len(node.children)
         if any(child and child.kind != "unknown" for child in node.children.values()):
             raise create_error(errno.ENOTEMPTY)
         if node.kind == "directory" and not node.is_complete and not with_unknown:
@@ -293,6 +366,7 @@ class Files(NamedTuple):
         if location.node is not None:
             location.parent.children[location.names[-1]] = Node("unknown")
             for node in location.node.walk():
+                self.access.mounts.visited_entries += 1
                 location.binding.volume.release(node)
 
     @_system_call
@@ -335,6 +409,9 @@ class Files(NamedTuple):
             raise create_error(errno.EPERM)
         node.uid = uid
         node.gid = gid
+        if node.kind == "file" and node.mode is not None:
+            # Linux keeps a program from running as its new owner or group.
+            node.mode &= ~(_SET_USER_ID | (_SET_GROUP_ID if node.mode & 0o010 else 0))
         self._record_change(location.binding.volume)
 
     @_system_call
@@ -354,7 +431,34 @@ class Files(NamedTuple):
     def _resolve(self, path: str, *, follow: bool = True) -> Location:
         if not path:
             raise create_error(errno.ENOENT)
-        return self.access.mounts.resolve(self.make_absolute(path), self.access.user, follow=follow)
+        mounts = self.access.mounts
+        try:
+            return mounts.resolve(self.make_absolute(path), self.access.user, follow=follow)
+        except FileNotFoundError:
+            # A real process keeps its working directory when that is renamed or removed. Here it keeps only the path.
+            if not path.startswith("/") and not self._has_working_directory():
+                raise unsupported("using a working directory that has been moved or removed") from None
+            raise
+
+    def _has_working_directory(self) -> bool:
+        try:
+            return self.access.mounts.resolve(self.directory, self.access.user).node is not None
+        except OSError:
+            return False
+
+    def _locate_new_directory(self, path: str, *, may_exist: bool) -> Location | None:
+        """Return where to create a directory, or None if it exists and `may_exist` is set. Otherwise raise EEXIST."""
+        path = path.rstrip("/") or path[:1]
+        location = self._resolve(path, follow=False)
+        if location.node is None:
+            return location
+        if may_exist and location.node.kind == "symlink":
+            location = self._resolve(path)
+            if not location.is_known:
+                return location
+        if may_exist and location.node is not None and location.node.kind == "directory":
+            return None
+        raise create_error(errno.EEXIST)
 
     def _find_existing(self, path: str, *, follow: bool = True) -> tuple[Location, Node]:
         location = self._resolve(path, follow=follow)
@@ -375,6 +479,20 @@ class Files(NamedTuple):
     def _may_change_parent(self, location: Location) -> bool:
         return not location.binding.is_read_only and permissions.is_permitted(self.access.user, location.parent, WRITE)
 
+    def _is_write_permission_known(self, node: Node) -> bool:
+        """Return whether it is certain that the user may or may not write to a node, even if its mode is unknown."""
+        user = self.access.user
+        # A node with an unknown mode has a group other than 0 only after the kubelet has made it writable for fsGroup.
+        has_fs_group = node.gid != 0 and node.gid in user.groups
+        return node.mode is not None or has_fs_group or (user.uid == 0 and "DAC_OVERRIDE" in user.capabilities)
+
+    def _is_parent_known_writable(self, location: Location) -> bool:
+        """Return whether writing in `location.parent`, which the caller has found permitted, needs no assumption."""
+        return self._is_directly_in_tmp(location) or self._is_write_permission_known(location.parent)
+
+    def _is_directly_in_tmp(self, location: Location) -> bool:
+        return location.names[:-1] == ("tmp",) and self._is_in_image(location)
+
     def _check_removable(self, location: Location, node: Node) -> None:
         bindings = self.access.mounts.bindings
         if any(names[: len(location.names)] == location.names for names in bindings):
@@ -389,18 +507,26 @@ class Files(NamedTuple):
     def _is_in_image(self, location: Location) -> bool:
         return location.binding is self.access.mounts.bindings[()]
 
+    def _is_in_stock_image(self, location: Location) -> bool:
+        """Return whether a path is among the files of an image whose top directory is known completely."""
+        return self._is_in_image(location) and location.binding.root.is_complete
+
     def _refuse_kernel_path(self, location: Location) -> None:
         if self._is_in_image(location) and location.names and location.names[0] in _KERNEL_DIRECTORIES:
             raise unsupported(f"changing {quote(location.path)}")
 
     def _prepare_parent(self, location: Location) -> Node:
-        """Return the directory for a new entry. A script may write into unknown directories, which then exist."""
+        """Return the directory for a new entry. Outside a stock image, assume that unknown ones exist."""
         self._refuse_kernel_path(location)
         _check_writable(location)
         parent = location.parent
-        if location.missing > 1 and not self._may_change_parent(location):
-            raise unknown_path(location.path)  # An unknown directory on the way may be writable.
+        has_unknown_parent = location.missing > 1 and not self._is_directly_in_tmp(location)
+        # Even if the last known directory is not writable, an unknown one below it may be, so this is not EACCES.
+        if has_unknown_parent and (self._is_in_stock_image(location) or not self._may_change_parent(location)):
+            raise unknown_path(location.path)
         self._check_access(parent, WRITE | EXECUTE)
+        if has_unknown_parent or not self._is_parent_known_writable(location):
+            self.access.assumed = f"the directory of {quote_path(location.path)} exists and can be written to"
         for name in location.names[len(location.names) - location.missing : -1]:
             child = Node("directory")
             location.binding.volume.resize(child, ENTRY_BYTES, 0)

@@ -18,6 +18,10 @@ class _Failure(NamedTuple):
     arguments: tuple[object, ...]
 
 
+class _Note(NamedTuple):
+    value: Any
+
+
 class History:
     """The results of a session's calls to anything that it shares, such as files.
 
@@ -54,6 +58,21 @@ class History:
             raise
         self._append(result)
         return result
+
+    def annotate(self, note: T | None) -> T | None:
+        """Record a side effect of the latest call, and return it. During a replay, return the recorded one instead.
+
+        Most calls have none, so None takes no space in the history.
+        """
+        if self._position < len(self._results):
+            recorded = self._results[self._position]
+            if not isinstance(recorded, _Note):
+                return None
+            self._position += 1
+            note = recorded.value
+        elif note is not None:
+            self._append(_Note(note))
+        return note
 
     def discard(self) -> None:
         """Stop recording, and give the memory back."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Literal, NamedTuple
 
 Dialect = Literal["ash", "dash", "bash"]
@@ -10,7 +11,9 @@ Toolset = Literal["busybox", "gnu"]
 Identity = int | str
 """A user or group ID. A string stands for an unknown ID, such as an image's user; equal strings are the same ID."""
 
-_ORDINARY_IDS = range(1000, 65000)
+AccountKind = Literal["user", "group"]
+
+_FIRST_ORDINARY_ID = 1000  # Distributions give the IDs below this to their system accounts.
 
 
 class Image(NamedTuple):
@@ -22,16 +25,25 @@ class Image(NamedTuple):
         programs: The absolute paths of shells and utilities, which may include ones that are not simulated. If None,
             each simulated program is taken to be in /bin, /usr/bin and /usr/local/bin.
         absent_programs: Names that none of the image's directories has, such as `bash` in Alpine.
+        has_old_bash: Whether its Bash is older than 5.2, or None if that is unknown.
+        user_names, group_names: The accounts that are known, by ID. None is an account that only some tags have. If
+            `programs` is known, the image has no other accounts from the ID 1000 up.
     """
 
     shell: Dialect | None = None
     toolset: Toolset | None = None
     programs: frozenset[str] | None = None
     absent_programs: frozenset[str] = frozenset()
+    has_old_bash: bool | None = None
+    user_names: Mapping[int, str | None] = {0: "root"}
+    group_names: Mapping[int, str | None] = {0: "root"}
 
-    def lacks_account(self, identity: Identity) -> bool:
-        """Return whether an ID certainly has no name. An image with known programs has only system accounts."""
-        return self.programs is not None and identity in _ORDINARY_IDS
+    def find_name(self, kind: AccountKind, identity: Identity) -> str | None:
+        """Return the name of a user or group ID, "" if it certainly has none, or None if that is unknown."""
+        if isinstance(identity, str):
+            return None
+        is_ordinary = self.programs is not None and identity >= _FIRST_ORDINARY_ID
+        return (self.user_names if kind == "user" else self.group_names).get(identity, "" if is_ordinary else None)
 
 
 class User(NamedTuple):

@@ -45,7 +45,9 @@ async def find_executable(process: Process, name: str, search_path: str | None) 
     is_simulated = name in process.kernel.programs and name not in image.absent_programs
     is_absent = name in image.absent_programs or is_never_a_program(name)
     error = create_error(errno.ENOENT)
-    directories = (DEFAULT_PATH if search_path is None else search_path).split(":")
+    search_path = DEFAULT_PATH if search_path is None else search_path
+    process.meter.charge(search_path.count(":") // 16)
+    directories = search_path.split(":")
     # An empty entry may be what is left of an unknown `$PATH`.
     if "" in directories and image.programs is None:
         directories.extend(PROGRAM_DIRECTORIES)
@@ -160,6 +162,7 @@ async def _run(process: Process, executable: Executable, arguments: Sequence[str
             raise unsupported(f"the missing interpreter {quote(interpreter[0])}") from None
         return await _run(process, found, [*interpreter, executable.path, *arguments[1:]])
     process.name = posixpath.basename(executable.path)
+    process.error_prefix = arguments[0] if process.toolset == "gnu" else process.name
     process.command_line = arguments
     try:
         return await process.kernel.programs[process.name](process, list(arguments[1:]))

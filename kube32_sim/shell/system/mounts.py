@@ -45,8 +45,13 @@ def create_error(code: int) -> OSError:
     return OSError(code, _MESSAGES[code])
 
 
+def quote_path(path: str) -> str:
+    """Return an absolute path for a message. One in an unknown working directory is shown as a relative path."""
+    return quote("." if path == UNKNOWN_DIRECTORY else path.removeprefix(UNKNOWN_DIRECTORY + "/"))
+
+
 def unknown_path(path: str, aspect: str = "the file") -> NotSimulated:
-    return NotSimulated(f"it needs {aspect} {quote(path.removeprefix(UNKNOWN_DIRECTORY + '/'))}, which is unknown")
+    return NotSimulated(f"it needs {aspect} {quote_path(path)}, which is unknown")
 
 
 class StaleVolumeError(Exception):
@@ -87,10 +92,16 @@ class Location(NamedTuple):
 
 
 class MountTable:
-    """The mounts of one container."""
+    """The mounts of one container.
+
+    Attributes:
+        visited_entries: Counts the directory entries that have been looked up or listed, so that callers can charge
+            steps for that work.
+    """
 
     def __init__(self, mounts: Iterable[Mount], working_directory: str | None) -> None:
         self.bindings: dict[tuple[str, ...], Binding] = {}
+        self.visited_entries = 0
         for mount in sorted(mounts, key=lambda mount: len(split_path(mount.path))):
             names = split_path(from_unicode(mount.path))
             if names:
@@ -128,6 +139,7 @@ class MountTable:
         links = 0
         while pending:
             name = pending.pop()
+            self.visited_entries += 1
             current = trail[-1]
             if current.node is None:
                 if name and current.is_known:

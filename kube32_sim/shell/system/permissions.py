@@ -12,6 +12,8 @@ READ = 4
 WRITE = 2
 EXECUTE = 1
 
+UNKNOWN_USER = "the image's user is unknown (set runAsUser and runAsGroup, or `user` in a ContainerBehavior)"
+
 Possible = set[bool]
 """The answers that a question could have."""
 
@@ -40,7 +42,7 @@ def _is_member(user: User, gid: Identity) -> Possible:
 def _decide(*alternatives: Possible) -> bool:
     answers = _any_of(alternatives)
     if len(answers) > 1:
-        raise NotSimulated("a file's permissions matter, and the image's user is unknown")
+        raise NotSimulated(f"a file's permissions matter, and {UNKNOWN_USER}")
     return answers.pop()
 
 

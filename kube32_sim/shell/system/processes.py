@@ -10,6 +10,7 @@ from math import inf
 from typing import Any
 
 from kube32_sim.shell.errors import NotSimulated, quote, unsupported
+from kube32_sim.shell.system.assumptions import Assumptions
 from kube32_sim.shell.system.container import Container, Member
 from kube32_sim.shell.system.files import FileAccess, Files, OpenFile, OpenMode
 from kube32_sim.shell.system.history import History
@@ -50,6 +51,8 @@ class Process:
         caught: The signals that are added to `pending` instead of taking their default action.
         is_background: Ctrl-C does not reach the process.
         group: The leader of the process group, unless that is the session's.
+        error_prefix: What error messages start with. That is `$0` for a shell, and the first argument for GNU's
+            utilities. BusyBox uses `name`, which has no directory.
         command_line: The arguments of the program that the process runs, starting with its name.
         replacement: A child that some shells would have run in this process instead.
         deadline: The time at which the process wakes, if nothing else wakes it.
@@ -69,6 +72,7 @@ class Process:
         self.ignored: frozenset[int] = parent.ignored if parent else frozenset()
         self.is_background: bool = parent.is_background if parent else False
         self.name: str = parent.name if parent else ""
+        self.error_prefix: str = parent.error_prefix if parent else ""
         self.replacement: Process | None = None
         self.command_line: Sequence[str] = parent.command_line if parent else ()
         self.executed_programs = 0
@@ -157,7 +161,7 @@ class Process:
         """Write a diagnostic after the program's name. Like real programs, ignore a failure to do so."""
         if 2 in self.streams:
             try:
-                await self.write(f"{self.name}: {message}\n", 2)
+                await self.write(f"{self.error_prefix}: {message}\n", 2)
             except OSError:
                 return
 
@@ -263,7 +267,6 @@ class Kernel:
 
     Attributes:
         root: The process that runs the session's command.
-        assumption: The first unknown variable that a script has read as empty.
         interactive_shell: The process that reports NotSimulated to its user, instead of the session ending with it.
     """
 
@@ -286,7 +289,8 @@ class Kernel:
         self.initial_directory = container.working_directory or UNKNOWN_DIRECTORY
         self.history = History(container.budget.history)
         self.meter = Meter(container.budget, self.history, now)
-        self.access = FileAccess(container.mounts, container.user, self.history, self.meter, is_main)
+        self.assumptions = Assumptions()
+        self.access = FileAccess(container.mounts, container.user, self.history, self.meter, self.assumptions, is_main)
         self.processes: dict[Process, None] = {}
         self.ready: deque[Process] = deque()
         self.running: Process | None = None
@@ -294,7 +298,6 @@ class Kernel:
         self.process_exit = WaitQueue()
         self.file_change = WaitQueue()
         self.is_repeatable = True
-        self.assumption = ""
         self.interactive_shell: Process | None = None
         self._on_file_change = on_file_change
         self._is_watching = False
@@ -346,9 +349,6 @@ class Kernel:
         for process in self.processes:
             if process.deadline <= self.meter.now:
                 process.wake()
-
-    def create_assumption_error(self) -> NotSimulated:
-        return NotSimulated(f"it failed after it read {self.assumption}, which the image might set")
 
     def read_clock(self) -> float:
         self.is_repeatable = False

@@ -102,9 +102,9 @@ class Volume:
         """Add or replace a file. If `data` is None, its contents are unknown."""
         self._add(path, Node("file", mode, uid, gid, data=data))
 
-    def add_directory(self, path: str, *, is_known: bool = True, mode: int | None = 0o755) -> None:
+    def add_directory(self, path: str, *, is_known: bool = True, mode: int | None = 0o755, owner: int = 0) -> None:
         """Add or replace a directory, which is empty if `is_known` and otherwise has unknown files."""
-        self._add(path, Node("directory", mode, is_complete=is_known))
+        self._add(path, Node("directory", mode, owner, owner, is_complete=is_known))
 
     def add_symlink(self, path: str, target: str) -> None:
         self._add(path, Node("symlink", 0o777, data=target.encode()))

@@ -40,20 +40,24 @@ async def _for_each(
 
 async def make_directories(process: Process, path: str) -> None:
     """Create a directory and its parents, unless they exist."""
-    names = path.split("/")
-    for end in range(1, len(names) + 1):
-        if names[end - 1] or not path:
-            await process.files.make_directory("/".join(names[:end]), may_exist=True)
+    names = path.rstrip("/").split("/")
+    for end in range(1, len(names)):
+        if names[end - 1]:
+            await process.files.make_parent_directory("/".join(names[:end]))
+    await process.files.make_directory(path, may_exist=True)
 
 
 async def mkdir(process: Process, arguments: list[str]) -> int:
     options, paths = parse_options(process, arguments, "pm:", gnu_names={"parents": "p"})
 
+    if "m" in options:
+        _parse_octal(options["m"])  # `mkdir` applies a symbolic mode differently from `chmod`, so reject one.
+
     async def create(path: str) -> None:
         is_new = "m" in options and await process.files.find(path, skip_unknown=True) is None
         await (make_directories(process, path) if "p" in options else process.files.make_directory(path))
         if is_new:
-            await process.files.change_mode(path, _parse_octal(options["m"]))
+            await process.files.change_mode(path, _apply_mode(process, options["m"], await process.files.stat(path)))
 
     return await _for_each(process, paths, create, "create directory")
 
@@ -94,6 +98,8 @@ async def rm(process: Process, arguments: list[str]) -> int:
     options, paths = parse_options(process, arguments, "frR", gnu_names={"force": "f", "recursive": "r"})
 
     async def remove(path: str) -> None:
+        if get_base_name(path) in (".", "..") and await process.files.find(path):
+            raise OSError(errno.EINVAL, "refusing to remove '.' or '..'")
         _refuse_special_path(process, path)
         found = await process.files.find(path.rstrip("/"), follow=False, skip_unknown=True)
         if found and path.endswith("/") and found.kind != "directory":
@@ -290,6 +296,8 @@ async def mv(process: Process, arguments: list[str]) -> int:
     async def move(source: str, target: str) -> None:
         _refuse_special_path(process, source)
         found = await process.files.stat(source, follow=False)
+        if source.endswith("/") and await process.files.stat(source.rstrip("/"), follow=False) != found:
+            raise unsupported("moving a link whose name is followed by a slash")
         existing = await process.files.find(target, skip_unknown=True)
         if existing and existing == await process.files.find(source):
             raise reject(process, arguments)
@@ -312,11 +320,12 @@ async def _change_trees(
     """Change files, and if `is_recursive` also everything below them, without following links there."""
     status = 0
     pending = paths[::-1]
+    operands = set(paths)
     while pending:
         path = pending.pop()
         try:
             found = await process.files.stat(path, follow=not is_recursive)
-            if found.kind == "symlink" and path in paths:
+            if found.kind == "symlink" and path in operands:
                 raise unsupported(f"{process.name} -R for a link")
             if is_recursive and found.kind == "directory":
                 names = await process.files.list_directory(path)
@@ -341,7 +350,7 @@ def _apply_mode(process: Process, text: str, found: Stat) -> int:
         kept = mode & _SET_ID_BITS if found.kind == "directory" else 0
         return _parse_octal(text) | choose(process, "chmod for a setgid directory", busybox=0, gnu=kept)
     for clause in text.split(","):
-        process.meter.charge(1)
+        process.meter.charge(1 + len(clause) // 64)
         end = skip(clause, 0, "ugoa")
         operator, letters = clause[end : end + 1], clause[end + 1 :]
         if operator not in ("+", "-", "=") or letters.strip("rwxX") or (operator != "+" and not end):

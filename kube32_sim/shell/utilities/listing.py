@@ -21,7 +21,7 @@ from kube32_sim.shell.utilities.options import (
     reject,
     report_error,
 )
-from kube32_sim.shell.utilities.system import format_identity
+from kube32_sim.shell.utilities.system import format_account, format_identity
 
 _DIRECTORY_BYTES = 4096  # as on ext4; other file systems report other sizes
 _RECENT_SECONDS = 180 * 86400
@@ -162,9 +162,11 @@ async def _describe_entry(process: Process, options: Options, entry: Stat, name:
         children = await process.files.list_directory(entry.path, skip_unknown=name == "..")
         kinds = [(await process.files.stat(f"{entry.path}/{child}", follow=False)).kind for child in children]
         links = 2 + kinds.count("directory")
-    image = process.kernel.container.image
-    user = format_identity(entry.uid, as_name="n" not in options and not image.lacks_account(entry.uid))
-    group = format_identity(entry.gid, as_name="n" not in options and not image.lacks_account(entry.gid))
+    if "n" in options:
+        user, group = format_identity(entry.uid), format_identity(entry.gid)
+    else:
+        user = format_account(process, "user", entry.uid, allows_number=True)
+        group = format_account(process, "group", entry.gid, allows_number=True)
     modified = _get_modified(entry)
     is_recent = 0 <= process.kernel.read_clock() - modified < _RECENT_SECONDS
     rest = f"{format_time(process, '%b %e %R' if is_recent else '%b %e  %Y', modified)} {name}"
@@ -187,11 +189,12 @@ async def stat(process: Process, arguments: list[str]) -> int:
             continue
         first, *others = options["c"].split("%")
         process.meter.charge(len(others))
-        await process.write(first + "".join(_format_field(part[:1], path, found) + part[1:] for part in others) + "\n")
+        fields = (_format_field(process, part[:1], path, found) + part[1:] for part in others)
+        await process.write(first + "".join(fields) + "\n")
     return status
 
 
-def _format_field(letter: str, path: str, found: Stat) -> str:
+def _format_field(process: Process, letter: str, path: str, found: Stat) -> str:
     if letter in "uUgG":
         get_mode(found)
     fields: dict[str, Callable[[], object]] = {
@@ -201,8 +204,8 @@ def _format_field(letter: str, path: str, found: Stat) -> str:
         "A": lambda: modes.filemode(get_mode(found) | _TYPE_BITS[found.kind]),
         "u": lambda: format_identity(found.uid),
         "g": lambda: format_identity(found.gid),
-        "U": lambda: format_identity(found.uid, as_name=True),
-        "G": lambda: format_identity(found.gid, as_name=True),
+        "U": lambda: format_account(process, "user", found.uid),
+        "G": lambda: format_account(process, "group", found.gid),
         "Y": lambda: int(_get_modified(found)),
     }
     if letter not in fields:

@@ -9,6 +9,7 @@ from kube32_sim.shell.errors import quote, unsupported
 from kube32_sim.shell.escapes import decode_escapes
 from kube32_sim.shell.system.image import Dialect
 from kube32_sim.shell.system.limits import check_size
+from kube32_sim.shell.system.meter import Meter
 from kube32_sim.shell.system.processes import Process
 from kube32_sim.shell.text import is_digits, parse_integer, skip
 from kube32_sim.shell.utilities.options import parse_options, reject
@@ -16,7 +17,7 @@ from kube32_sim.shell.utilities.options import parse_options, reject
 _BLOCK_BYTES = 8192
 
 
-def format_echo(arguments: list[str], dialect: Dialect | Literal["program"]) -> str:
+def format_echo(arguments: list[str], dialect: Dialect | Literal["program"], meter: Meter) -> str:
     """Return the output of a shell's `echo`, or of the program."""
     flags = ""
     count = 0
@@ -35,14 +36,14 @@ def format_echo(arguments: list[str], dialect: Dialect | Literal["program"]) -> 
     if "e" in flags:
         if any(argument.endswith("\\") for argument in arguments[count:-1]):
             raise unsupported("echo with a backslash at the end of an argument")
-        text = decode_escapes(text, "after zero", "e" if dialect == "dash" else "xe")
+        text = decode_escapes(text, meter, "after zero", "e" if dialect == "dash" else "xe")
     return text if "n" in flags else text + "\n"
 
 
 async def echo(process: Process, arguments: list[str]) -> int:
     if arguments in (["--help"], ["--version"]):
         raise reject(process, arguments)
-    await process.write(format_echo(arguments, "program"))
+    await process.write(format_echo(arguments, "program", process.meter))
     return 0
 
 
@@ -64,13 +65,13 @@ async def format_printf(process: Process, arguments: list[str], *, has_hex: bool
                 text, position = "%", position + 2
             elif template[position] == "%":
                 end = skip(template, position + 1, "-+ .0123456789") + 1
-                text = _convert(template[position:end], values.pop() if values else None, extra)
+                text = _convert(template[position:end], values.pop() if values else None, extra, process.meter)
                 position = end
             else:
                 end = template.find("%", position) % (len(template) + 1)
                 if template.endswith("\\", position, end):
                     _check_trailing_backslash(template[position:end])
-                text, position = decode_escapes(template[position:end], "plain", extra), end
+                text, position = decode_escapes(template[position:end], process.meter, "plain", extra), end
             size += len(text)
             check_size(size)
             output.append(text)
@@ -83,7 +84,7 @@ def _check_trailing_backslash(text: str) -> None:
         raise unsupported("a backslash before % or at the end of a format")
 
 
-def _convert(specification: str, value: str | None, extra: str) -> str:
+def _convert(specification: str, value: str | None, extra: str, meter: Meter) -> str:
     """Format one value. Python's `%` operator agrees with C for the specifications that are let through."""
     conversion = specification[-1]
     start = skip(specification, 1, "-+ 0")
@@ -98,7 +99,7 @@ def _convert(specification: str, value: str | None, extra: str) -> str:
     elif specification == "%c" and value:
         return value[0]
     elif specification == "%b":
-        return decode_escapes(value or "", "after zero", extra)
+        return decode_escapes(value or "", meter, "after zero", extra)
     elif conversion in "diuxXo" and number is not None and not dot:
         if conversion in "di" or (number >= 0 and not flags.strip("-0")):
             return specification % number

@@ -7,8 +7,9 @@ from math import inf
 
 from kube32_sim.shell.errors import NotSimulated, quote, unsupported
 from kube32_sim.shell.system import loader
-from kube32_sim.shell.system.image import Identity
+from kube32_sim.shell.system.image import AccountKind, Identity
 from kube32_sim.shell.system.mounts import UNKNOWN_DIRECTORY
+from kube32_sim.shell.system.permissions import UNKNOWN_USER
 from kube32_sim.shell.system.processes import Process
 from kube32_sim.shell.system.signals import KILLED, SIGINT, SIGKILL, SIGNALS, SIGQUIT, SIGTERM
 from kube32_sim.shell.system.streams import Device
@@ -17,6 +18,7 @@ from kube32_sim.shell.utilities.buffers import Reader
 from kube32_sim.shell.utilities.options import parse_count, parse_duration, parse_options, reject, require
 
 _PLAIN_PUNCTUATION = str.maketrans("", "", " /_-")
+_TIMEOUT_NAMES = {"signal": "s", "kill-after": "k"}
 _TIMED_OUT = 124
 _XARGS_FAILED = 123
 _XARGS_BYTES = 30_000  # below every implementation's limit for one command
@@ -73,55 +75,65 @@ async def sleep(process: Process, arguments: list[str]) -> int:
 
 
 async def timeout(process: Process, arguments: list[str]) -> int:
-    options, operands = parse_options(process, arguments, "s:", gnu_names={"signal": "s"}, stops_at_operand=True)
+    options, operands = parse_options(process, arguments, "s:k:", gnu_names=_TIMEOUT_NAMES, stops_at_operand=True)
     if len(operands) < 2:
         raise reject(process, arguments)
     number = parse_signal(options.get("s", "TERM"))
     seconds = parse_duration(operands[0])
-    if not seconds or seconds != int(seconds):
-        require(process, f"the duration {operands[0]}", "gnu")
+    kill_after = parse_duration(options.get("k", "0"))
+    if not seconds or seconds != int(seconds) or kill_after != int(kill_after):
+        require(process, "a timeout of 0 or with a fraction", "gnu")
     deadline = process.meter.now + (seconds or inf)
     if process.toolset != "busybox":
-        return await _supervise(process, operands[1:], deadline, number)
+        return await _supervise(process, operands[1:], deadline, number, kill_after or inf)
 
-    # BusyBox becomes the command itself, so a command that is process 1 ignores the signal.
+    # BusyBox's `timeout` replaces itself with the command, and leaves a background process to send the signals. So if
+    # `timeout` was process 1, the command is too, and ignores them.
     async def watch(watcher: Process) -> int:
-        while process.status is None and watcher.meter.now < deadline:
-            await watcher.suspend(watcher.kernel.process_exit, deadline)
-        process.signal(number)
+        for time, signal in [(deadline, number), *([(deadline + kill_after, SIGKILL)] if kill_after else [])]:
+            while process.status is None and watcher.meter.now < time:
+                await watcher.suspend(watcher.kernel.process_exit, time)
+            process.signal(signal)
         return 0
 
     process.kernel.start(watch, {}, process).is_background = True
     return await loader.execute(process, operands[1:])
 
 
-async def _supervise(process: Process, command: list[str], deadline: float, number: int) -> int:
-    """Run a command as GNU's timeout does, which signals the whole process group and forwards signals to it."""
+async def _supervise(process: Process, command: list[str], deadline: float, number: int, kill_after: float) -> int:
+    """Run a command as GNU's timeout does, which signals the whole process group and forwards signals to it.
+
+    It sends the signal `number` at the Unix time `deadline`, and SIGKILL `kill_after` seconds after the first signal.
+    """
     process.group = process
     child = process.spawn(lambda child: loader.execute(child, command))
     process.caught = frozenset({SIGNALS["HUP"], SIGINT, SIGQUIT, SIGTERM})
-    is_timed_out = False
+    timeout_signal = None
     while child.status is None:
-        if process.pending or process.meter.now >= deadline:
-            require(process, "the effect of a timeout or signal", "gnu")
-            sent = process.pending.pop(0) if process.pending else number
-            if process.meter.now >= deadline:
-                is_timed_out = True
-                deadline = inf
-            for member in tuple(process.kernel.processes):
-                if member.group is process and member is not process:
-                    member.signal(sent)
-        else:
+        if not process.pending and process.meter.now < deadline:
             await process.suspend(deadline=deadline)
-    if is_timed_out:
-        return KILLED + SIGKILL if number == SIGKILL else _TIMED_OUT
-    return child.status
+            continue
+        require(process, "the effect of a timeout or signal", "gnu")
+        if process.pending:
+            sent = process.pending.pop(0)
+        else:
+            sent = timeout_signal = number
+            deadline = inf
+        if kill_after < inf:
+            deadline, number, kill_after = process.meter.now + kill_after, SIGKILL, inf
+        for member in tuple(process.kernel.processes):
+            if member.group is process and member is not process:
+                member.signal(sent)
+    if timeout_signal is None:
+        return child.status
+    return KILLED + SIGKILL if timeout_signal == SIGKILL else _TIMED_OUT
 
 
 async def env(process: Process, arguments: list[str]) -> int:
     options, operands = parse_options(process, arguments, "iu:", stops_at_operand=True)
     if operands[:1] == ["-"]:
         raise reject(process, arguments)
+    process.meter.charge(len(process.environment) // 256)
     environment = {} if "i" in options else dict(process.environment)
     process.is_environment_complete |= "i" in options
     for _, name in options.sequence:
@@ -137,7 +149,9 @@ async def printenv(process: Process, arguments: list[str]) -> int:
     environment = process.environment
     status = 0
     if not process.is_environment_complete and not (names and all(name in environment for name in names)):
-        process.kernel.assumption = process.kernel.assumption or "the environment"
+        missing = next((name for name in names if name not in environment), None)
+        clause = "the image sets no variables" if missing is None else f"the variable {missing[:80]} is empty"
+        process.kernel.assumptions.add("variable", clause)
     for name in names or environment:
         await process.meter.step()
         if name not in environment:
@@ -164,39 +178,63 @@ async def pwd(process: Process, arguments: list[str]) -> int:
     return await print_logical_directory(process, arguments or ["-P"])
 
 
-def format_identity(identity: Identity, *, as_name: bool = False) -> str:
-    """Return a user or group ID, or its name. Raise NotSimulated if that is unknown."""
+def format_identity(identity: Identity) -> str:
+    """Return a user or group ID as text. Raise NotSimulated if only the image knows it."""
     if isinstance(identity, str):
-        raise NotSimulated("it needs the image's user, which is unknown")
-    if as_name and identity != 0:
-        raise NotSimulated(f"it needs the name for the ID {identity}, which is unknown")
-    return "root" if as_name else str(identity)
+        raise NotSimulated(f"it needs a user or group ID, and {UNKNOWN_USER}")
+    return str(identity)
+
+
+def format_account(process: Process, kind: AccountKind, identity: Identity, *, allows_number: bool = False) -> str:
+    """Return the name of a user or group, or raise NotSimulated. `allows_number` gives an ID that has no name as is."""
+    number = format_identity(identity)
+    name = process.kernel.container.image.find_name(kind, identity)
+    if name is None or not (name or allows_number):
+        raise NotSimulated(f"it needs the name for the ID {number}, which is unknown")
+    return name or number
 
 
 async def print_identity(process: Process, arguments: list[str]) -> int:
     options, operands = parse_options(process, arguments, "ugGn")
     if operands or len(options.keys() - {"n"}) != bool(options):
         raise reject(process, arguments)
+    if not options:
+        await process.write(_describe_user(process) + "\n")
+        return 0
+    user = process.kernel.container.user
+    kind: AccountKind = "user" if "u" in options else "group"
+    identities = [user.uid] if "u" in options else [user.gid] if "g" in options else [user.gid, *user.groups]
+    words = [format_account(process, kind, each) if "n" in options else format_identity(each) for each in identities]
+    if "G" in options and process.kernel.container.image.programs is None:
+        _assume_no_accounts(process)
+    await process.write(" ".join(dict.fromkeys(words)) + "\n")
+    return 0
+
+
+def _describe_user(process: Process) -> str:
+    """Return the output of plain `id`. Where the image's accounts are unknown, assume that it has none."""
     user = process.kernel.container.user
     image = process.kernel.container.image
-    groups = list(dict.fromkeys([user.gid, *sorted(user.groups, key=lambda gid: int(format_identity(gid)))]))
 
-    def describe(identity: Identity) -> str:
-        if options:
-            return format_identity(identity, as_name="n" in options)
-        if image.lacks_account(identity):
-            return str(identity)
-        return f"{format_identity(identity)}({format_identity(identity, as_name=True)})"
+    def describe(kind: AccountKind, identity: Identity) -> str:
+        number = format_identity(identity)
+        name = image.find_name(kind, identity)
+        if name is None or image.programs is None:
+            _assume_no_accounts(process)
+        return f"{number}({name})" if name else number
 
-    if "u" in options:
-        text = describe(user.uid)
-    elif options:
-        text = " ".join(map(describe, groups if "G" in options else groups[:1]))
-    else:
-        listed = [describe(gid) for gid in groups]
-        text = f"uid={describe(user.uid)} gid={listed[0]} groups={','.join(listed)}"
-    await process.write(text + "\n")
-    return 0
+    described_user = describe("user", user.uid)
+    gid = user.gid if isinstance(user.gid, int) else 0  # A container runtime gives a user without an account group 0.
+    groups = list(dict.fromkeys([gid, *map(int, map(format_identity, user.groups))]))
+    if process.toolset == "busybox":  # GNU's version lists the primary group first, and BusyBox does not.
+        groups.sort()
+    listed = ",".join(describe("group", group) for group in groups)
+    return f"uid={described_user} gid={describe('group', gid)} groups={listed}"
+
+
+def _assume_no_accounts(process: Process) -> None:
+    uid = format_identity(process.kernel.container.user.uid)
+    process.kernel.assumptions.add("account", f"the image has no other names or groups for the user {uid}")
 
 
 async def whoami(process: Process, arguments: list[str]) -> int:

@@ -75,6 +75,8 @@ async def _change_directory(process: Process, path: str) -> None:
         except OSError as error:
             error.filename = path
             raise
+    else:
+        await process.files.assume_directory(path)
     process.files = process.files._replace(directory=process.files.make_absolute(path))
 
 
@@ -219,6 +221,7 @@ class _ArchiveReader:
                 raise unsupported("a very long name in an archive")
             text = (await self.read(member.size + -member.size % _BLOCK))[: member.size]
             if member.type == tarfile.XHDTYPE:
+                await self.process.meter.step(len(text) // 64)
                 overrides.update(_parse_extended_header(text))
             else:
                 overrides["path" if member.type == tarfile.GNUTYPE_LONGNAME else "linkpath"] = text.rstrip("\0")
@@ -272,8 +275,11 @@ async def _extract(reader: _ArchiveReader, member: tarfile.TarInfo, options: Opt
     process = reader.process
     files = process.files
     path = member.name.strip("/") or "."
+    existing = await files.find(path, follow=False, skip_unknown=True)
+    if member.isdir() and existing and existing.kind != "directory":
+        raise unsupported(f"extracting the directory {quote(path)} over a file or a link")
     await make_directories(process, path if member.isdir() else posixpath.dirname(path) or ".")
-    if not member.isdir() and await files.find(path, follow=False, skip_unknown=True):
+    if not member.isdir() and existing:
         await files.remove(path)
     if member.issym():
         await files.make_link(member.linkname, path)

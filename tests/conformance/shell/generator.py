@@ -34,7 +34,7 @@ _RULES = {
     "show": "printf '[%s]' <word> <word> ¦ printf '[%s]' <word> ¦ echo <word> <word> ¦ echo $((<sum>)) $a $n",
     "word": "<part> ¦ <part> ¦ <part><part> ¦ <part><part><part>",
     "part": "w ¦ <expansion> ¦ <expansion> ¦ \"<quoted>\" ¦ \"<quoted><quoted>\" ¦ '' ¦ 'q r' ¦ \\* ¦ \\\\ ¦ * ¦ d/*"
-    " ¦ ? ¦ [d-f] ¦ {1,2} ¦ {3..1} ¦ ~ ¦ -n ¦ : ¦ = ¦ 'a\\tb' ¦ $'\\x41\\n' ¦ é ¦ 5 ¦ /",
+    " ¦ .* ¦ ? ¦ [d-f] ¦ {1,2} ¦ {3..1} ¦ ~ ¦ -n ¦ : ¦ = ¦ 'a\\tb' ¦ $'\\x41\\n' ¦ é ¦ 5 ¦ /",
     "quoted": "t ¦ <expansion> ¦ <expansion> ¦ \\$ ¦ \\a ¦ * ¦ 'z' ¦ u v",
     "expansion": "$a ¦ $<name> ¦ ${<name>} ¦ $@ ¦ $* ¦ $# ¦ ${#<name>} ¦ ${<name><default><word>}"
     " ¦ ${<name><trim><pattern>} ¦ ${<name>/<pattern>/R} ¦ ${<name>//<pattern>/} ¦ ${<name>:<small>:<small>}"
@@ -67,7 +67,9 @@ _RULES = {
     "reader": "cat ¦ head -n <count> ¦ head -c <count> ¦ tail -n <count> ¦ tail -n +<count> ¦ tail -c <count>"
     " ¦ wc <counting> ¦ sort <sorting> ¦ uniq <merging> ¦ cut <cutting> ¦ base64 ¦ md5sum ¦ grep <matching> '<basic>'"
     " ¦ grep <matching> '<basic>' ¦ grep -E <matching> '<extended>' ¦ sed '<edit>' ¦ sed -n '<edit>;<edit>'"
-    " ¦ sed -E 's/<extended>/<replacement>/<flag>'",
+    " ¦ sed -E 's/<extended>/<replacement>/<flag>' ¦ awk <splitting> '{print <field>, <field>}'",
+    "splitting": " ¦ -F: ¦ -F' ' ¦ -F'a ' ¦ -F'[: ]'",
+    "field": "$1 ¦ $2 ¦ $NF ¦ $0 ¦ $7",
     "count": "2 ¦ 0 ¦ 1 ¦ 12",
     "format": "%s\\n ¦ %5s|%-4s| ¦ %d\\n ¦ %03d %x\\n ¦ %b ¦ a\\tb\\101\\0101 ¦ %c%% ¦ %.2f ¦ \\x41\\q\\e ¦ %.1s"
     " ¦ %+i\\\\",

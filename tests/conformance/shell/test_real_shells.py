@@ -25,7 +25,9 @@ WRITTEN = [line.replace("⏎", "\n") for line in Path(__file__).with_name("scrip
 def _presume_no_extensions_of_dash(monkeypatch: pytest.MonkeyPatch, dialect: str) -> None:
     """An unknown image is taken to have the extensions that its script uses, so dash is not one of the candidates."""
     if dialect == "dash":
-        monkeypatch.setattr(Dialects, "has_extensions", lambda self: self.choose("it", ash=True, dash=False, bash=True))
+        monkeypatch.setattr(
+            Dialects, "allow_extension", lambda self, feature: self.choose(feature, ash=True, dash=False, bash=True)
+        )
 
 
 def compare(root: Path, dialect: str, scripts: Sequence[str]) -> float:

@@ -42,7 +42,7 @@ def test_script_that_depends_on_unknown_image_is_not_simulated(script: str) -> N
 @pytest.mark.parametrize(
     ("script", "status"),
     [
-        ("echo a >/app/out/f; grep -q a /app/out/f; rm /app/out/f; test -e /app/out/f", 1),
+        ("echo a >/app/out/f; grep -q a /app/out/f; rm /app/out/f; test ! -e /app/out/f", 0),
         ("rm -rf /d; mkdir -p /d; ls /d", 0),
         ('echo "${MODE:-default}"', 0),
         ('unset MODE; test -n "$MODE"', 1),
@@ -50,7 +50,7 @@ def test_script_that_depends_on_unknown_image_is_not_simulated(script: str) -> N
         ("touch /tmp/healthy; cat /tmp/healthy", 0),
         ("ls none || cd none || echo a >none/f || exit 3", 3),
         ("echo a >f; cp f /tmp/g; mkdir /tmp/d; mv /tmp/g /tmp/d; ls /tmp/d", 0),
-        ("echo a >f.conf; cp f.conf /etc/g.conf; grep b /etc/g.conf", 1),
+        ("echo a >f.conf; cp f.conf /etc/g.conf; grep a /etc/g.conf", 0),
         ("echo A=3 >/tmp/settings; source /tmp/settings; exit $A", 3),
         ("set -o pipefail; [[ a == a ]] && false | true", 1),
     ],
@@ -135,3 +135,24 @@ def test_volume_counts_bytes_and_enforces_capacity() -> None:
     assert b"No space left on device" in run("echo d >>/data/g", container).stderr
     run("rm /data/*", container)
     assert volume.used == budget.files.used == 0
+
+
+def test_moved_working_directory_is_not_reported_as_missing() -> None:
+    assert isinstance(run("mkdir d; cd d; mv ../d ../e; echo a >f").status, NotSimulated)
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        "mkdir d; ln -s d l; mv l/ e",
+        "mkdir d; tar cf t d; rmdir d; ln -s none d; tar xf t",
+        "echo a | awk '/a/ {print $1}'",
+        "echo a | awk '{print $1 $2}'",
+        "echo a | awk '{printf $1}'",
+        "echo a | awk -F 'x*' '{print $1}'",
+        "awk '{print $1}' none",
+        "awk '{print $1}' FS=:",
+    ],
+)
+def test_use_on_which_implementations_may_differ_is_not_simulated(script: str) -> None:
+    assert isinstance(run(script).status, NotSimulated)

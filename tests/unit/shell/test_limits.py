@@ -8,7 +8,7 @@ from random import Random
 
 import pytest
 
-from kube32_sim.shell import Budget, NotSimulated
+from kube32_sim.shell import Budget, Fork, Mount, NotSimulated, Volume
 from kube32_sim.shell.system import meter
 from tests.conformance.shell.generator import generate_script
 from tests.support.seeds import choose_size, seeds
@@ -37,6 +37,10 @@ _FRAGMENTS = [*"\"'`$(){}[]<>|&;\\\n #*?!=-%:/,.~09é", "${", "$((", "<<", "[[ "
         "ln -s a a; cat a",
         "cat /dev/zero | sort",
         "while :; do sleep 1 & done",
+        "head -c 65536 /dev/zero | tr '\\0' a | sed -E 's/" + "(a*)" * 120 + "/b/'",
+        "touch {1..99}; x=$(printf %9999s); : */${x// /aaaaaaaaaa}",
+        "IFS=$(seq 99); x=a; echo $x",
+        "x=$(printf %9999s 1); echo $((x))",
     ],
     ids=lambda script: script[:30],
 )
@@ -60,6 +64,51 @@ def test_runaway_script_is_not_simulated(script: str) -> None:
 def test_endless_script_exceeds_limit_on_steps(script: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(meter, "MAX_BURST_STEPS", 4000)
     assert "steps" in str(run(script, "bash").status)
+
+
+def count_steps(setup: str, command: str) -> int:
+    """Return the steps that a command takes after `setup`. /many has 4,000 files."""
+    many = Volume(Budget())
+    for number in range(4000):
+        many.add_file(str(number), b"")
+    session = start(f"{setup}; sleep 1; {command}", create_container("bash", mounts=[Mount("/many", many)]))
+    advance(session, 0)
+    before = session.steps
+    assert isinstance(advance(session).status, int)
+    return session.steps - before
+
+
+def repeat(text: str, doublings: int) -> str:
+    return f"x='{text}'; for i in {{1..{doublings}}}; do x=$x$x; done"
+
+
+@pytest.mark.parametrize(
+    ("setup", "command", "minimum"),
+    [
+        (repeat("a", 10), "[[ $x =~ " + "(a*)" * 120 + " ]]", 2000),
+        (repeat("a", 20), ": ${x//a/}", 1000),
+        (repeat("\\n", 13), 'echo -e "$x" >/dev/null', 1000),
+        (repeat("\\n", 13), 'printf %b "$x" >/dev/null', 1000),
+        (repeat("\n", 14), 'eval "$x"', 2000),
+        (repeat("/sbin:", 13), "PATH=$x/bin sync", 500),
+        (repeat("a", 15) + "; touch f", "chmod $x+x f", 500),
+        ("a=({1..4000})", "declare -a a", 200),
+        ("set -- {1..10000}", ": " + "${#@} " * 10, 300),
+        ("mkdir d; ln -s $(printf 'd/../%.0s' {1..100})d l", "[ -e l/../l/../l/../l ]", 60),
+        (":", ": /many/x[a]", 4300),
+    ],
+    ids=lambda value: str(value)[:20],
+)
+def test_work_that_grows_with_the_input_is_charged(setup: str, command: str, minimum: int) -> None:
+    assert count_steps(setup, command) >= minimum
+
+
+def test_fork_counts_the_same_steps_for_system_calls() -> None:
+    original = start("mkdir d; touch d/{1..99}; ls d/../d/../d/../d/../d/../d >f; sleep 1; echo d/* >f", "bash")
+    advance(original, 0)
+    fork = Fork(Budget()).copy_session(original)
+    assert advance(fork) == advance(original)
+    assert fork.steps == original.steps
 
 
 @pytest.mark.slow

@@ -57,6 +57,20 @@ def test_signal_is_not_simulated_if_it_matters_whether_the_shell_replaced_itself
     assert isinstance(send_sigterm(script, "unknown").result, NotSimulated)
 
 
+@pytest.mark.parametrize("image", ["ash", "dash"])
+@pytest.mark.parametrize(("option", "status", "seconds"), [("-k 5", 137, 15), ("-k 0", None, 60), ("", None, 60)])
+def test_timeout_kills_command_that_ignores_its_signal(
+    image: str, option: str, status: int | None, seconds: int
+) -> None:
+    result = run(f"""timeout {option} 10 sh -c 'trap "" TERM; while :; do sleep 1; done'; exit""", image, until=60)
+    assert (result.status, result.seconds) == (status, seconds)
+
+
+def test_gnu_timeout_kills_command_after_a_forwarded_signal() -> None:
+    session = send_sigterm("""exec timeout -k 5 60 sh -c 'trap "" TERM; sleep 30'""", "dash")
+    assert advance(session) == (137, b"", b"", 7.5)
+
+
 def test_exit_of_process_1_kills_other_sessions() -> None:
     container = create_container()
     main = start("trap 'exit 0' TERM; sleep 99 & wait", container, is_main=True)

@@ -8,6 +8,7 @@ from math import inf
 
 from kube32_sim.apimachinery.remote_command import KILLED_EXIT_CODE, ProcessStreams, RemoteCommandError
 from kube32_sim.apimachinery.util.timers import Callback, do_nothing
+from kube32_sim.kubelet.runtime import unsimulated
 from kube32_sim.kubelet.runtime.interface import HookKind, ProbeResult, find_volume
 from kube32_sim.kubelet.runtime.pod_data import PodData, expand_references, find_unknown_reference
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
@@ -201,9 +202,32 @@ class ContainerShell:
         for volume in self._filled:  # The next turn sees the API objects as they are then.
             volume.is_stale = True
         self._filled.clear()
+        if session.assumptions and (scheduled := self._scheduled.get(session)):
+            self._report_assumptions(scheduled)
         if session.is_finished and self._record.shell is not None:
             self._record.shell.sessions.pop(session, None)
             self._scheduled.pop(session, None)
+
+    def _report_assumptions(self, scheduled: ScheduledSession) -> None:
+        """Give the pod one Event for each kind of assumption that a command has made about the image."""
+        session = scheduled.session
+        if isinstance(session.result, NotSimulated):
+            return  # The user is told that the command is not run, which makes its assumptions irrelevant.
+        if session.is_main:
+            subject = "script" if self._record.behavior and self._record.behavior.script else "command"
+        elif scheduled.has_client:
+            subject = "exec command"
+        elif session.result is None:
+            return  # A probe or hook ends soon, and may yet turn out not to be simulated.
+        else:
+            hooks = {} if self._record.shell is None else self._record.shell.hooks
+            subject = next((f"{kind} hook" for kind, hook in hooks.items() if hook is session), "exec probe")
+        name = self._record.attempt.name
+        for kind, clauses in session.assumptions.items():
+            key = f"{kind} assumption of the {subject}"
+            if (name, key) not in self._owner.record.notices:
+                self._owner.add_notice(name, key, unsimulated.format_assumption_notice(subject, kind, clauses))
+                self._owner.wake()
 
     def _on_file_change(self) -> None:
         self._runner.call_after_turn(self._owner.notify_files_changed)

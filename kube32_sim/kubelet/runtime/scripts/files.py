@@ -27,10 +27,10 @@ from kube32_sim.kubelet.runtime.stock_images import (
 from kube32_sim.kubelet.runtime.volumes import VolumeLocation
 from kube32_sim.shell import Budget, Container, Image, Mount, User, Volume, list_simulated_programs
 
-_STAND_IN_IMAGE = Image(shell="bash", toolset="gnu")  # for the `script` of a ContainerBehavior
+# The `script` of a ContainerBehavior always gets Bash and GNU's utilities, whatever the container's image has.
+_STAND_IN_IMAGE = Image(shell="bash", toolset="gnu", has_old_bash=False)
 _ROOT_CAPABILITIES = User().capabilities
 _HOST_FILE = "file"  # the name of a host path's file in its volume
-_FIRST_UNNAMED_UID = 1001  # No stock image has an entry in /etc/passwd from here up to `nobody`.
 _NOBODY = 65534
 _SHARED_MEMORY_BYTES = 64 << 20  # the size of /dev/shm in containerd and CRI-O
 
@@ -60,12 +60,13 @@ def create_shell_state(owner: PodHandle, record: AttemptRecord, budget: Budget, 
         if mount.volume.is_stale:
             lazy_volumes[mount.volume] = LazyVolume(entry["name"])
         mounts.append(mount)
-    user = _find_user(pod, spec, record, stock)
-    variables = _list_runtime_variables(pod, spec, stock, user) | environment.variables
+    image = Image() if stock is None else _describe_image(stock.name, has_old_bash=stock.has_old_bash(spec["image"]))
+    user = _find_user(pod, spec, record, stock, image)
+    variables = _list_runtime_variables(pod, spec, stock, image, user) | environment.variables
     has_stand_in = record.behavior is not None and record.behavior.script is not None
     container = Container(
         budget,
-        image=_STAND_IN_IMAGE if has_stand_in else _describe_image(stock.name if stock else ""),
+        image=_STAND_IN_IMAGE if has_stand_in else image,
         user=user,
         mounts=mounts,
         environment={name: value for name, value in variables.items() if value is not None},
@@ -82,10 +83,8 @@ def create_shell_state(owner: PodHandle, record: AttemptRecord, budget: Budget, 
 
 
 @cache
-def _describe_image(name: str) -> Image:
-    stock = next((image for image in STOCK_IMAGES if image.name == name), None)
-    if stock is None:
-        return Image()
+def _describe_image(name: str, *, has_old_bash: bool) -> Image:
+    stock = next(image for image in STOCK_IMAGES if image.name == name)
     shells = {posixpath.basename(path) for path in stock.shells}
     utilities = (name for name in list_simulated_programs() if name not in SHELL_NAMES)
     return Image(
@@ -93,6 +92,9 @@ def _describe_image(name: str) -> Image:
         toolset=stock.toolset,
         programs=frozenset((*stock.shells, *chain.from_iterable(map(stock.list_utility_paths, utilities)))),
         absent_programs=frozenset(SHELL_NAMES) - shells,
+        has_old_bash=has_old_bash,
+        user_names=stock.user_names,
+        group_names=stock.group_names,
     )
 
 
@@ -102,16 +104,15 @@ def _create_root(budget: Budget, stock: StockImage | None) -> Volume:
         root.add_directory("/tmp", is_known=False, mode=None)  # `kubectl cp` asks whether its target is a directory.
         return root
     root = Volume(budget, mode=0o755)
-    for path in ("/usr", "/var"):
-        root.add_directory(path, is_known=False)
-    for path in stock.directories:
-        root.add_directory(path, is_known=False, mode=0o700 if path == "/root" else 0o755)
-    for path in stock.empty_directories:
-        root.add_directory(path, mode=0o1777 if path.endswith("/tmp") else 0o700 if path == "/root" else 0o755)
+    # Sorting puts each directory before those in it.
+    for path in sorted({*stock.listed_directories, *stock.other_directories} - {"/"}):
+        mode = 0o1777 if path.endswith("/tmp") else 0o700 if path == "/root" else 0o755
+        root.add_directory(path, is_known=path in stock.listed_directories, mode=mode, owner=stock.owners.get(path, 0))
+    for directory, names in stock.listed_directories.items():
+        for name in names.split():
+            root.add_unknown(f"{directory}/{name}")
     for path, target in stock.links.items():
         root.add_symlink(path, target)
-    for path in stock.optional_entries:
-        root.add_unknown(path)
     root.add_file("/etc/passwd", None)
     root.add_file("/etc/group", None)
     return root
@@ -169,25 +170,27 @@ def _open_volume(owner: PodHandle, location: VolumeLocation, budget: Budget, sou
     return writable.files
 
 
-def _find_user(pod: JsonObject, spec: JsonObject, record: AttemptRecord, stock: StockImage | None) -> User:
+def _find_user(
+    pod: JsonObject, spec: JsonObject, record: AttemptRecord, stock: StockImage | None, image: Image
+) -> User:
     """Return the user of a container's processes. The shell takes a string for an ID that only the image knows."""
-    image = spec.get("image", "")
+    reference = spec.get("image", "")
     uid: int | str | None = get_security_setting(pod, spec, "runAsUser")
     if uid is None and record.behavior is not None:
         uid = 0 if record.behavior.user == "root" else record.behavior.user
     if uid is None:
-        uid = stock.user if stock else f"the user of {image}"
+        uid = stock.user if stock else f"the user of {reference}"
     gid: int | str | None = get_security_setting(pod, spec, "runAsGroup")
-    if gid is None:  # A container runtime looks it up in /etc/passwd, and otherwise uses 0.
-        is_unnamed = stock is not None and isinstance(uid, int) and _is_unnamed_user(stock, uid)
-        gid = 0 if uid == 0 or is_unnamed else f"the group of {uid} in {image}"
+    if gid is None:
+        # A container runtime takes the group from the user's entry in /etc/passwd, and uses 0 if there is no entry.
+        groups_by_name = {"": 0, "root": 0, "nobody": _NOBODY}
+        name = image.find_name("user", uid)
+        gid = f"the group of {uid} in {reference}" if name is None else groups_by_name[name]
     context = pod["spec"].get("securityContext") or {}
     groups = {*(context.get("supplementalGroups") or ()), context.get("fsGroup")} - {None}
+    if stock is not None and uid == 0 and context.get("supplementalGroupsPolicy") != "Strict":
+        groups.update(stock.root_groups)
     return User(uid, gid, tuple(sorted(groups)), _list_capabilities(spec))
-
-
-def _is_unnamed_user(stock: StockImage, uid: int) -> bool:
-    return uid != _NOBODY and (uid >= _FIRST_UNNAMED_UID or (uid == 1000 and stock.name != "ubuntu"))
 
 
 def _list_capabilities(spec: JsonObject) -> frozenset[str]:
@@ -201,7 +204,7 @@ def _list_capabilities(spec: JsonObject) -> frozenset[str]:
 
 
 def _list_runtime_variables(
-    pod: JsonObject, spec: JsonObject, stock: StockImage | None, user: User
+    pod: JsonObject, spec: JsonObject, stock: StockImage | None, image: Image, user: User
 ) -> dict[str, str | None]:
     """Return the variables that the image and the container runtime set, unless the manifest does."""
     variables: dict[str, str | None] = {"HOSTNAME": network_files.get_hostname(pod)}
@@ -210,6 +213,6 @@ def _list_runtime_variables(
     if stock is not None:
         variables |= dict.fromkeys(stock.unknown_variables)
         variables["PATH"] = DEFAULT_PATH
-        is_unnamed = isinstance(user.uid, int) and _is_unnamed_user(stock, user.uid)
+        is_unnamed = image.find_name("user", user.uid) == ""
         variables["HOME"] = "/root" if user.uid == 0 else "/" if is_unnamed else None
     return variables
