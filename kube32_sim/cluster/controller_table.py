@@ -54,7 +54,7 @@ from kube32_sim.cluster.controller_descriptor import (
     Enabled,
     UnsimulatedController,
 )
-from kube32_sim.kubelet.usage import is_reporting_usage, simulate_pod_usage
+from kube32_sim.kubelet.usage import create_usage_reader, is_reporting_usage
 from kube32_sim.storage.interface import Store
 
 KUBE32 = ("kube32",)
@@ -178,7 +178,7 @@ def _create_cron_job(context: ControllerContext) -> Controller:
 def _create_autoscaler(context: ControllerContext) -> Controller:
     from kube32_controllers.upstream.autoscaler.controller import AutoscalerController
 
-    return AutoscalerController(context.table, simulate_pod_usage, is_reporting_usage)
+    return AutoscalerController(context.table, create_usage_reader, is_reporting_usage)
 
 
 def _create_node_monitor(context: ControllerContext) -> Controller:

@@ -8,14 +8,12 @@ from functools import partial
 from typing import Any
 
 from kube32_sim.apimachinery.group_resources import CRDS, LEASES
-from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import build_node_user
 from kube32_sim.apimachinery.util.clock import Clock, VirtualClock, format_rfc3339_micro
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.core.service_account_tokens import SigningKey
-from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE
 from kube32_sim.apiserver.authentication.credentials import Credentials
 from kube32_sim.apiserver.bootstrap import bootstrap
 from kube32_sim.apiserver.registry.custom_types import CRDController
@@ -37,7 +35,7 @@ from kube32_sim.kubelet.process import PROGRAM as KUBELET
 from kube32_sim.kubelet.process import KubeletGroup
 from kube32_sim.kubelet.restore.nodes import resolve_node_type
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
-from kube32_sim.kubelet.usage import simulate_pod_usage
+from kube32_sim.kubelet.usage import create_usage_reader
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.logs import LogStore
 from kube32_sim.storage.memory import MemoryStore
@@ -233,10 +231,5 @@ def _create_daemon_set_controller(context: ControllerContext) -> Controller:
 def _create_autoscaler(context: ControllerContext) -> Controller:
     from kube32_controllers.upstream.autoscaler.controller import AutoscalerController  # Most previews need none.
 
-    return AutoscalerController(context.table, _read_declared_usage, lambda node: True)
-
-
-def _read_declared_usage(pod: JsonObject) -> dict[str, dict[str, int]]:
-    """Return a pod's usage only if annotations declare it. Without metrics, an autoscaler just enforces its bounds."""
-    is_declared = not get_annotations(pod).keys().isdisjoint((CPU_USAGE, MEMORY_USAGE))
-    return simulate_pod_usage(pod) if is_declared else {}
+    # Without metrics, an autoscaler only enforces its bounds. The default usage would make it scale up to its maximum.
+    return AutoscalerController(context.table, partial(create_usage_reader, only_declared=True), lambda node: True)

@@ -1,16 +1,26 @@
-"""Derive the resource usage of simulated nodes and their pods from requests and annotations."""
+"""Derive the resource usage of simulated nodes and their pods from annotations, behaviors and requests."""
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable
+from functools import partial
+
 from kube32_sim.apimachinery import quantity
-from kube32_sim.apimachinery.group_resources import NODES, PODS
+from kube32_sim.apimachinery.group_resources import CONTAINER_BEHAVIORS, NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_name
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE, is_non_negative_quantity
+from kube32_sim.apis.sim.container_behaviors import ContainerBehavior, parse_container_behavior
+from kube32_sim.kubelet.runtime.interface import is_wasm_container
 from kube32_sim.storage.interface import Store
 
 _ANNOTATIONS = {"cpu": CPU_USAGE, "memory": MEMORY_USAGE}
+# Some launchers kill a pod whose usage reaches its limit, so the default usage stays below it.
+_MAX_PERCENT_OF_LIMIT = 90
+
+PodUsage = dict[str, dict[str, int]]
+"""Amounts by container and resource. CPU is in nanocores, and memory and PSRAM are in bytes."""
 
 
 def simulate_usage(store: Store, resource: GroupResource, obj: JsonObject) -> dict[str, dict[str, int]]:
@@ -19,13 +29,15 @@ def simulate_usage(store: Store, resource: GroupResource, obj: JsonObject) -> di
     The result maps the node's name, or the name of each running container of the pod, to amounts by resource.
     CPU is in nanocores, and memory and PSRAM are in bytes. The result is empty unless the node is simulated and Ready.
     """
+    behaviors = _sort(stored.summarize(parse_container_behavior) for stored in store.list(CONTAINER_BEHAVIORS))
     if resource == PODS:
         node = store.get(NODES, obj["spec"].get("nodeName", ""))
-        return simulate_pod_usage(obj) if node is not None and is_reporting_usage(node.get_object()) else {}
+        is_reporting = node is not None and is_reporting_usage(node.get_object())
+        return simulate_pod_usage(obj, behaviors) if is_reporting else {}
     if not is_reporting_usage(obj):
         return {}
     pods = store.list_by_field(PODS, "spec.nodeName", get_name(obj))
-    containers = [usage for pod in pods for usage in simulate_pod_usage(pod.get_object()).values()]
+    containers = [usage for pod in pods for usage in simulate_pod_usage(pod.get_object(), behaviors).values()]
     return {
         get_name(obj): {name: sum(usage[name] for usage in containers) for name in _ANNOTATIONS} | _parse_overrides(obj)
     }
@@ -37,8 +49,23 @@ def is_reporting_usage(node: JsonObject) -> bool:
     return ready and has_simulated_kubelet(node)
 
 
-def simulate_pod_usage(pod: JsonObject) -> dict[str, dict[str, int]]:
-    """Return the usage of a pod's running containers by name, regardless of the state of its node."""
+def create_usage_reader(
+    objects: Iterable[JsonObject], *, only_declared: bool = False
+) -> Callable[[JsonObject], PodUsage]:
+    """Return a pure function that gives a pod's usage, for as long as the ContainerBehaviors are `objects`.
+
+    With `only_declared`, the function returns nothing for a pod whose usage no annotation or behavior sets.
+    """
+    behaviors = _sort(map(parse_container_behavior, objects))
+    return partial(_read_declared_usage if only_declared else simulate_pod_usage, behaviors=behaviors)
+
+
+def simulate_pod_usage(pod: JsonObject, behaviors: Iterable[ContainerBehavior]) -> PodUsage:
+    """Return the usage of a pod's running containers, regardless of the state of its node.
+
+    The pod's annotations take precedence over the first of `behaviors` that matches a container, and that over the
+    default. `behaviors` must be sorted by name, and is iterated once for each container.
+    """
     spec = pod["spec"]
     status = pod.get("status") or {}
     statuses = (*status.get("containerStatuses", ()), *status.get("initContainerStatuses", ()))
@@ -47,14 +74,42 @@ def simulate_pod_usage(pod: JsonObject) -> dict[str, dict[str, int]]:
     overrides = _parse_overrides(pod)
     for container in (*spec["containers"], *spec.get("initContainers", ())):
         if container["name"] in running:
-            resources = container.get("resources", {})
-            amounts = resources.get("limits", {}) | resources.get("requests", {})
-            usage = {name: _parse_amount(name, amounts.get(name, "0")) for name in _ANNOTATIONS}
-            if psram := amounts.get("esp32.io/psram") or amounts.get("esp.io/psram"):
-                usage["esp32.io/psram"] = quantity.parse_value(psram)
-            containers[container["name"]] = usage | overrides
+            described = _find_described_usage(pod, container, behaviors)
+            containers[container["name"]] = _compute_default_usage(pod, container) | described | overrides
             overrides = dict.fromkeys(overrides, 0)  # The annotation is the pod's total, so count it only once.
     return containers
+
+
+def _read_declared_usage(pod: JsonObject, behaviors: Iterable[ContainerBehavior]) -> PodUsage:
+    is_described = any(_find_described_usage(pod, container, behaviors) for container in pod["spec"]["containers"])
+    return simulate_pod_usage(pod, behaviors) if is_described or _parse_overrides(pod) else {}
+
+
+def _sort(behaviors: Iterable[ContainerBehavior]) -> list[ContainerBehavior]:
+    return sorted(behaviors, key=lambda behavior: behavior.name)
+
+
+def _find_described_usage(
+    pod: JsonObject, container: JsonObject, behaviors: Iterable[ContainerBehavior]
+) -> dict[str, int]:
+    usage = next((behavior.usage for behavior in behaviors if behavior.matches(pod, container)), {})
+    return {name: _parse_amount(name, text) for name, text in usage.items()}
+
+
+def _compute_default_usage(pod: JsonObject, container: JsonObject) -> dict[str, int]:
+    """Return a container's requests, or its limits where it has none, reduced so that they stay below the limits."""
+    resources = container.get("resources", {})
+    amounts = resources.get("limits", {}) | resources.get("requests", {})
+    usage = {name: _parse_amount(name, amounts.get(name, "0")) for name in _ANNOTATIONS}
+    if psram := amounts.get("esp32.io/psram") or amounts.get("esp.io/psram"):
+        usage["esp32.io/psram"] = quantity.parse_value(psram)
+    if is_wasm_container(pod, container):  # A board reserves a module's memory in full, so that much is in use.
+        return usage
+    limits = pod["spec"].get("resources", {}).get("limits", {}) | resources.get("limits", {})
+    for name in _ANNOTATIONS.keys() & limits.keys():
+        if limit := _parse_amount(name, limits[name]):  # As upstream, a limit of 0 means that there is none.
+            usage[name] = min(usage[name], limit * _MAX_PERCENT_OF_LIMIT // 100)
+    return usage
 
 
 def _parse_overrides(obj: JsonObject) -> dict[str, int]:

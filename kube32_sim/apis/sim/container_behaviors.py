@@ -26,7 +26,7 @@ from kube32_sim.apis.printers.helpers import (
     build_string_column,
     get_nested_map,
 )
-from kube32_sim.apis.sim.annotations import FOREVER
+from kube32_sim.apis.sim.annotations import FOREVER, is_non_negative_quantity
 from kube32_sim.apis.sim.schema_helpers import (
     build_kind_schema,
     build_list_schema,
@@ -107,7 +107,7 @@ class ExecAnswer(NamedTuple):
 
 
 class ContainerBehavior(NamedTuple):
-    """A parsed ContainerBehavior. Times are in seconds."""
+    """A parsed ContainerBehavior. Times are in seconds, and `usage` has quantities for `cpu` and `memory`."""
 
     name: str
     match: Mapping[str, str]
@@ -119,6 +119,7 @@ class ContainerBehavior(NamedTuple):
     probes: Mapping[str, bool]
     exec: tuple[ExecAnswer, ...]
     user: int | str | None
+    usage: Mapping[str, str]
 
     @property
     def display_name(self) -> str:
@@ -172,6 +173,7 @@ def parse_container_behavior(obj: JsonObject) -> ContainerBehavior:
         probes={kind: result for kind, result in (spec.get("probes") or {}).items() if result is not None},
         exec=tuple(_parse_exec_answer(answer or {}) for answer in spec.get("exec") or ()),
         user=_parse_user(spec.get("user")),
+        usage={name: str(amount) for name, amount in (spec.get("usage") or {}).items() if amount is not None},
     )
 
 
@@ -232,6 +234,9 @@ def validate_spec(spec: JsonObject) -> Iterator[FieldError]:
         yield invalid_value("spec.user", spec["user"], "must be a user ID or name, such as 0, 1000 or nginx")
     yield from _validate_duration("spec.readyAfter", spec.get("readyAfter"))
     yield from _validate_duration("spec.stopAfter", spec.get("stopAfter"))
+    for name, amount in (spec.get("usage") or {}).items():
+        if amount is not None and not is_non_negative_quantity(str(amount)):
+            yield invalid_value(f"spec.usage.{name}", amount, "must be a non-negative quantity such as 250m or 64Mi")
     for index, answer in enumerate(spec.get("exec") or ()):
         yield from _validate_exit_code(f"spec.exec[{index}].exitCode", (answer or {}).get("exitCode"))
 
@@ -303,7 +308,7 @@ def build_definitions() -> dict[str, JsonObject]:
         spec=describe_sim_ref("ContainerBehaviorSpec", "The containers to match, and what they do."),
     )
     spec = describe_object(
-        "A change applies to later container starts. Probes and exec also apply at once to running containers.",
+        "A change applies to later container starts. Probes, exec and usage also apply at once to running containers.",
         {
             "match": describe_sim_ref("ContainerMatch", "The containers to match. Defaults to every container."),
             "imagePull": describe_sim_ref("ContainerImagePull", "How the image is pulled."),
@@ -323,6 +328,7 @@ def build_definitions() -> dict[str, JsonObject]:
             "readyAfter": _describe_duration("Time from the container's start until it can be ready, or forever."),
             "stopAfter": _describe_duration("Time from SIGTERM to exit, or forever. The grace period still applies."),
             "probes": describe_sim_ref("ContainerProbes", "The results of the probes that the container defines."),
+            "usage": describe_sim_ref("ContainerUsage", "The resources that the container uses while it runs."),
             "exec": describe_sim_ref_array(
                 "ContainerExec", "Answers to exec. The first matching entry answers; otherwise the shell does."
             ),
@@ -364,6 +370,13 @@ def build_definitions() -> dict[str, JsonObject]:
             for kind in ("startup", "readiness", "liveness")
         },
     )
+    usage = describe_object(
+        "What the Metrics API reports for a container. Autoscalers and evictions under memory pressure follow it.",
+        {
+            name: describe_ref("io.k8s.apimachinery.pkg.api.resource.Quantity", description)
+            for name, description in (("cpu", "CPU usage, such as 250m."), ("memory", "Memory usage, such as 64Mi."))
+        },
+    )
     exec_answer = describe_object(
         "The answer to a command that is run with exec or as an exec probe.",
         {
@@ -381,6 +394,7 @@ def build_definitions() -> dict[str, JsonObject]:
         "ContainerImagePull": image_pull,
         "ContainerRun": run,
         "ContainerProbes": probes,
+        "ContainerUsage": usage,
         "ContainerExec": exec_answer,
     }
 

@@ -43,6 +43,13 @@ class Probes(TypedDict, total=False):
     liveness: bool
 
 
+class Usage(TypedDict, total=False):
+    """The resources that a container uses, as quantities such as `250m` and `64Mi`."""
+
+    cpu: str
+    memory: str
+
+
 class BehaviorFields(Run, total=False):
     """The keyword arguments of `set_behavior`. The fields of `Run` describe every attempt."""
 
@@ -59,12 +66,13 @@ class BehaviorFields(Run, total=False):
     ready_after: Duration
     stop_after: Duration
     probes: Probes
+    usage: Usage
     exec: Sequence[ExecRule]
 
 
 _PULL_FIELDS = {"pull_duration": "duration", "pull_error": "error"}
-# Examples for the arguments that are easily mistaken for a list or a dict.
-_EXAMPLES = {"command": "python app.py*", "labels": "app=etl"}
+# Examples for the arguments that are easily mistaken for a list, a dict or a number.
+_EXAMPLES = {"command": "python app.py*", "labels": "app=etl", "cpu": "250m", "memory": "64Mi"}
 _TYPE_NAMES = {
     str: "a string",
     int: "an integer",

@@ -434,8 +434,8 @@ class ClusterOperations:
     async def set_behavior(self, name: str = "", **fields: Unpack[BehaviorFields]) -> JsonObject:
         """Decide what matching containers do, as in `set_behavior(image="etl:*", reason="OOMKilled")`.
 
-        This applies a ContainerBehavior and returns it. It affects containers that start later; `probes` and `exec`
-        also affect running ones. Durations are Go durations, seconds or timedeltas, or `"forever"`.
+        This applies a ContainerBehavior and returns it. It affects containers that start later; `probes`, `exec`
+        and `usage` also affect running ones. Durations are Go durations, seconds or timedeltas, or `"forever"`.
 
         Args:
             name: The object's name. By default, a name is chosen that takes precedence over earlier calls.
@@ -447,6 +447,7 @@ class ClusterOperations:
             pull_duration, pull_error: How long the image pull takes, and the message with which it fails.
             ready_after, stop_after: The time until the container is ready, and from SIGTERM until it exits.
             probes: The results of the container's probes, such as `{"readiness": False}`.
+            usage: What the Metrics API reports for the container, such as `{"cpu": "250m", "memory": "64Mi"}`.
             exec: Answers to exec, such as `[{"command": "pg_isready*", "stdout": "ok", "exit_code": 0}]`.
 
         Raises:

@@ -33,7 +33,7 @@ def carry_out_pod_fault(entry: PodEntry, state: PodState, fault: PodFault, node:
         reason = OOM_KILLED if fault.kind == "oom" else ""
         entry.state = pod_lifecycle.kill_container(state, name, fault.exit_code, reason)
     elif not state.on_board and not is_critical(entry.pod):
-        _terminate(entry, eviction.build_pressure_eviction(entry.pod, "memory", node, now))
+        _terminate(entry, eviction.build_pressure_eviction(entry.pod, "memory", entry.runtime.get_usage(), node, now))
 
 
 def enforce_storage_limits(entry: PodEntry, state: PodState, now: float) -> None:
@@ -104,7 +104,9 @@ class NodeDisruptions:
 
     def _evict_one(self, resource: eviction.StarvedResource) -> None:
         def rank(entry: PodEntry) -> tuple[object, ...]:
-            usage = eviction.measure_usage(entry.pod, resource, entry.runtime.get_disk_usage())
+            usage = eviction.measure_usage(
+                entry.pod, resource, entry.runtime.get_usage(), entry.runtime.get_disk_usage()
+            )
             return eviction.rank_for_eviction(entry.pod, resource, usage)
 
         now = self._clock.now()
@@ -112,7 +114,9 @@ class NodeDisruptions:
         if candidates and now >= self._next_eviction:
             self._node.record("Warning", "EvictionThresholdMet", f"Attempting to reclaim {resource}")
             victim = min(candidates, key=rank)
-            termination = eviction.build_pressure_eviction(victim.pod, resource, self._node.node or {}, now)
+            termination = eviction.build_pressure_eviction(
+                victim.pod, resource, victim.runtime.get_usage(), self._node.node or {}, now
+            )
             _terminate(victim, termination)
             self._next_eviction = now + eviction.MONITORING_INTERVAL
         self.due = self._next_eviction if candidates else None

@@ -17,7 +17,7 @@ from kube32_sim.apis.sim.annotations import NodeFault
 from kube32_sim.kubelet.runtime.interface import DiskUsage, iter_containers
 from kube32_sim.kubelet.state.pod import Termination
 from kube32_sim.kubelet.state.rejection import Rejection
-from kube32_sim.kubelet.usage import simulate_pod_usage
+from kube32_sim.kubelet.usage import PodUsage
 
 StarvedResource = Literal["memory", "ephemeral-storage"]
 
@@ -51,10 +51,10 @@ def _tolerates_memory_pressure(toleration: JsonObject) -> bool:
     )
 
 
-def measure_usage(pod: JsonObject, resource: StarvedResource, disk: DiskUsage) -> int:
+def measure_usage(pod: JsonObject, resource: StarvedResource, usage: PodUsage, disk: DiskUsage) -> int:
     """Return the bytes of a resource that a pod uses."""
     if resource == "memory":
-        return sum(usage["memory"] for usage in simulate_pod_usage(pod).values())
+        return sum(amounts["memory"] for amounts in usage.values())
     return sum(disk.containers.values()) + sum(disk.volumes.get(name, 0) for name, _ in _iter_disk_volumes(pod))
 
 
@@ -67,7 +67,9 @@ def rank_for_eviction(pod: JsonObject, resource: StarvedResource, usage: int) ->
     return excess <= 0, pod["spec"].get("priority") or 0, -excess, has_requests, get_name(pod)
 
 
-def build_pressure_eviction(pod: JsonObject, resource: StarvedResource, node: JsonObject, now: float) -> Termination:
+def build_pressure_eviction(
+    pod: JsonObject, resource: StarvedResource, usage: PodUsage, node: JsonObject, now: float
+) -> Termination:
     """Describe the eviction of a pod from a node that has half as much left as upstream's default threshold."""
     if resource == "memory":
         threshold = _MEMORY_THRESHOLD
@@ -77,7 +79,6 @@ def build_pressure_eviction(pod: JsonObject, resource: StarvedResource, node: Js
     message = f"The node was low on resource: {resource}. "
     if threshold:
         message += f"Threshold quantity: {_format_bytes(threshold)}, available: {_format_bytes(threshold // 2)}. "
-    usage = simulate_pod_usage(pod) if resource == "memory" else {}
     for spec, _ in iter_containers(pod):
         used = usage.get(spec["name"], {}).get(resource, 0)
         request = get_nested(spec, "resources.requests.memory") or "0"
@@ -109,7 +110,7 @@ def check_storage_limits(pod: JsonObject, measure: Callable[[], DiskUsage], now:
         if usage.volumes.get(name, 0) > quantity.parse_value(limit) > 0
     ]
     total = compute_pod_requests_and_limits(pod["spec"])[1].get("ephemeral-storage")
-    if total is not None and measure_usage(pod, "ephemeral-storage", usage) * quantity.NANO > total.nanos:
+    if total is not None and measure_usage(pod, "ephemeral-storage", {}, usage) * quantity.NANO > total.nanos:
         messages.append(f"Pod ephemeral local storage usage exceeds the total limit of containers {total.text}. ")
     for name in (spec["name"] for spec in pod["spec"]["containers"]):
         if usage.containers.get(name, 0) > quantity.parse_value(container_limits.get(name, "0")) > 0:

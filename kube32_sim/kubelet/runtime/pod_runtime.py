@@ -39,6 +39,7 @@ from kube32_sim.kubelet.runtime.program import RUNC_ERROR_PREFIX, START_ERROR_EX
 from kube32_sim.kubelet.runtime.records import AttemptRecord, EnvironmentSources, PodRecord
 from kube32_sim.kubelet.runtime.stock_images import find_stock_image
 from kube32_sim.kubelet.runtime.volumes import PersistentVolumes, VolumeLocation, locate_volume
+from kube32_sim.kubelet.usage import PodUsage, simulate_pod_usage
 from kube32_sim.storage.logs import LogStore, Stream
 
 if TYPE_CHECKING:
@@ -203,6 +204,10 @@ class PodRuntime:
 
     def get_hook_result(self, attempt: Attempt, kind: HookKind) -> HookResult | None:
         return self._get_record(attempt).hooks.get(kind)
+
+    def get_usage(self) -> PodUsage:
+        """Return the CPU and memory usage of the running containers."""
+        return simulate_pod_usage(self.pod, self._node.runtime.behaviors)
 
     def get_disk_usage(self) -> DiskUsage:
         """Return the size of scripts' files and of logs. The kubelet is woken when it changes, if the pod limits it."""
@@ -378,6 +383,12 @@ class PodRuntime:
             text = get_nested(spec, "resources.limits.memory")
             if text and is_quantity(text) and not is_wasm_container(pod, spec) and (limit := parse_value(text)):
                 limits.append(limit)
+                behavior = self._find_behavior(spec["name"])
+                if behavior is not None and parse_value(behavior.usage.get("memory", "0")) > limit:
+                    self.warn(
+                        f'container "{spec["name"]}" uses {behavior.usage["memory"]} of memory, but its limit of '
+                        f"{text} is not enforced; to end it, give the behavior the reason OOMKilled"
+                    )
                 if limit < MIN_MEMORY_LIMIT:
                     self.warn(
                         f'container "{spec["name"]}" has a memory limit of {text}, with which it could not start on '

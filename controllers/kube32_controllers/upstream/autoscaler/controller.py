@@ -26,7 +26,16 @@ from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.autoscaling.scale import to_scale
 from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE
-from kube32_sim.client import AUTOSCALERS, DEPLOYMENTS, NODES, PODS, REPLICA_SETS, STATEFUL_SETS, Resource
+from kube32_sim.client import (
+    AUTOSCALERS,
+    CONTAINER_BEHAVIORS,
+    DEPLOYMENTS,
+    NODES,
+    PODS,
+    REPLICA_SETS,
+    STATEFUL_SETS,
+    Resource,
+)
 from kube32_sim.client.runtime.controller import (
     Action,
     Controller,
@@ -64,7 +73,10 @@ _MESSAGES = {
     "ScaleUpLimit": "the desired replica count is increasing faster than the maximum scale rate",
     "ScaleDownLimit": "the desired replica count is decreasing faster than the maximum scale rate",
 }
-_USAGE_HINT = f"; simulated pods use 100% of their requests unless {CPU_USAGE} or {MEMORY_USAGE} is set"
+_USAGE_HINT = (
+    "; simulated pods use 100% of their requests, and at most 90% of their limits, unless "
+    f"{CPU_USAGE}, {MEMORY_USAGE} or the usage in a ContainerBehavior is set"
+)
 _COMPUTATION_FAILED = "FailedComputeMetricsReplicas"
 _METRIC_ERROR_MSG = "the HPA was unable to compute the replica count: {}"
 
@@ -125,17 +137,23 @@ class AutoscalerController(Controller):
     So that idle time can be skipped, an autoscaler whose result cannot change is paused until a watched object changes.
     """
 
-    watches = (AUTOSCALERS, PODS, NODES, DEPLOYMENTS, REPLICA_SETS, STATEFUL_SETS)
+    watches = (AUTOSCALERS, PODS, NODES, DEPLOYMENTS, REPLICA_SETS, STATEFUL_SETS, CONTAINER_BEHAVIORS)
 
     def __init__(
         self,
         table: ResourceTable,
-        read_usage: Callable[[JsonObject], PodUsage],
+        create_usage_reader: Callable[[Sequence[JsonObject]], Callable[[JsonObject], PodUsage]],
         is_reporting: Callable[[JsonObject], bool],
     ) -> None:
-        """Create the controller. A pod's `read_usage` counts only if `is_reporting` is true for its node."""
+        """Create the controller.
+
+        `create_usage_reader` takes the ContainerBehaviors, and returns a pure function that gives a pod's usage. That
+        usage counts only if `is_reporting` is true for the pod's node.
+        """
         self._table = table
-        self._read_usage = read_usage
+        self._create_usage_reader = create_usage_reader
+        self._behaviors: Sequence[JsonObject] = []
+        self._read_usage = create_usage_reader(self._behaviors)
         self._is_reporting = is_reporting
         self._latest: dict[str, AutoscalerEvaluation] = {}
         self._paused: dict[str, None] = {}
@@ -159,7 +177,16 @@ class AutoscalerController(Controller):
             selector = _parse_selector(scale)
         except ScalingError:  # `reconcile` reports it.
             return ()
-        return prefetch_summaries(lister.select(PODS, namespace, selector), summarize_pod, self._read_usage)
+        pods = lister.select(PODS, namespace, selector)
+        return prefetch_summaries(pods, self._get_usage_reader(lister), summarize_pod)
+
+    def _get_usage_reader(self, lister: Lister) -> Callable[[JsonObject], PodUsage]:
+        # Pods cache their usage under the function that computed it, so replace that only when behaviors change.
+        behaviors = lister.list(CONTAINER_BEHAVIORS)
+        if behaviors != self._behaviors:
+            self._behaviors = behaviors
+            self._read_usage = self._create_usage_reader(behaviors)
+        return self._read_usage
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, name = key.split("/")
@@ -302,8 +329,9 @@ class AutoscalerController(Controller):
         summaries = [pod.summarize(summarize_pod) for pod in pods]
         nodes = {summary.node for summary in summaries}
         reporting = {name for name in nodes if (node := lister.get(NODES, "", name)) and self._is_reporting(node)}
+        read_usage = self._get_usage_reader(lister)
         usage = {
-            pod.name: pod.summarize(self._read_usage)
+            pod.name: pod.summarize(read_usage)
             for pod, summary in zip(pods, summaries, strict=True)
             if summary.node in reporting
         }
