@@ -11,7 +11,9 @@ from kube32_sim.shell.text import skip
 
 CONTROL_ESCAPES = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v", "\\": "\\"}
 _ESCAPES_PER_STEP = 8
-_VARYING = "cuUEe\"'?x"  # Implementations disagree on these, unless the caller says otherwise.
+# Implementations disagree on what a backslash before these letters means. They are accepted only if they are in
+# `extra`.
+_VARYING = "cuUEe\"'?x"
 
 
 def decode_escapes(text: str, meter: Meter, octal: Literal["plain", "after zero"], extra: str = "") -> str:

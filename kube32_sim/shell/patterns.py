@@ -53,7 +53,8 @@ class Pattern:
     def __init__(self, text: str, meter: Meter) -> None:
         self._meter = meter
         self._elements: tuple[_Element, ...] = ()
-        self._masks: dict[bool, dict[str, int]] = {False: {}, True: {}}  # for each value of `from_end`
+        # For each direction of matching, this caches the results of `_build_mask` by character.
+        self._masks: dict[bool, dict[str, int]] = {False: {}, True: {}}
         self.literal: str | None = text
         if has_wildcards(text) or "\\" in text:
             if len(text) > _MAX_PATTERN_BYTES:

@@ -15,11 +15,12 @@ from kube32_sim.shell.text import is_digits
 _MAX_PATTERN_BYTES = 1024
 _MAX_PROGRAM_MEMORY = 256 << 10
 _MAX_REPEAT = 255
-# In the worst case, RE2 runs each of its instructions for each byte of the text, and copies the positions of all groups
-# each time. A step pays for this many such runs without groups, and every `_GROUPS_PER_WORK` groups add as much again.
+# In the worst case, RE2 runs each instruction of an expression for each byte of the text. A step pays for this many.
 _WORK_PER_STEP = 2048
+# RE2 also copies the positions of all groups for each instruction. This many groups cost as much as the instruction.
 _GROUPS_PER_WORK = 8
-_OPERATORS = "(){|+?"  # A basic expression has these after a backslash, and an extended one without.
+# These characters are operators after a backslash in a basic regular expression, and without one in an extended one.
+_OPERATORS = "(){|+?"
 _SHORTHANDS = {"s": r"[[:space:]]", "S": r"[^[:space:]]", "w": r"\w", "W": r"\W", "b": r"\b"}
 _SPECIAL = ".[]\\*^$(){}|+?"
 
@@ -69,7 +70,8 @@ class Regex:
 
 @lru_cache(maxsize=64)
 def _compile(expression: str, ignores_case: bool) -> Any:
-    import re2  # imported lazily, because few scripts use regular expressions
+    # Import RE2 only when it is needed, because few scripts use regular expressions.
+    import re2
 
     options = re2.Options()
     options.encoding = re2.Options.Encoding.LATIN1
@@ -83,7 +85,8 @@ def _compile(expression: str, ignores_case: bool) -> Any:
     except re2.error:
         raise unsupported("a regular expression that is invalid or very large") from None
     finally:
-        re2.purge()  # This module has its own cache.
+        # Empty the library's own cache, which would keep programs alive after `lru_cache` has dropped them.
+        re2.purge()
 
 
 def _reject(pattern: str) -> NotSimulated:

@@ -18,7 +18,8 @@ from kube32_sim.shell.system.terminal import Console
 from kube32_sim.shell.system.volumes import Copier, Volume
 from kube32_sim.shell.text import from_unicode
 
-_WAKE_STEPS = 5  # what it costs the caller to wake a session
+# Each wake-up counts as this many steps, because the caller must set a timer and schedule a turn for it.
+_WAKE_STEPS = 5
 _HISTORY_LOST = "its history is too long to continue in a fork"
 
 
@@ -42,7 +43,8 @@ class _Events(NamedTuple):
 
 
 def _load_programs() -> Mapping[str, Program]:
-    # The language and the utilities take 50 ms to import, and many clusters run no script.
+    # Import the language and the utilities only when they are needed. That takes 50 ms, and many clusters run no
+    # script.
     from kube32_sim.shell.programs import PROGRAMS
 
     return PROGRAMS
@@ -110,8 +112,11 @@ class Session:
 
         self._output: list[Output] = []
         self._output_bytes = 0
-        self._emitted = 0  # the bytes that processes have written, including those of a replay
-        self._delivered = 0  # how many of those bytes have been added to `_output`, here or before a fork
+        # A fork replays the script, which writes its earlier output again. `_emitted` counts all bytes that processes
+        # have written, and `_delivered` those that this session or its original has passed on, so that none is passed
+        # on twice.
+        self._emitted = 0
+        self._delivered = 0
         self._signals: list[tuple[int, int | None]] = []
         self._input = ""
         self._is_input_closed = False
@@ -179,7 +184,8 @@ class Session:
                 self._check_exit()
                 if self.is_finished:
                     break
-                # The caller gets a chance to read before the session learns whether its output is full.
+                # If the output buffer has just filled up, return so that the caller can read it. The writer then
+                # continues at the same simulated time, instead of blocking.
                 may_be_read = self._console.is_full and bool(self._output) and kernel.meter.steps > first_step
                 if is_paused or may_be_read:
                     return True
@@ -319,7 +325,8 @@ class Session:
         """Return what happened outside, or None if a sleeping process comes first."""
         is_drained = self._console.is_full and not self._output
         if is_due:
-            # A writer whose output was read at once continues before time passes.
+            # If the caller has emptied a full output buffer, let the blocked writer continue before the time advances
+            # to the next sleeper.
             return _Events(self.time, (), "", False, True, False) if is_drained else None
         text = self._input if self._console.accepts_input else ""
         self._input = self._input[len(text) :]

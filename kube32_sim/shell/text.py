@@ -9,7 +9,8 @@ import string
 
 WHITESPACE = " \t\n\v\f\r"
 NAME_CHARACTERS = frozenset(string.ascii_letters + string.digits + "_")
-_MAX_DIGITS = 18  # Any such number fits in 64 bits.
+# A decimal number with at most this many digits always fits in 64 bits.
+_MAX_DIGITS = 18
 
 
 def from_unicode(text: str) -> str:

@@ -16,7 +16,8 @@ from kube32_sim.shell.system.image import Dialect
 from kube32_sim.shell.system.limits import exceeded
 from kube32_sim.shell.text import NAME_CHARACTERS, divide, is_digits, is_name, skip
 
-_MAX_TOKENS = 120  # This also bounds the depth of recursion.
+# The parser recurses at most once for each token, so this limit also keeps it within Python's stack.
+_MAX_TOKENS = 120
 _MAX_BYTES = 2048
 _BITS = 64
 _OPERAND_CHARACTERS = NAME_CHARACTERS | {"#"}
@@ -207,7 +208,8 @@ class _Parser:
                 left = _Update(self._require_variable(left), symbol[:-1], self._parse_binary(level))
             elif symbol == "?":
                 chosen = self._parse_until(":")
-                if isinstance(chosen, _Operation) and chosen.symbol == "?":  # Some versions of BusyBox reject it.
+                # Some versions of BusyBox reject a conditional that is nested between `?` and `:`.
+                if isinstance(chosen, _Operation) and chosen.symbol == "?":
                     self._dialects.require("a conditional between ? and :", "dash", "bash")
                 left = _Operation(symbol, (left, chosen, self._parse_binary(level)))
             else:
@@ -217,7 +219,8 @@ class _Parser:
                 and isinstance(left, _Operation)
                 and any(map(_has_update, left.operands[1:]))
             ):
-                # Some versions of BusyBox evaluate both sides.
+                # Some versions of BusyBox also evaluate the operand that should be skipped, and so would make its
+                # assignment.
                 self._dialects.require("a conditional assignment in arithmetic", "dash", "bash")
         return left
 

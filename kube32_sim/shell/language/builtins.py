@@ -55,9 +55,10 @@ def apply_options(shell: Shell, arguments: list[str], extra: str = "") -> tuple[
             if option not in _OPTION_NAMES.values() or option is None:
                 raise unsupported(f"the shell option in {quote(' '.join(arguments))}")
             if option == "pipefail" and not shell.dialects.allow_extension("pipefail"):
-                # The dash of some tags has this option, so it is not certain to be an error.
+                # Recent versions of dash have pipefail and older ones do not, so the result depends on the image's tag.
                 raise unsupported("pipefail in dash")
-            if option == "E":  # It affects only ERR traps, which are not simulated.
+            # `set -E` can be accepted and ignored, because it affects only ERR traps, which are not simulated.
+            if option == "E":
                 shell.dialects.require("set -E", "bash")
             shell.options = shell.options | {option} if word[0] == "-" else shell.options - {option}
             shell.variables.exports_all = "a" in shell.options

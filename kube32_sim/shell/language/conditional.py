@@ -36,7 +36,9 @@ async def _flatten(shell: Shell, expression: Test | Logic) -> list[str]:
 
 
 async def _expand_one(shell: Shell, word: Word) -> str:
-    if len(shell.dialects.possible) > 1:  # Bash would neither split the word nor match it against files.
+    # The shell may be ash or Bash. ash splits an unquoted word and matches it against files, and Bash does neither, so
+    # accept only a word for which that makes no difference.
+    if len(shell.dialects.possible) > 1:
         pieces = await expand_pieces(shell, word, will_split=True)
         unquoted = [text for text, kind in pieces if kind != "quoted"]
         if not pieces or any(not text or has_wildcards(text) or set(text) & set(shell.separators) for text in unquoted):

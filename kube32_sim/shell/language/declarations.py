@@ -29,7 +29,7 @@ async def declare(shell: Shell, command: str, words: list[str], assignments: Seq
         raise unsupported("local outside a function")
     is_local = command not in ("export", "readonly") and shell.function_depth > 0 and "g" not in flags
 
-    # All values are expanded before the first one is assigned.
+    # Shells expand all values before they assign the first, so `export a=1 b=$a` gives `b` the old value of `a`.
     values: list[tuple[Assignment, str | list[str] | None]] = []
     for word in (word for word in words if not word.startswith("-")):
         name, equals, text = word.partition("=")
@@ -57,7 +57,9 @@ async def declare(shell: Shell, command: str, words: list[str], assignments: Seq
             traces.append(await _store(shell, assignment, value))
         if command == "export" or "x" in flags:
             if value is None:
-                shell.get_variable(name)  # The image might set it.
+                # Exporting a variable passes on its value, which an unknown image might set. Reading it records the
+                # assumption that it is empty.
+                shell.get_variable(name)
             shell.variables.export(name)
         if command == "readonly" or "r" in flags:
             shell.variables.make_read_only(name)

@@ -26,11 +26,12 @@ from kube32_sim.shell.system.processes import Process
 from kube32_sim.shell.system.signals import KILLED, SIGINT, SIGQUIT, SIGTERM
 from kube32_sim.shell.system.streams import Device, PipeReader, PipeWriter, Stream
 
-_MAX_DEPTH = 128  # Each level takes up to four of Python's 1,000 stack frames.
+# Each level of nested commands takes up to four stack frames, and Python allows 1,000.
+_MAX_DEPTH = 128
 _TREE_BYTES_PER_CHARACTER = 16
 
 Tail = Literal["no", "yes", "maybe"]
-"""Whether a command is the process's last, so that the shell lets a program replace it."""
+"""Whether the shell replaces itself with a program, as shells do for their last command. `maybe` if shells differ."""
 
 
 class Interpreter(Shell):
@@ -128,7 +129,8 @@ class Interpreter(Shell):
             if action := self.traps.get(number):
                 saved = (self.status, self.status_before_trap, self.checks_errors, self.loop_depth, self.statuses)
                 self.status_before_trap = self.status
-                # Shells differ in whether a condition that a trap interrupts suspends `set -e` for it.
+                # If the trap interrupts a condition, where `set -e` is suspended, shells differ in whether it is also
+                # suspended in the trap. None stands for that uncertainty.
                 self.checks_errors = self.checks_errors or None
                 self.loop_depth = 0
                 self.is_in_signal_trap = True
@@ -181,7 +183,8 @@ class Interpreter(Shell):
 
     def _start_substitution(self, command: Command, reader: PipeReader) -> Process:
         child = self._fork(command, {1: PipeWriter(reader)}, unset_status=1)
-        # Only dash keeps `set -e`, and it applies it even if the substitution is part of a condition.
+        # In a command substitution, ash and Bash turn `set -e` off. dash keeps it on, even if the substitution is part
+        # of a condition.
         if self.dialects.possible == ("dash",):
             child.checks_errors = True
         elif "dash" in self.dialects.possible:
@@ -202,7 +205,11 @@ class Interpreter(Shell):
         return children
 
     async def _wait_in_foreground(self, child: Process) -> int:
-        """Wait for a child. Traps wait too, but a signal that the shell catches only to clean up does not."""
+        """Wait for a child, and return its status.
+
+        A signal's trap runs only after the child has ended. But Bash also catches signals that have no trap, so that
+        it can run the EXIT trap, and such a signal ends the shell at once.
+        """
         while child.status is None:
             if not self.is_interactive and any(number not in self.traps for number in self.process.pending):
                 await self.run_traps()
@@ -237,7 +244,10 @@ class Interpreter(Shell):
         return status
 
     def _is_ending(self, tail: Tail) -> bool:
-        """Return whether nothing runs after the current command. Descriptors saved for later would keep pipes open."""
+        """Return whether the process runs nothing after the current command.
+
+        It must then close the descriptors that redirections have saved, or it would keep a pipe open for its reader.
+        """
         return tail == "yes" and not any(self.traps.values())
 
     def _exit_on_error(self, status: int, tail: Tail) -> None:
@@ -400,7 +410,8 @@ class Interpreter(Shell):
 
     async def _run_subshell(self, subshell: syntax.Subshell, tail: Tail) -> int:
         if self._is_ending(tail) and self.process.is_background:
-            # Shells start only one process for `(...) &`, so `kill $!` reaches it.
+            # Run `(...) &` in the background process itself, as real shells do. With a second process, `kill $!` would
+            # not stop the commands.
             return await self.execute(subshell.body, tail)
         return await self._wait_in_foreground(self._fork(subshell.body, {}, unset_status=1).process)
 

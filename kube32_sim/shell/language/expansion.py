@@ -63,7 +63,10 @@ async def expand_number(shell: Shell, expression: Word) -> int:
 async def expand_pieces(
     shell: Shell, word: Word, *, will_split: bool = False, is_assignment: bool = False
 ) -> list[Piece]:
-    """Expand a word, and keep track of which text was quoted. Only with `will_split` can there be boundaries."""
+    """Expand a word, and keep track of which text was quoted.
+
+    With `will_split`, `$@` and arrays give a `boundary` piece between their elements. Otherwise they are joined.
+    """
     pieces: list[Piece] = []
     size = 0
     for position, part in enumerate(word):
@@ -109,7 +112,7 @@ async def _expand_fields(shell: Shell, word: Word) -> list[str]:
 
 
 def _is_plain_number(shell: Shell, text: str) -> bool:
-    """Return whether text is a number that splitting leaves alone. This is only a shortcut for loop counters."""
+    """Return whether text is a number that splitting leaves alone. This lets loop counters skip field splitting."""
     return text.isdigit() and shell.separators.isspace()
 
 

@@ -44,7 +44,9 @@ def check_count(count: int) -> None:
 def split_fields(pieces: Sequence[Piece], separators: str, meter: Meter) -> Iterator[list[Piece]]:
     """Split the results of unquoted expansions at the characters of IFS."""
     field: list[Piece] = []
-    follows_whitespace = False  # Whitespace has ended a field, so one other separator is part of the same delimiter.
+    # In `a : b` with IFS=" :", the blanks and the colon form one delimiter. This is true while whitespace has just
+    # ended a field, so that the colon does not start an empty one.
+    follows_whitespace = False
     for piece in pieces:
         if piece.kind == "boundary":
             yield from [field] if field else []
@@ -69,7 +71,8 @@ def _tokenize(text: str, separators: str, meter: Meter) -> Iterator[tuple[str, s
     """Yield the runs of text between separators, each with the separator after it or ""."""
     if not separators.isascii():
         raise unsupported("a non-ASCII IFS")
-    marked = text.translate(dict.fromkeys(map(ord, set(separators)), "\0"))  # Values never contain null bytes.
+    # Replace every separator with a null byte, which no value can contain, so that one `split` finds them all.
+    marked = text.translate(dict.fromkeys(map(ord, set(separators)), "\0"))
     meter.charge(marked.count("\0") // FIELDS_PER_STEP + len(text) // _TRANSLATED_BYTES_PER_STEP)
     position = 0
     for run in marked.split("\0"):

@@ -69,7 +69,8 @@ def _initialize(shell: Interpreter) -> None:
 
 def _choose_tail(shell: Interpreter, script: str) -> Tail:
     """Return whether the shell replaces itself with the last command of a `-c` script."""
-    if shell.dialects.possible == ("dash",):  # Debian's build never does.
+    # Debian's build of dash starts a child even for the last command.
+    if shell.dialects.possible == ("dash",):
         return "no"
     if shell.dialects.possible == ("ash",):
         return "no" if script.endswith("\n") else "yes"
@@ -86,7 +87,9 @@ def _choose_tail(shell: Interpreter, script: str) -> Tail:
 async def _run_file(shell: Interpreter, path: str) -> int:
     try:
         if " " in path and not await shell.process.files.find(path, skip_unknown=True):
-            raise FileNotFoundError(errno.ENOENT, "No such file or directory")  # a script without -c
+            # A name with a space is almost certainly a command line whose `-c` was forgotten, so report it as missing
+            # even in an unknown image.
+            raise FileNotFoundError(errno.ENOENT, "No such file or directory")
         script = await read_script(shell.process, path)
     except FileNotFoundError as error:
         await shell.process.report(f"can't open '{path}': {error.strerror}")
@@ -129,7 +132,8 @@ async def _is_complete(shell: Interpreter, text: str) -> bool:
 async def _run_input(shell: Interpreter) -> int:
     stream = shell.process.get_stream(0)
     while (text := await _read_command(shell)) is not None:
-        # Only Bash leaves the rest of its script for commands to read.
+        # Commands share this input with the shell. Bash reads its script line by line, but ash and dash read ahead, so
+        # it is unknown how much of the waiting input a command would get.
         stream.is_position_unknown = not shell.dialects.is_bash and not stream.find_blocker()
         await shell.run_text(text)
         if shell.process.streams.get(0) is not stream:

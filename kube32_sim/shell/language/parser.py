@@ -48,7 +48,9 @@ class _Document(NamedTuple):
 
 
 class Parser(WordParser):
-    """Raises ScriptSyntaxError only for what every possible shell rejects, and otherwise NotSimulated.
+    """Parses the commands of a script.
+
+    It raises ScriptSyntaxError for text that every possible shell rejects, and NotSimulated for other unknown syntax.
 
     Attributes:
         is_partial: More text may follow, so a here-document does not end with the text.
@@ -85,8 +87,11 @@ class Parser(WordParser):
         except ScriptSyntaxError as error:
             if self.is_partial and isinstance(error, IncompleteScriptError):
                 raise
-            raise self.reject() from None  # Shells differ in when they notice, and in the exit code.
-        # Bash 5.2 garbles a list in a substitution if it has a here-document.
+            # For a syntax error in a substitution, shells differ in when they notice it and in the exit code, so it is
+            # not simulated.
+            raise self.reject() from None
+        # Bash 5.2 runs a substitution incorrectly if it has both a list of commands and a here-document, so do not
+        # simulate that.
         is_list = not isinstance(body, syntax.Simple | syntax.Pipeline) and "bash" in self.dialects.possible
         if self._documents or (is_list and self._document_count > outer_count):
             raise self.reject()
@@ -140,7 +145,9 @@ class Parser(WordParser):
             return IncompleteScriptError("unexpected end of file")
         follows_operator = self.text[self.position - 1 : self.position] in ("<", ">", "|", ";", "=")
         if follows_operator and self.is_at(("(", "&")) and self.dialects.possible != ("dash",):
-            return self.reject()  # Process substitution, `|&` and `;&` are extensions.
+            # This may be process substitution, `|&` or `;&`, which some shells accept, so it is not certain to be a
+            # syntax error.
+            return self.reject()
         return ScriptSyntaxError(f"unexpected {quote(self._peek_keyword() or self.peek())}")
 
     # Lists

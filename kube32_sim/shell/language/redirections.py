@@ -63,7 +63,8 @@ class Redirections:
         if "bash" not in shell.dialects.possible:
             return await expand_text(shell, word)
         if not shell.dialects.is_bash and not all(isinstance(part, Text) for part in word):
-            # As sh, Bash treats the target as other shells do.
+            # Bash splits the target and matches it against files, but not when it runs as `sh`. So all candidates for
+            # an unknown `sh` agree here.
             return await expand_text(shell, word)
         targets = await expand_words(shell, [word])
         if len(targets) != 1:

@@ -15,7 +15,8 @@ from kube32_sim.shell.system.signals import SIGINT, SIGNALS, SIGWINCH
 
 DEFAULT_SEPARATORS = " \t\n"
 EXIT_TRAP = 0
-_MAX_SEPARATORS = 64  # Splitting scans IFS for each word, and charges no steps for that.
+# Field splitting scans IFS for each word without charging steps for it, so IFS must be short.
+_MAX_SEPARATORS = 64
 
 _COMMON_VARIABLES = frozenset({"PPID", "LINENO", "PS1", "PS2", "PWD", "OLDPWD", "OPTIND", "SHLVL", "PATH", "_"})
 _EXTENSION_VARIABLES = frozenset(

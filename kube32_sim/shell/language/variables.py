@@ -33,13 +33,16 @@ class Variable:
 
 
 class Variables:
-    """The variables of one shell process. A name that is missing has never been touched."""
+    """The variables of one shell process. `find` gives None for one that was never inherited, set or unset."""
 
     def __init__(self, process: Process, environment: Mapping[str, str | None]) -> None:
         self._process = process
-        self._inherited = environment  # shared between processes until a variable changes
+        # The inherited environment is shared with other processes, so it is never modified. A variable is copied to
+        # `_changed` when it is first changed.
+        self._inherited = environment
         self._changed: dict[str, Variable] = {}
-        self._scopes: list[dict[str, Variable | None]] = []  # what each scope's local variables hide
+        # Each scope maps its local variables to the entries of `_changed` that they hide, which `pop_scope` restores.
+        self._scopes: list[dict[str, Variable | None]] = []
         self._size = 0
         self._environment: Mapping[str, str | None] | None = environment
         self.exports_all = False
@@ -50,7 +53,8 @@ class Variables:
         variables = Variables(process, self._inherited)
         variables._allocate(self._size)
         variables._changed = {name: variable.copy() for name, variable in self._changed.items()}
-        # A subshell ends before it could leave one of these scopes.
+        # The hidden variables can be shared. A subshell exits before it returns from the enclosing functions, so it
+        # never restores or changes them.
         variables._scopes = [scope.copy() for scope in self._scopes]
         variables._environment = self._environment
         variables.exports_all = self.exports_all

@@ -276,7 +276,8 @@ class WordParser(ABC):
             parts.extend(self.read_quoted('"'))
             self._expect_closer('"')
             parts.extend(self.read_quoted('}"'))
-        # Bash pairs single quotes while it looks for the closing brace.
+        # While Bash looks for the closing brace, it treats single quotes as pairs and other shells do not. With an odd
+        # number of them, shells therefore disagree on where the word ends.
         if sum(part.text.count("'") for part in parts if isinstance(part, Text)) % 2:
             raise self.reject()
         return tuple(parts)

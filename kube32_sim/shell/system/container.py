@@ -11,7 +11,8 @@ from kube32_sim.shell.system.mounts import MountTable
 from kube32_sim.shell.system.volumes import Mount
 from kube32_sim.shell.text import from_unicode
 
-_FIRST_FREE_PID = 7  # runc's own threads use the IDs after 1.
+# In a real container, runc's threads have used up the first few IDs after 1, so the first child usually gets this one.
+_FIRST_FREE_PID = 7
 
 
 class Member(Protocol):
@@ -74,7 +75,8 @@ class Container:
         self.seed = seed
         self.started_sessions = 0
         self.next_pid = _FIRST_FREE_PID
-        self.sessions: dict[Member, None] = {}  # those that have processes, in the order of their start
+        # The sessions that still have processes, in the order of their start. The dict serves as an ordered set.
+        self.sessions: dict[Member, None] = {}
         self.pids: dict[int, Member] = {}
 
     @property

@@ -34,9 +34,11 @@ OpenMode = Literal["read", "write", "append"]
 _SET_GROUP_ID = 0o2000
 _STICKY = 0o1000
 _SET_USER_ID = 0o4000
-_ENTRIES_PER_STEP = 12  # directory entries that a system call looks up or lists
+# A system call costs one more step for this many directory entries that it looks up or lists.
+_ENTRIES_PER_STEP = 12
 _KERNEL_DIRECTORIES = ("dev", "proc", "sys")
-# A script may create an unknown directory, but many images have these already.
+# A plain `mkdir` of an unknown path is assumed to succeed, except for these. Many images have them already, and `mkdir`
+# would then fail.
 _USUAL_DIRECTORIES = (
     *("/app", "/bin", "/etc/ssl", "/home", "/lib", "/media", "/mnt", "/opt", "/root", "/run", "/sbin", "/srv", "/usr"),
     *("/usr/bin", "/usr/lib", "/usr/local", "/usr/local/bin", "/usr/share"),
@@ -106,13 +108,17 @@ class FileAccess:
             self.meter.charge(steps)
 
     def close(self, handle: int) -> None:
-        # A fork starts with the files that were open at the end of the history, so earlier ones are not found.
+        # A fork inherits only the handles that were open when it was made. Its replay also closes earlier ones, which
+        # are ignored.
         if opened := self.open_files.pop(handle, None):
             opened.volume.release(opened.node)
 
 
 def _system_call(method: Callable[Concatenate[Files, P], T]) -> Callable[Concatenate[Files, P], Coroutine[Any, Any, T]]:
-    """Make a method count as a step, wait for stale volumes, and go through the history."""
+    """Wrap a method so that it is charged in steps, and its outcome is recorded in the history.
+
+    If it reaches a stale volume, the session pauses until the caller has filled it, and the method is called again.
+    """
 
     @functools.wraps(method)
     async def call(files: Files, /, *args: P.args, **kwargs: P.kwargs) -> T:
@@ -162,7 +168,7 @@ class Files(NamedTuple):
 
     @_system_call
     def is_private_temporary(self, path: str) -> bool:
-        """Return whether a path is in the image's /tmp, and only simulated commands have written there."""
+        """Return whether a path is in the image's own /tmp, and no command that is not simulated can write there."""
         location = self._resolve(path)
         return (
             is_temporary(location.path)
@@ -361,7 +367,7 @@ class Files(NamedTuple):
 
     @_system_call
     def forget(self, path: str) -> None:
-        """Make a path in an unknown directory unknown again."""
+        """Remove what is known about a path, so that it is neither present nor absent."""
         location = self._resolve(path, follow=False)
         if location.node is not None:
             location.parent.children[location.names[-1]] = Node("unknown")
@@ -410,7 +416,8 @@ class Files(NamedTuple):
         node.uid = uid
         node.gid = gid
         if node.kind == "file" and node.mode is not None:
-            # Linux keeps a program from running as its new owner or group.
+            # When a file's owner changes, Linux clears these bits, so that the program cannot run with the new owner's
+            # rights.
             node.mode &= ~(_SET_USER_ID | (_SET_GROUP_ID if node.mode & 0o010 else 0))
         self._record_change(location.binding.volume)
 
@@ -482,7 +489,7 @@ class Files(NamedTuple):
     def _is_write_permission_known(self, node: Node) -> bool:
         """Return whether it is certain that the user may or may not write to a node, even if its mode is unknown."""
         user = self.access.user
-        # A node with an unknown mode has a group other than 0 only after the kubelet has made it writable for fsGroup.
+        # If a node's mode is unknown, only the kubelet can have set its group, and it has also made it group-writable.
         has_fs_group = node.gid != 0 and node.gid in user.groups
         return node.mode is not None or has_fs_group or (user.uid == 0 and "DAC_OVERRIDE" in user.capabilities)
 
@@ -556,7 +563,8 @@ class Files(NamedTuple):
         if parent.is_complete:
             parent.children.pop(name, None)
         else:
-            # Remembering that the name is absent takes memory too.
+            # In a directory with unknown files, a removed name is recorded as absent. That entry takes memory, so it
+            # counts toward the limits.
             volume.resize(parent, parent.charged + ENTRY_BYTES // 4, 0)
             parent.children[name] = None
         self._record_change(volume, parent)

@@ -1,4 +1,4 @@
-"""Limits on steps and bytes. A step is about as much work as a simple command, and none depends on real time."""
+"""Limits on steps and bytes. A step is about as much work as a simple command. No limit depends on real time."""
 
 from __future__ import annotations
 
@@ -6,17 +6,23 @@ from dataclasses import dataclass, field
 
 from kube32_sim.shell.errors import NotSimulated
 
-MAX_BURST_STEPS = 500_000  # between two waits
-MAX_SESSION_BYTES = 32 << 20  # variables and buffers
-MAX_VALUE_BYTES = 4 << 20  # one word or line
-MAX_FIELDS = 200_000  # the words of one command, or the elements of one array
+# The most steps that a session may take between two waits.
+MAX_BURST_STEPS = 500_000
+# The most memory that a session's variables and buffers may take.
+MAX_SESSION_BYTES = 32 << 20
+# The largest word, variable or line.
+MAX_VALUE_BYTES = 4 << 20
+# The most words that a command may have, or lines that a utility may hold in memory.
+MAX_FIELDS = 200_000
 MAX_SCRIPT_BYTES = 256 << 10
 MAX_PROCESSES = 256
 MAX_VOLUME_BYTES = 64 << 20
 MAX_HISTORY_BYTES = 1 << 20
 MAX_HISTORY_STEPS = 500_000
-BUFFER_BYTES = 64 << 10  # the capacity of a pipe, and the size of a read
-BYTES_PER_STEP = 2048  # for copying; work on each character costs more
+# The capacity of a pipe, as on Linux. It is also the most that one read returns.
+BUFFER_BYTES = 64 << 10
+# Copying this many bytes counts as a step. Code that examines each character in Python charges more.
+BYTES_PER_STEP = 2048
 
 
 def exceeded(limit: str) -> NotSimulated:

@@ -20,11 +20,12 @@ NOT_EXECUTABLE = 126
 NOT_FOUND = 127
 
 _SYSTEM_DIRECTORIES = frozenset(DEFAULT_PATH.split(":"))
-_MAX_ARGUMENT_BYTES = 128 << 10  # Linux's limit for one argument; the limit for all of them varies.
+# This is Linux's limit for one argument. Its limit for all arguments together depends on the node.
+_MAX_ARGUMENT_BYTES = 128 << 10
 _ARGUMENT_OVERHEAD = 64
 _MAX_INTERPRETER_LINE = 256
 _MAX_NESTED_PROGRAMS = 16
-# The keywords and built-in commands of some shells that are never programs.
+# These are keywords or built-in commands of shells, and no image has a program with such a name.
 SHELL_WORDS = frozenset(
     "[[ declare eval exec exit export for if let set source trap typeset until while".split()  # noqa: SIM905
 )
@@ -48,7 +49,8 @@ async def find_executable(process: Process, name: str, search_path: str | None) 
     search_path = DEFAULT_PATH if search_path is None else search_path
     process.meter.charge(search_path.count(":") // 16)
     directories = search_path.split(":")
-    # An empty entry may be what is left of an unknown `$PATH`.
+    # In an unknown image, `PATH=/app:$PATH` leaves an empty entry, because `$PATH` is assumed to be empty. The real
+    # value would have had the standard directories, so search those too.
     if "" in directories and image.programs is None:
         directories.extend(PROGRAM_DIRECTORIES)
     for directory in directories:
@@ -167,5 +169,6 @@ async def _run(process: Process, executable: Executable, arguments: Sequence[str
     try:
         return await process.kernel.programs[process.name](process, list(arguments[1:]))
     except OSError as error:
-        # Programs handle the errors for which their exit code is known.
+        # A utility catches the errors for which the real program's exit code is known. Any other error is not
+        # simulated.
         raise unsupported(f"how {process.name} handles the error {quote(str(error.strerror))}") from None

@@ -10,8 +10,11 @@ from kube32_sim.shell.system.history import History
 from kube32_sim.shell.system.limits import MAX_BURST_STEPS, MAX_SESSION_BYTES, Budget, StepRate, exceeded
 
 _MAX_UNINTERRUPTED_STEPS = 20_000
-_STEP_GRANT = 5000  # The first grant after each wait is free.
-_MEMORY_GRANT = 128 << 10  # The first grant is free.
+# A session takes steps and memory from the cluster's budget in portions of these sizes. Its first portion of memory,
+# and its first portion of steps after each wait, are free, so that small scripts still run when others have used the
+# budget up.
+_STEP_GRANT = 5000
+_MEMORY_GRANT = 128 << 10
 
 
 @types.coroutine
@@ -58,7 +61,7 @@ class Meter:
         self.pause_at = 0
 
     def charge(self, steps: int) -> None:
-        """Count work that cannot pause. Call this before the work, so that too much of it is never started."""
+        """Count work in code that cannot pause. Call this first, so that an operation that is too long never starts."""
         self.steps += steps
         if self.steps - self._last_chance_to_pause > _MAX_UNINTERRUPTED_STEPS:
             self._last_chance_to_pause = self.steps

@@ -23,7 +23,8 @@ _MAX_PATH_BYTES = 4095
 _MAX_DEPTH = 64
 _MAX_LINKS = 8
 
-_MESSAGES = {  # Linux's wording, whatever the host is
+# These are Linux's messages. `os.strerror` would give those of the host, which may be another system.
+_MESSAGES = {
     errno.EPERM: "Operation not permitted",
     errno.ENOENT: "No such file or directory",
     errno.EBADF: "Bad file descriptor",

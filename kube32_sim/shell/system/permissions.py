@@ -15,7 +15,7 @@ EXECUTE = 1
 UNKNOWN_USER = "the image's user is unknown (set runAsUser and runAsGroup, or `user` in a ContainerBehavior)"
 
 Possible = set[bool]
-"""The answers that a question could have."""
+"""The answers that a yes-or-no question could have. It has both if it depends on an unknown user or owner."""
 
 
 def _compare(first: Identity, second: Identity) -> Possible:

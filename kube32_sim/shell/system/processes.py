@@ -29,7 +29,8 @@ Program = Callable[["Process", list[str]], Coroutine[Any, Any, int]]
 
 _PROCESS_BYTES = 4096
 _SPAWN_STEPS = 3
-_LISTED_BYTES = 1000  # how much of a command line every pgrep reads
+# Implementations of pgrep cut long command lines at different lengths, but all of them read this much.
+_LISTED_BYTES = 1000
 _STANDARD_PATHS = {"/dev/stdin": 0, "/dev/stdout": 1, "/dev/stderr": 2}
 _MAIN_OUTPUT_PATHS = {"/proc/1/fd/1": 1, "/proc/1/fd/2": 2}
 
@@ -54,7 +55,8 @@ class Process:
         error_prefix: What error messages start with. That is `$0` for a shell, and the first argument for GNU's
             utilities. BusyBox uses `name`, which has no directory.
         command_line: The arguments of the program that the process runs, starting with its name.
-        replacement: A child that some shells would have run in this process instead.
+        replacement: The child that runs the shell's last command, if the real shell might have replaced itself with
+            that command instead. A signal for the shell might then have reached the command.
         deadline: The time at which the process wakes, if nothing else wakes it.
     """
 
@@ -82,7 +84,9 @@ class Process:
         self.status: int | None = None
         self.was_killed = False
         self.deadline = inf
-        self.pid = 0  # Assigned only when a script asks, because that must be recorded.
+        # A process gets an ID only when a script asks for it. Each assignment is recorded in the history, which a loop
+        # that starts many processes would otherwise fill.
+        self.pid = 0
         self._main = main
         self._coroutine: Coroutine[Any, Any, int] | None = None
         self._queue: WaitQueue | None = None
@@ -229,7 +233,9 @@ class Process:
         if self._coroutine is not None:
             self._coroutine.close()
         self._coroutine = None
-        del self._main  # A shell's variables must not outlive it.
+        # Other processes may still refer to this one for its status. Drop the function, so that the shell and the
+        # variables that it refers to can be freed.
+        del self._main
         for descriptor in tuple(self.streams):
             self.set_stream(descriptor, None)
         self.meter.allocate(-self._memory)
@@ -267,7 +273,8 @@ class Kernel:
 
     Attributes:
         root: The process that runs the session's command.
-        interactive_shell: The process that reports NotSimulated to its user, instead of the session ending with it.
+        interactive_shell: The shell that reads commands from a user, if any. When one is not simulated, that shell
+            prints the reason and continues. Without one, the session ends.
     """
 
     root: Process
@@ -323,7 +330,7 @@ class Kernel:
             self.container.pids.pop(process.pid, None)
 
     def run(self) -> bool:
-        """Resume processes until all of them wait, or the container does. Return True if one has paused instead."""
+        """Resume processes until all wait or the container's command ends. Return True if one has paused instead."""
         while self.ready and not (self.access.is_main and self.root.status is not None):
             process = self.ready.popleft()
             if process.status is not None:
@@ -386,7 +393,8 @@ class Kernel:
     def list_pids(self, text: str) -> list[int]:
         """Return this session's part of `find_processes` for another session."""
         pids = [process.pid for process in self._match_processes(text)]
-        # Only a session's own processes can assign IDs, because that is part of its history.
+        # Assigning an ID is part of this session's history, so it cannot be done for another session. The list is also
+        # unknown while this session has processes that are about to run.
         if self.ready or not all(pids):
             raise NotSimulated("it lists the processes of another command, which are unknown")
         return pids
@@ -404,7 +412,7 @@ class Kernel:
         self.container.watch(self._on_file_change)
 
     def continue_from(self, original: Kernel, copier: Copier) -> None:
-        """Take over what a replay does not rebuild."""
+        """Prepare to replay another kernel's history, and copy the state that the replay will not recreate."""
         self._seed = original._seed
         self.is_repeatable = False
         self.history.copy_from(original.history)

@@ -34,7 +34,8 @@ class Stream:
     """An open file description, which several descriptors can share. This base class allows no reading or writing.
 
     Attributes:
-        is_position_unknown: A program has stopped reading before the end. How far it read ahead varies.
+        is_position_unknown: A program has stopped reading before the end. Real programs read ahead by varying
+            amounts, so what the next reader would get is unknown.
     """
 
     is_terminal = False

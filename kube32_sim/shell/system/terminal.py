@@ -11,7 +11,8 @@ from kube32_sim.shell.system.streams import Device, PipeReader, Stream, WaitQueu
 from kube32_sim.shell.text import skip
 
 _MAX_LINE_BYTES = 4095
-_LINES_PER_STEP = 2  # Each line costs the caller work, such as a timestamp.
+# Output is charged by the line, because the container's log stores and timestamps each line.
+_LINES_PER_STEP = 2
 _INTERRUPT = "\x03"
 _END_OF_FILE = "\x04"
 _ERASE = "\x7f\b"
@@ -46,7 +47,7 @@ class Console:
 
     @property
     def accepts_input(self) -> bool:
-        # A terminal always listens, so that Ctrl-C reaches a program that does not read.
+        # A terminal accepts input even if its buffer is full, so that Ctrl-C reaches a program that does not read.
         reader = self._input
         return reader is not None and reader.has_writer and (self._is_terminal or not reader.is_full)
 
@@ -68,7 +69,8 @@ class Console:
             await self._drained.wait()
         self._burst += len(text)
         if self._burst > self._max_burst:
-            self._burst = 0  # An interactive shell must still be able to report this.
+            # Reset the count, so that an interactive shell can print this error without exceeding the limit again.
+            self._burst = 0
             raise exceeded(f"{self._max_burst >> 20} MiB of output between two waits")
         self._send(descriptor, text)
         await self._kernel.meter.step(text.count("\n") // _LINES_PER_STEP)

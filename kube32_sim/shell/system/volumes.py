@@ -12,7 +12,8 @@ from kube32_sim.shell.system.image import Identity
 from kube32_sim.shell.system.limits import MAX_VOLUME_BYTES, Budget, exceeded
 from kube32_sim.shell.text import from_unicode
 
-ENTRY_BYTES = 1024  # what a directory entry counts toward the limits
+# Each file, directory or link counts as this many bytes toward the limits, in addition to its contents.
+ENTRY_BYTES = 1024
 
 Kind = Literal["file", "directory", "symlink", "device", "unknown"]
 
@@ -167,7 +168,7 @@ class Volume:
             watcher()
 
     def resize(self, node: Node, memory: int, size: int) -> None:
-        """Account for a node that is about to take `memory` bytes and have the apparent size `size`."""
+        """Account for a node that is about to take `memory` bytes. `size` also counts its trailing null bytes."""
         growth = memory - node.charged
         if growth > 0 and self.charged + growth > MAX_VOLUME_BYTES:
             raise exceeded(f"{MAX_VOLUME_BYTES >> 20} MiB for the files of a volume")

@@ -166,7 +166,7 @@ async def mktemp(process: Process, arguments: list[str]) -> int:
 async def _transfer(
     process: Process, operands: list[str], move: Callable[[str, str], Awaitable[None]], action: str
 ) -> int:
-    """Call `move` with each source and its destination, as cp, mv and ln find it."""
+    """Call `move` with each source and its destination, which is in the last operand if that is a directory."""
     if len(operands) < 2:
         raise reject(process, operands)
     *sources, target = operands
@@ -174,7 +174,8 @@ async def _transfer(
     is_directory = found is not None and found.kind == "directory"
     is_known = await process.files.is_known(target)
     if not is_directory and (len(sources) > 1 or target.endswith("/")):
-        # A script may write into an unknown directory.
+        # With several sources or a trailing slash, the target must be a directory. It is unknown, so assume that it is
+        # one.
         if is_known:
             raise reject(process, operands)
         is_directory = True
@@ -184,7 +185,9 @@ async def _transfer(
 
     status = await _for_each(process, sources, move_one, action)
     if not (is_known or is_directory or _is_new_name(process, sources[0], target)):
-        await process.files.forget(target)  # It may be a directory, into which the source has gone.
+        # If the unknown target was a directory, the real source is now inside it, and otherwise it has replaced it. So
+        # the target is still unknown.
+        await process.files.forget(target)
     return status
 
 
@@ -275,7 +278,8 @@ async def _copy_file(
             raise
         with writer:
             await copy_bytes(process, reader, writer)
-    # BusyBox replaces an existing file, and so its mode and owner, where GNU writes into it.
+    # GNU's cp writes into an existing file, which keeps its mode. The BusyBox of the stock images creates a new file
+    # instead, which gets the source's mode.
     if existing and existing.kind == "file" and not options.has_any("ap") and process.toolset == "busybox":
         await process.files.change_mode(target, get_mode(found) & 0o777 & ~process.files.umask)
 

@@ -106,7 +106,8 @@ async def tail(process: Process, arguments: list[str]) -> int:
             await _follow(process, reader)
 
     status = await read_inputs(process, paths, copy)
-    if status and not count:  # Some versions of GNU's tail do not open the file.
+    # With a count of 0, some versions of GNU's tail do not open the file, and so succeed even if it is unreadable.
+    if status and not count:
         require(process, "a count of 0 with an unreadable file", "busybox")
     return status
 

@@ -14,7 +14,8 @@ from kube32_sim.shell.utilities.options import check_locale, parse_options, reje
 _LAST_SECOND = 253_402_300_799  # the end of the year 9999
 _DAYS = ("Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday")
 _MONTHS = "January February March April May June July August September October November December".split()  # noqa: SIM905
-_NUMERIC_FIELDS = "YmdHIMSyj"  # Python formats these alike on every host.
+# Only these fields are left to `strftime`, because it formats them the same way on every host and in every locale.
+_NUMERIC_FIELDS = "YmdHIMSyj"
 _NUMERIC_FORMAT = " ".join(f"%{letter}" for letter in _NUMERIC_FIELDS)
 _ALIASES = {"F": "%Y-%m-%d", "T": "%H:%M:%S", "R": "%H:%M", "D": "%m/%d/%y", "h": "%b"}
 _CONSTANTS = {"%": "%", "n": "\n", "t": "\t", "Z": "UTC", "z": "+0000"}
@@ -32,7 +33,8 @@ def check_time_zone(process: Process) -> None:
         raise unsupported("a time zone other than UTC")
 
 
-@lru_cache(maxsize=16)  # The replicas of a workload all print the same time.
+# Cache the result, because the replicas of a workload tend to print the same second one after another.
+@lru_cache(maxsize=16)
 def _format_fields(second: int) -> Mapping[str, str]:
     moment = datetime(1970, 1, 1) + timedelta(seconds=second)  # On Windows, `fromtimestamp` fails after 3000.
     day, month = _DAYS[moment.weekday()], _MONTHS[moment.month - 1]

@@ -17,7 +17,7 @@ _MAX_SET_BYTES = 512
 
 
 def check_text(process: Process, line: str) -> str:
-    """Return a line without its newline. Implementations treat null bytes differently."""
+    """Return a line without its newline. Raise NotSimulated for a null byte, on which implementations disagree."""
     if "\0" in line:
         raise unsupported(f"binary input for {process.name}")
     return line.removesuffix("\n")

@@ -23,7 +23,8 @@ from kube32_sim.shell.utilities.options import (
 )
 from kube32_sim.shell.utilities.system import format_account, format_identity
 
-_DIRECTORY_BYTES = 4096  # as on ext4; other file systems report other sizes
+# The size of a small directory on ext4, which most nodes use. Other file systems report other sizes.
+_DIRECTORY_BYTES = 4096
 _RECENT_SECONDS = 180 * 86400
 _TYPE_BITS = {"file": modes.S_IFREG, "directory": modes.S_IFDIR, "symlink": modes.S_IFLNK}
 _FIND_TYPES = {"f": "file", "d": "directory", "l": "symlink"}

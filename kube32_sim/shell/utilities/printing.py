@@ -85,7 +85,7 @@ def _check_trailing_backslash(text: str) -> None:
 
 
 def _convert(specification: str, value: str | None, extra: str, meter: Meter) -> str:
-    """Format one value. Python's `%` operator agrees with C for the specifications that are let through."""
+    """Format one value. Python's `%` operator agrees with C for every specification that this accepts."""
     conversion = specification[-1]
     start = skip(specification, 1, "-+ 0")
     flags = specification[1:start]
@@ -104,7 +104,8 @@ def _convert(specification: str, value: str | None, extra: str, meter: Meter) ->
         if conversion in "di" or (number >= 0 and not flags.strip("-0")):
             return specification % number
     elif conversion == "f" and value and is_digits(value.removeprefix("-").replace(".", "", 1)):
-        # Implementations use different floating-point types, which round alike only away from ties.
+        # Implementations use `double` or `long double`, so they may round a value such as 2.675 differently. Accept the
+        # result only if a tiny change of the value does not affect it.
         text = specification % float(value)
         if all(specification % (float(value) * factor) == text for factor in (1 - 1e-14, 1 + 1e-14)):
             return text

@@ -206,7 +206,8 @@ async def _run(reader: Reader, commands: list[_Command], output: Writer, *, is_q
     process = reader.process
     needs_lookahead = any("$" in command.addresses for command in commands)
     following = await reader.read_line() if needs_lookahead else ""
-    separator = ""  # the newline that the previous output lacked
+    # If the last line has no newline, sed prints it without one, but adds the newline if it prints anything after it.
+    separator = ""
     number = 0
     while raw := following if needs_lookahead else await reader.read_line():
         following = await reader.read_line() if needs_lookahead else ""

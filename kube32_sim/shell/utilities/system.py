@@ -21,7 +21,8 @@ _PLAIN_PUNCTUATION = str.maketrans("", "", " /_-")
 _TIMEOUT_NAMES = {"signal": "s", "kill-after": "k"}
 _TIMED_OUT = 124
 _XARGS_FAILED = 123
-_XARGS_BYTES = 30_000  # below every implementation's limit for one command
+# Every implementation of xargs fits this much input into one command. They differ in where they split more.
+_XARGS_BYTES = 30_000
 
 
 def parse_signal(text: str) -> int:
@@ -55,7 +56,8 @@ async def pgrep(process: Process, arguments: list[str]) -> int:
     options, operands = parse_options(process, arguments, "fu:")
     container = process.kernel.container
     is_plain_text = len(operands) == 1 and operands[0].translate(_PLAIN_PUNCTUATION).isalnum()
-    # Every process has the container's user. Many images lack pgrep, or its option -u.
+    # All processes run as the container's user, so `-u` with that ID changes nothing. Many images lack pgrep, so it is
+    # simulated only where the image's programs are known.
     selects_all_users = "u" not in options or options["u"] == format_identity(container.user.uid)
     if "f" not in options or not is_plain_text or not selects_all_users or container.image.programs is None:
         raise reject(process, arguments)

@@ -20,7 +20,8 @@ _BLOCK = tarfile.BLOCKSIZE
 _GZIP_WINDOW = 16 + zlib.MAX_WBITS
 _GZIP_MAGIC = "\x1f\x8b"
 _MAX_EXTENSION_BYTES = 8192
-_LONG_OPTIONS = {"--no-same-owner": "-o", "--no-same-permissions": "-U"}  # BusyBox has these too.
+# Both GNU and BusyBox have these long options. `-U` is only an internal name, and scripts may not pass it.
+_LONG_OPTIONS = {"--no-same-owner": "-o", "--no-same-permissions": "-U"}
 _TYPES = {"file": tarfile.REGTYPE, "directory": tarfile.DIRTYPE, "symlink": tarfile.SYMTYPE}
 
 
@@ -32,7 +33,8 @@ async def tar(process: Process, arguments: list[str]) -> int:
     words = [_LONG_OPTIONS.get(word, word) for word in arguments]
     if "-U" in arguments or not words:
         raise reject(process, arguments)
-    if not words[0].startswith("-"):  # The old style, as in `tar cf - PATH`.
+    # Convert the traditional form, such as `tar cf - PATH`, whose first word is a group of options without a dash.
+    if not words[0].startswith("-"):
         letters, rest = words[0], words[1:]
         words = []
         for letter in letters[:16]:
@@ -159,7 +161,8 @@ async def _list_directory(process: Process, path: str) -> tuple[str, ...]:
     try:
         return await process.files.list_directory(path)
     except NotSimulated:
-        # `kubectl cp` must be able to fetch a directory that it has copied into an unknown image.
+        # A directory that `kubectl cp` has copied into an unknown image may also hold unknown files. Let an exec
+        # command archive the known ones with a warning, so that `kubectl cp` can fetch them again.
         if process.files.access.is_main or not await process.files.is_made_by_script(path):
             raise
     await process.report(f"{path}: archiving only the files that simulated commands wrote")
@@ -290,7 +293,8 @@ async def _extract(reader: _ArchiveReader, member: tarfile.TarInfo, options: Opt
     is_root = process.kernel.container.user.uid == 0
     mode = member.mode & (0o7777 if (is_root or "p" in options) and "U" not in options else 0o777 & ~files.umask)
     if member.isdir() and not is_root:
-        mode |= 0o700  # Its files come later.
+        # Keep the directory writable for its owner, because its files are extracted after it.
+        mode |= 0o700
     if (await files.stat(path)).mode is None:
         return  # The directory belongs to the image, and its attributes stay unknown.
     try:

@@ -21,8 +21,10 @@ from kube32_sim.kubelet.runtime.scripts.runner import ScheduledSession, ScriptRu
 from kube32_sim.kubelet.runtime.scripts.state import ShellState
 from kube32_sim.shell import NotSimulated, Output, Session, StartError, Volume
 
-MAX_PROBE_OUTPUT_BYTES = 10 << 10  # as upstream
-MAX_EXEC_OUTPUT_BYTES = 256 << 20  # between two waits; `kubectl cp` reads whole volumes
+# Upstream's kubelet keeps this much of a probe's output for its Event.
+MAX_PROBE_OUTPUT_BYTES = 10 << 10
+# The limit on an exec command's output between two waits. It is high because `kubectl cp` reads whole volumes at once.
+MAX_EXEC_OUTPUT_BYTES = 256 << 20
 EXEC_START_ERROR_EXIT_CODE = 126
 EXEC_START_ERROR_PREFIX = "OCI runtime exec failed: exec failed: unable to start container process: "
 
@@ -53,7 +55,9 @@ class ContainerShell:
         for session in tuple(state.sessions):
             self.schedule(session)
             if not session.is_main:
-                session.close_input()  # Its client is connected to the parent.
+                # The client of an exec session is still connected to the original cluster, so this copy gets no more
+                # input.
+                session.close_input()
 
     async def read_inputs(self, *, is_starting: bool = False) -> ShellInputs:
         """Return what the container takes from the API, which is read only once.
@@ -70,7 +74,8 @@ class ContainerShell:
                 if (mount.get("subPath") or mount.get("subPathExpr")) and not self._owner.find_writable_volume(name):
                     pod = self._owner.pod
                     projections[name] = await read_projection(self._data, pod, find_volume(pod, name))
-            # Another command may have read them in the meantime.
+            # Another command may have stored its inputs while this one waited for the API. Keep those, so that all
+            # commands see the same values.
             record.shell_inputs = record.shell_inputs or ShellInputs(environment, projections)
         return record.shell_inputs
 
@@ -120,7 +125,8 @@ class ContainerShell:
         scheduled.write = lambda piece: output.extend(piece.data[: MAX_PROBE_OUTPUT_BYTES - len(output)])
         deadline = now + timeout
         while session.result is None:
-            # The time that a probe waits for its turn does not count.
+            # A probe times out only if it is blocked until the deadline. Otherwise a busy cluster could fail a probe
+            # that merely had to wait for its turn.
             is_late = scheduled.is_waiting and session.wake_time >= deadline
             if is_late and self._owner.clock.now() >= deadline - 1e-6:
                 session.time_out()
@@ -173,14 +179,15 @@ class ContainerShell:
                 scheduled.flush()
         finally:
             forwarder.cancel()
-            # Background processes outlive the command, but not its streams.
+            # The command's background processes may keep running after the client has gone, so discard their output
+            # from now on.
             scheduled.write = lambda output: None
             scheduled.is_congested = lambda: False
         if isinstance(session.result, StartError):
             raise RemoteCommandError(f"{EXEC_START_ERROR_PREFIX}{session.result}", EXEC_START_ERROR_EXIT_CODE)
         return str(session.result) if isinstance(session.result, NotSimulated) else session.result
 
-    # What the runner needs.
+    # The methods of `SessionOwner`, which the runner calls.
 
     async def fill_volume(self, session: Session, volume: Volume) -> None:
         state = self._record.shell
@@ -199,7 +206,9 @@ class ContainerShell:
         self._filled.append(volume)
 
     def end_turn(self, session: Session) -> None:
-        for volume in self._filled:  # The next turn sees the API objects as they are then.
+        # Mark the volumes that were filled during this turn as stale, so that the next turn sees changes to their
+        # ConfigMaps and Secrets.
+        for volume in self._filled:
             volume.is_stale = True
         self._filled.clear()
         if session.assumptions and (scheduled := self._scheduled.get(session)):
@@ -218,7 +227,9 @@ class ContainerShell:
         elif scheduled.has_client:
             subject = "exec command"
         elif session.result is None:
-            return  # A probe or hook ends soon, and may yet turn out not to be simulated.
+            # Wait until a probe or hook has ended. It may still turn out not to be simulated, and would then get two
+            # Events.
+            return
         else:
             hooks = {} if self._record.shell is None else self._record.shell.hooks
             subject = next((f"{kind} hook" for kind, hook in hooks.items() if hook is session), "exec probe")

@@ -30,7 +30,8 @@ from kube32_sim.shell import Budget, Container, Image, Mount, User, Volume, list
 # The `script` of a ContainerBehavior always gets Bash and GNU's utilities, whatever the container's image has.
 _STAND_IN_IMAGE = Image(shell="bash", toolset="gnu", has_old_bash=False)
 _ROOT_CAPABILITIES = User().capabilities
-_HOST_FILE = "file"  # the name of a host path's file in its volume
+# The root of a `Volume` is always a directory, so a host path that is a file is stored in it under this name.
+_HOST_FILE = "file"
 _NOBODY = 65534
 _SHARED_MEMORY_BYTES = 64 << 20  # the size of /dev/shm in containerd and CRI-O
 
@@ -42,7 +43,8 @@ def create_shell_state(owner: PodHandle, record: AttemptRecord, budget: Budget, 
     spec = owner.get_container_spec(record.attempt.name)
     stock = find_stock_image(spec.get("image", ""))
     root = _create_root(budget, stock)
-    root.root.modified = record.attempt.started_at  # The container runtime has just added the mount points.
+    # On a node, the root directory was last modified when the container runtime created the mount points in it.
+    root.root.modified = record.attempt.started_at
     _add_network_files(root, pod, owner.pod_ip)
     shared_memory = Volume(budget, mode=0o1777, created=record.attempt.started_at)
     shared_memory.capacity = _SHARED_MEMORY_BYTES
@@ -101,10 +103,12 @@ def _describe_image(name: str, *, has_old_bash: bool) -> Image:
 def _create_root(budget: Budget, stock: StockImage | None) -> Volume:
     if stock is None:
         root = Volume(budget, is_known=False, mode=None)
-        root.add_directory("/tmp", is_known=False, mode=None)  # `kubectl cp` asks whether its target is a directory.
+        # Every image is taken to have /tmp. Without it, `kubectl cp` could not tell that this usual target is a
+        # directory.
+        root.add_directory("/tmp", is_known=False, mode=None)
         return root
     root = Volume(budget, mode=0o755)
-    # Sorting puts each directory before those in it.
+    # Adding a directory replaces its contents, so sort the paths to add each parent before its children.
     for path in sorted({*stock.listed_directories, *stock.other_directories} - {"/"}):
         mode = 0o1777 if path.endswith("/tmp") else 0o700 if path == "/root" else 0o755
         root.add_directory(path, is_known=path in stock.listed_directories, mode=mode, owner=stock.owners.get(path, 0))
@@ -140,7 +144,9 @@ def _create_mount(
     location = owner.find_writable_volume(name)
     if location is None:
         volume = Volume(budget, created=started_at)
-        if sub_path:  # Such a mount does not follow updates.
+        # A mount with `subPath` never follows updates, so fill it now. Other mounts are filled whenever a script uses
+        # them.
+        if sub_path:
             projections[name].write_to(volume, with_links=False)
         volume.is_stale = not sub_path
         return Mount(entry["mountPath"], volume, sub_path, is_read_only=True)
@@ -159,12 +165,15 @@ def _open_volume(owner: PodHandle, location: VolumeLocation, budget: Budget, sou
         created = owner.clock.now() if writable.is_known else None
         writable.files = Volume(budget, is_known=writable.is_known, mode=location.mode, created=created)
         writable.files.has_unknown_writer = bool(writable.unknown_writers)
-        writable.files.is_stale = writable.kind is None  # It can never be filled, so nothing can use it.
+        # Nothing is known about a host path that may be a file or a directory. Marking it as stale makes any use of it
+        # reach `ContainerShell.fill_volume`, which gives the script up.
+        writable.files.is_stale = writable.kind is None
         if writable.kind == "file":
             writable.files.add_file(_HOST_FILE, None, mode=None)
         if get_nested(source, "emptyDir.medium") == "Memory" and get_nested(source, "emptyDir.sizeLimit"):
             writable.files.capacity = parse_value(source["emptyDir"]["sizeLimit"]) or None
-    # A kubelet changes the owners once for each pod, and a claim's root shows whether it has.
+    # A kubelet applies `fsGroup` once for each pod, but this runs for each attempt. If the root has the group already,
+    # skip it, so that changes which scripts have made to the modes are kept.
     if group is not None and location.follows_fs_group and (is_new or writable.files.root.gid != group):
         writable.files.apply_group(group)
     return writable.files

@@ -21,12 +21,13 @@ from kube32_sim.kubelet.runtime.scripts.runner import ScheduledSession
 from kube32_sim.kubelet.runtime.scripts.state import ShellState
 from kube32_sim.shell import HistoryLost, NotSimulated, Session, StartError
 
-MAX_CATCH_UP_STEPS = 5000  # to repeat a script's past after a restart
+# After a restart, a script is run again from its start to the present, unless that takes more steps than this.
+MAX_CATCH_UP_STEPS = 5000
 LOST_HISTORY = "what it did before the server restarted or the snapshot was taken is unknown"
 
 
 class ShellProgram:
-    """Implements `Program`."""
+    """The `Program` of a container whose command, or whose behavior's script, the simulated shell runs."""
 
     def __init__(
         self, owner: PodHandle, record: AttemptRecord, shell: ContainerShell, listener: ProgramListener
@@ -96,22 +97,26 @@ class ShellProgram:
             self._run(command, self._shell.open(inputs))
 
     def _can_defer(self, variables: Container[str]) -> bool:
-        """Return whether a `sleep` is certain to start, and nothing could tell that it has not."""
+        """Return whether `_defer` is safe: the `sleep` is certain to start, and its start has no visible effects."""
         record = self._record
-        if self._stand_in is not None or "PATH" in variables:  # The word `sleep` may then mean something else.
+        # With a behavior's script or another PATH, the command may not run the standard `sleep`.
+        if self._stand_in is not None or "PATH" in variables:
             return False
-        if record.shell is not None or self._early_signals:  # It is being observed already.
+        # Another command or a signal has reached the container already, and must find the process running.
+        if record.shell is not None or self._early_signals:
             return False
-        if record.lacks_history:  # `_catch_up` must decide now whether it can continue.
+        # After a restart, `_catch_up` must decide at once whether the command can continue.
+        if record.lacks_history:
             return False
         # Mounting a writable volume creates its `subPath` directory and applies `fsGroup`, which other containers see.
         mounts = self._owner.get_container_spec(record.attempt.name).get("volumeMounts") or ()
         return not any(self._owner.find_writable_volume(mount["name"]) for mount in mounts)
 
     def _defer(self, command: Sequence[str], until: float) -> None:
-        """Start a `sleep` in retrospect, when it ends or something could observe it.
+        """Postpone running a `sleep` until it ends at the Unix time `until`, or a signal or command reaches it.
 
-        Large clusters are often filled with such placeholders, whose files and processes would double their memory.
+        It then runs as if it had started with the container. Large clusters are often filled with containers that only
+        sleep, and creating their files and processes would double the cluster's memory.
         """
         self._is_deferred = True
         self._shell.on_open = partial(self._run_deferred, command)
@@ -130,7 +135,9 @@ class ShellProgram:
         assert state is not None
         self._run(command, state)
         assert state.main is not None
-        state.main.run(self._record.attempt.started_at)  # What comes next must find it asleep.
+        # Run the command up to its sleep now. The signal or command that ended the deferral must find a process that
+        # has been sleeping since the container started.
+        state.main.run(self._record.attempt.started_at)
 
     def _run(self, command: Sequence[str], state: ShellState) -> None:
         spec = self._owner.get_container_spec(self._record.attempt.name)
@@ -152,17 +159,20 @@ class ShellProgram:
             session.send_signal(number)
 
     def _catch_up(self, session: Session, state: ShellState) -> bool:
-        """Repeat a script's past after a restart. Return False unless that depended on nothing but time.
+        """Run a script from its start to the present, after a restart. Return whether it can continue from there.
 
-        Its files and mutable variables are unknown by now, so the shell itself stops a script that reads them.
+        That is so only if the script has depended on nothing but time. Files, and variables whose sources may have
+        changed, are unknown after a restart, so a script that reads them is stopped by the shell as not simulated.
         """
-        # A behavior may have changed, input may have arrived, and SIGTERM has arrived at an unknown time.
+        # In these cases, the script's past depended on something that the restart has lost: the behavior's script as it
+        # was then, the input that arrived, or the time of the SIGTERM.
         if self._stand_in is not None or session.has_input or is_terminating(self._owner.pod):
             return False
         version = state.container.version
         has_more = session.run(self._owner.clock.now(), MAX_CATCH_UP_STEPS)
         has_failed = isinstance(session.result, NotSimulated | StartError)
-        # `exec` may have sent a signal to a script that has a trap.
+        # A script with a trap cannot be continued, because an exec command may have sent it a signal before the
+        # restart.
         return not (has_more or has_failed or session.handles_signals or state.container.version != version)
 
     def _follow(self, session: Session) -> None:
@@ -182,7 +192,9 @@ class ShellProgram:
             self._listener.give_up(str(result))
         elif result is not None:
             self._listener.report_exit(ProgramExit(result, session.time))
-        else:  # Only now, because many scripts go on to start a real server.
+        else:
+            # The script is waiting, and nothing in it listens on a port. This is not reported earlier, because many
+            # scripts start a real server and are given up in their first turn.
             self._report_network_probes()
 
     def _report_network_probes(self) -> None:

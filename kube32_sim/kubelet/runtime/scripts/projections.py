@@ -24,7 +24,8 @@ async def read_projection(data: PodData, pod: JsonObject, spec: JsonObject) -> P
             files.append(await _read_token(data, pod, source["serviceAccountToken"], mode))
         elif source.get("configMap") or source.get("secret"):
             is_complete &= await _read_keys(data, source, mode, files)
-        else:  # a trust bundle or a certificate
+        else:
+            # The source is a trust bundle or a pod certificate, whose files are not simulated.
             is_complete = False
     return Projection(tuple(files), is_complete, get_nested(pod, "spec.securityContext.fsGroup"))
 
@@ -33,7 +34,7 @@ async def _read_token(data: PodData, pod: JsonObject, source: JsonObject, mode: 
     token = await data.read_token(source)
     users = {get_security_setting(pod, spec, "runAsUser") for spec, kind in iter_containers(pod) if kind != "ephemeral"}
     owner = users.pop() if len(users) == 1 else None
-    # The kubelet makes the token private if it knows who will read it.
+    # As upstream, only the owner can read the token if all containers run as the same user or the pod has an `fsGroup`.
     is_private = owner is not None or get_nested(pod, "spec.securityContext.fsGroup") is not None
     return ProjectedFile(source["path"], token.encode() if token else None, 0o600 if is_private else mode, owner or 0)
 

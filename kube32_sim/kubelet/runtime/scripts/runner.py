@@ -14,13 +14,16 @@ from kube32_sim.shell import Budget, NotSimulated, Output, Session, Volume
 
 log = logging.getLogger(__name__)
 
-SLICE_STEPS = 300  # between two turns of the event loop, which is a few milliseconds
-LONG_TURN_STEPS = 3000  # after which requests no longer wait for a session
-_MIN_STEPS = 10  # what a call of `Session.run` counts toward a slice
+# Scripts run for this many steps, which take a few milliseconds, before the event loop gets control again.
+SLICE_STEPS = 300
+# Once a turn has taken this many steps, API requests may be served before it ends. See `_run_until_blocked`.
+LONG_TURN_STEPS = 3000
+# Each call of `Session.run` counts as at least this many steps, so that many short turns also yield to the event loop.
+_MIN_STEPS = 10
 
 
 class SessionOwner(Protocol):
-    """The container of a session."""
+    """The container in which a session runs. `ContainerShell` implements this."""
 
     async def fill_volume(self, session: Session, volume: Volume) -> None:
         """Fill a volume that a session waits for and clear its `is_stale`, or give the session up."""
@@ -35,7 +38,7 @@ class ScheduledSession:
         write: Receives the output. By default, it is discarded.
         is_congested: Returns True while `write` should not be called. The session then blocks, until `flush` is called.
         on_turn_end: Called whenever the session has run until it blocks or ends.
-        has_client: A client waits for the command, concurrently with whatever else it does.
+        has_client: The session is an `exec` command, whose client may send other requests while it runs.
         has_read_api_objects: The session has needed a ConfigMap, a Secret or a token.
     """
 
@@ -82,11 +85,13 @@ class ScheduledSession:
     def begin_turn(self) -> float:
         """Return the Unix time up to which the session may run.
 
-        On a clock that moves by itself, a late turn must not let a script overtake others that were due earlier.
+        That is never later than its own `wake_time`. If a turn came late and the script caught up with the clock,
+        it would act before other scripts that were due in between.
         """
         self._cancel_timer()
         wake_time = self.session.wake_time
-        # Timers are rounded, so one can fire just before `wake_time`.
+        # The clock rounds the times of timers, so this session's timer can fire just before `wake_time`. It must wake
+        # the session anyway.
         now = wake_time if self._is_due else min(self._runner.clock.now(), wake_time)
         self._is_due = False
         return now
@@ -115,8 +120,9 @@ class ScheduledSession:
 class ScriptRunner:
     """Gives turns to sessions in the order in which they got work. In a turn, a session runs until it blocks.
 
-    A turn is cut into slices so that the event loop can serve requests. On a virtual clock, it begins only when all
-    other work is done, and wakes nothing before it ends, so a run's history does not depend on those slices.
+    A turn is cut into slices so that the event loop can serve requests. The results must not depend on where those
+    slices end. So on a virtual clock, a turn begins only when all other tasks are idle, and the kubelet hears of the
+    turn's effects only when it has ended.
     """
 
     def __init__(self, clock: Clock, budget: Budget) -> None:
@@ -193,7 +199,9 @@ class ScriptRunner:
                 scheduled.has_read_api_objects = True
                 await scheduled.owner.fill_volume(session, session.stale_volume)
             if self._steps_since_yield >= SLICE_STEPS:
-                # Unless time is passing, the next request may come from the client that caused this work.
+                # On a clock that stands still, a request normally waits for running scripts, so that a test sees the
+                # effects of its previous request. That is pointless if the clock is moving or the script is an exec
+                # command, because requests are then concurrent with the script anyway.
                 is_concurrent = scheduled.has_client or self.clock.is_moving
                 await self._yield(serves_requests=is_concurrent and turn_steps >= LONG_TURN_STEPS)
 
