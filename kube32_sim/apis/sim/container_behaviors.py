@@ -81,6 +81,7 @@ class AttemptBehavior(NamedTuple):
 
     Attributes:
         duration: Seconds until the container exits, or infinity for `forever`.
+        is_startup_crash: The entry fails and sets no duration, so the container never gets as far as answering probes.
     """
 
     duration: float | None = None
@@ -88,6 +89,7 @@ class AttemptBehavior(NamedTuple):
     reason: str = ""
     message: str | None = None
     log: str | None = None
+    is_startup_crash: bool = False
 
 
 class ImagePull(NamedTuple):
@@ -195,14 +197,15 @@ def _parse_run(run: JsonObject) -> AttemptBehavior:
     reason = run.get("reason") or ""
     exit_code = run.get("exitCode")
     duration = _parse_optional_duration(run.get("duration"))
-    if duration is None and (reason or exit_code is not None):
-        duration = _SECONDS_BEFORE_EXIT
+    exits_at_startup = duration is None and (bool(reason) or exit_code is not None)
+    exit_code = _IMPLIED_EXIT_CODES.get(reason) if exit_code is None else exit_code
     return AttemptBehavior(
-        duration=duration,
-        exit_code=_IMPLIED_EXIT_CODES.get(reason) if exit_code is None else exit_code,
+        duration=_SECONDS_BEFORE_EXIT if exits_at_startup else duration,
+        exit_code=exit_code,
         reason=reason,
         message=run.get("message"),
         log=run.get("log"),
+        is_startup_crash=exits_at_startup and bool(exit_code),
     )
 
 
@@ -355,7 +358,8 @@ def build_definitions() -> dict[str, JsonObject]:
         "One attempt of a container.",
         {
             "duration": _describe_duration(
-                "Time until the container exits, or forever. Defaults to 1s if exitCode or reason is set."
+                "Time until the container exits, or forever. Defaults to 1s if exitCode or reason is set. A run that "
+                "fails without a duration is a crash at startup, whose assumed startup and readiness probes fail."
             ),
             "exitCode": describe_integer("Exit code, from 0 to 255."),
             "reason": describe_string("Reason of the termination. OOMKilled implies exit code 137, and Error 1."),

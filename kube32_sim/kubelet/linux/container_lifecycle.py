@@ -283,13 +283,13 @@ class ContainerLifecycle:
         if not _is_probe_active(container, probe):
             return container if probe.due is None else _with_probe(container, index, probe._replace(due=None))
         if probe.due is None:
-            if probes.is_steady(probe, settings, self.runtime.get_probe_result(container.name, probe.kind, None)):
+            if probes.is_steady(probe, settings, self.runtime.get_probe_result(attempt, probe.kind, None)):
                 return container
             due = probes.get_next_probe_time(settings, attempt.started_at, now)
             return _with_probe(container, index, probe._replace(due=due))
         if probe.due > now:
             return container
-        result = self.runtime.get_probe_result(container.name, probe.kind, probe.due)
+        result = self.runtime.get_probe_result(attempt, probe.kind, probe.due)
         if result is None:
             if probe.requested:
                 return container

@@ -184,10 +184,14 @@ class AttemptRuntime:
 
     async def _run_probe(self, kind: ProbeKind, probe: _ExecProbe) -> None:
         settings = self._owner.get_container_spec(self.name)[f"{kind}Probe"]
+        if "exec" not in settings:
+            return  # An assumed network probe only waits for the script's first turn, whose end wakes the kubelet.
         command = settings["exec"]["command"]
         result: ProbeResult | str = self._find_obstacle(command)
         if not result:
             result = await self.get_shell().run_probe(command, settings.get("timeoutSeconds") or 1)
+        if isinstance(result, str) and unsimulated.assume_probe_result(self.record, kind) == unsimulated.CRASHED:
+            result = unsimulated.CRASHED
         if isinstance(result, str):
             self._owner.report_assumed_success(self.name, f"{kind} probe", command, result)
         probe.result = _SUCCESS if isinstance(result, str) else result

@@ -121,7 +121,7 @@ class RuntimeView(Protocol):
     def get_termination_message(self, attempt: Attempt, exit_code: int) -> str:
         """Return the termination message of an attempt that is ending."""
 
-    def get_probe_result(self, name: str, kind: ProbeKind, due: float | None) -> ProbeResult | None:
+    def get_probe_result(self, attempt: Attempt, kind: ProbeKind, due: float | None) -> ProbeResult | None:
         """Return the answer to a probe that is due at `due`, or None if the probe must be run first.
 
         If `due` is None, return only an answer that would also hold for later probes.

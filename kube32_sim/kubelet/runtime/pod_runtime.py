@@ -188,19 +188,24 @@ class PodRuntime:
             message = sources.get_annotated_log(self.pod) or tail.decode(errors="replace") or run.log or ""
         return message[-MAX_TERMINATION_MESSAGE_LENGTH:]
 
-    def get_probe_result(self, name: str, kind: ProbeKind, due: float | None) -> ProbeResult | None:
+    def get_probe_result(self, attempt: Attempt, kind: ProbeKind, due: float | None) -> ProbeResult | None:
+        name = attempt.name
         spec = self.get_container_spec(name)
         behavior = self._find_behavior(name)
         if behavior is not None and kind in behavior.probes:
             return ProbeResult(behavior.probes[kind], f"{behavior.display_name} sets probes.{kind} to false")
         command = (spec[f"{kind}Probe"].get("exec") or {}).get("command")
         if not command:
-            return _check_probe_port(spec, spec[f"{kind}Probe"])
+            result = _check_probe_port(spec, spec[f"{kind}Probe"])
+            return unsimulated.assume_probe_result(self._get_record(attempt), kind) if result.success else result
         if behavior is not None and (answer := behavior.find_exec_answer(command)) is not None:
             return ProbeResult(answer.exit_code == 0, answer.stdout + answer.stderr)
         if self._node.runtime.strict:
             return _SUCCESS
-        return self.running[name].get_probe_result(kind, due) if name in self.running else None
+        # When a container restarts, `running` still has its previous attempt, whose results say nothing about this one.
+        running = self.running.get(name)
+        is_current = running is not None and running.record.attempt.container_id == attempt.container_id
+        return running.get_probe_result(kind, due) if running and is_current else None
 
     def get_hook_result(self, attempt: Attempt, kind: HookKind) -> HookResult | None:
         return self._get_record(attempt).hooks.get(kind)
@@ -249,12 +254,16 @@ class PodRuntime:
             record.obstacle = sources.find_command_obstacle(
                 self.pod, spec, kind, record.behavior, strict=runtime.strict
             )
+        if self._get_run(record).is_startup_crash:  # The pod's annotations override the end of a regular container.
+            record.is_startup_crash = kind != "container" or not sources.is_ended_by_annotation(self.pod, kind)
         if lacks_history:
             return record
         if record.obstacle:
             self._fail_if_required(record, attempt.started_at)
         elif error := sources.find_start_error(spec, record):
             record.exit = ProgramExit(START_ERROR_EXIT_CODE, attempt.started_at, START_ERROR, RUNC_ERROR_PREFIX + error)
+        elif record.local_rule is None and sources.runs_program(spec, record):
+            record.is_script_starting = any(field.endswith("Probe") for field in spec)
         return record
 
     def _get_run(self, record: AttemptRecord) -> AttemptBehavior:

@@ -33,6 +33,8 @@ class AttemptRecord:
         local_rule: The rule by which the attempt runs as a process on the host, if any.
         obstacle: Why the command is not run, as a clause that can follow "because", or "" if it is simulated.
         given_up_at: The Unix time at which the obstacle arose, if the program had started.
+        is_startup_crash: Its behavior makes it fail at startup, so its assumed startup and readiness probes fail too.
+        is_script_starting: It has probes, and its script has not yet had its first turn, in which it might exit.
         lacks_history: The attempt started before a restart or a snapshot load, so what it did until then is unknown.
         is_inherited: This is a fork's copy, which its kubelet has not resumed yet.
         has_unknown_files: Something that is not simulated may have written to the container's own files.
@@ -50,6 +52,8 @@ class AttemptRecord:
     local_rule: LocalRule | None = None
     obstacle: str = ""
     given_up_at: float | None = None
+    is_startup_crash: bool = False
+    is_script_starting: bool = False
     lacks_history: bool = False
     is_inherited: bool = False
     has_unknown_files: bool = False

@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.sim.annotations import is_job_or_hook_pod
 from kube32_sim.apis.sim.container_behaviors import GENERATED_NAME, ContainerBehavior
-from kube32_sim.kubelet.runtime.interface import ContainerKind
+from kube32_sim.kubelet.runtime.interface import ContainerKind, ProbeKind, ProbeResult
 from kube32_sim.kubelet.runtime.records import AttemptRecord
 
 REASON = "NotSimulated"  # of the Event, and of a container that fails
@@ -22,7 +22,9 @@ COMMAND = "command"  # the subject of a notice about a container's own command
 TASK_SECONDS = 1.0  # assumed lifetime of the containers of Job and Helm hook pods
 STDIN_ONCE_SECONDS = 2.0  # assumed lifetime of a stdinOnce container; long enough for a client to attach
 FAILURE = "so the container fails"
+CRASHED = ProbeResult(success=False, output="the container crashes at startup, before it answers any probe")
 
+_SUCCESS = ProbeResult(success=True)
 _MAX_COMMAND_LENGTH = 80
 _SERVER_ALTERNATIVE = 'duration="forever" to keep it running'
 _ASSUMPTION_ADVICE = {
@@ -45,6 +47,20 @@ def get_assumed_duration(pod: JsonObject, spec: JsonObject, kind: ContainerKind)
     if spec.get("stdinOnce") and pod["spec"].get("restartPolicy", "Always") != "Always":
         return STDIN_ONCE_SECONDS
     return inf
+
+
+def assume_probe_result(record: AttemptRecord, kind: ProbeKind) -> ProbeResult | None:
+    """Return the result of a probe that cannot be run, or None until the attempt's script has had its first turn.
+
+    It succeeds unless the container crashes at startup. Otherwise a crashing pod would be Ready for a moment, and a
+    client such as `helm upgrade --atomic` would take its rollout for a success. A liveness probe always succeeds, so
+    that the container ends with its own exit code.
+    """
+    if kind == "liveness":
+        return _SUCCESS
+    if record.is_startup_crash:
+        return CRASHED
+    return None if record.is_script_starting else _SUCCESS
 
 
 def is_task(pod: JsonObject, spec: JsonObject, kind: ContainerKind) -> bool:

@@ -39,7 +39,6 @@ class ShellProgram:
         self._starting: asyncio.Task[None] | None = None
         self._scheduled: ScheduledSession | None = None
         self._early_signals: tuple[int, ...] = ()
-        self._has_unreported_probes = False
         self._is_deferred = False
         self._cancel_timer: Callback = do_nothing
 
@@ -57,7 +56,6 @@ class ShellProgram:
             words = [*(spec.get("command") or ["sh"]), *(spec.get("args") or ())]
         else:
             words = commands.find_command(spec) or []
-            self._has_unreported_probes = not record.lacks_history and any(field.endswith("Probe") for field in spec)
         self._starting = self._owner.clock.spawn(self._start(words), f"script of {record.attempt.name}")
 
     def signal(self, number: int) -> None:
@@ -87,6 +85,7 @@ class ShellProgram:
         self._starting = None
         variables = inputs.environment.variables
         if obstacle := find_unknown_reference(words, variables):
+            self._end_startup(is_waiting=False)
             self._listener.give_up(obstacle)
             return
         command = [expand_references(word, variables) for word in words]
@@ -120,7 +119,7 @@ class ShellProgram:
         """
         self._is_deferred = True
         self._shell.on_open = partial(self._run_deferred, command)
-        self._report_network_probes()
+        self._end_startup(is_waiting=True)
         if until < inf:
             self._cancel_timer = self._owner.clock.call_at(until, self._wake)
 
@@ -183,6 +182,7 @@ class ShellProgram:
         assert self._scheduled is not None
         session = self._scheduled.session
         result = session.result
+        self._end_startup(is_waiting=result is None)
         if isinstance(result, StartError):
             started_at = self._record.attempt.started_at
             message = f"{RUNC_ERROR_PREFIX}{result}"
@@ -192,12 +192,15 @@ class ShellProgram:
             self._listener.give_up(str(result))
         elif result is not None:
             self._listener.report_exit(ProgramExit(result, session.time))
-        else:
-            # The script is waiting, and nothing in it listens on a port. This is not reported earlier, because many
-            # scripts start a real server and are given up in their first turn.
-            self._report_network_probes()
 
-    def _report_network_probes(self) -> None:
-        if self._has_unreported_probes:
-            self._has_unreported_probes = False
-            self._owner.report_network_probes(self._record)
+    def _end_startup(self, *, is_waiting: bool) -> None:
+        """Let the container's network probes be answered, now that its script has had its first turn.
+
+        If the script `is_waiting`, tell the user that those probes succeed although it listens on no port. That cannot
+        be said earlier, because many scripts start a real server, and are given up in their first turn.
+        """
+        if self._record.is_script_starting:
+            self._record.is_script_starting = False
+            if is_waiting and self._stand_in is None:
+                self._owner.report_network_probes(self._record)
+            self._owner.wake()
