@@ -65,7 +65,7 @@ class RemoteCommands(Protocol):
         """Raise ApiError if `action`, which is `exec` or `attach`, is not possible in a running container."""
 
     async def exec(self, pod: JsonObject, container: str, command: Sequence[str], streams: ProcessStreams) -> int:
-        """Run a command and return its exit code, or raise RemoteCommandError."""
+        """Run a command and return its exit code. Raise ApiError if it cannot start, or else RemoteCommandError."""
 
     async def forward_stdin(self, pod: JsonObject, container: str, streams: ProcessStreams) -> None:
         """Pass an attached client's input to the container's main process, until the input ends."""

@@ -164,6 +164,8 @@ class _Session:
         except RemoteCommandError as error:
             self._connection.write_stderr(f"{error}\n".encode(errors="replace"))
             self._status = _build_exit_status(error.exit_code, str(error))
+        except errors.ApiError as error:
+            self._status = error.to_status()
         except Exception:
             self._status = errors.ApiError(500, "InternalError", "exec failed; see the simulator's log").to_status()
             raise

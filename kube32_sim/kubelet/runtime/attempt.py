@@ -157,7 +157,6 @@ class AttemptRuntime:
             record.given_up_at = self._owner.clock.now()
             if record.shell is not None:  # The rest of the script might update a file that a probe checks.
                 record.shell.root.forget_written_files()
-                record.shell.shared_memory.forget_written_files()
             self._owner.handle_given_up(record)
             self._owner.wake()
 

@@ -37,7 +37,7 @@ class PodHandle(Protocol):
         """Return where the files of one of the pod's volumes are, or None if they come from API objects."""
 
     def list_written_volumes(self, container: str) -> list[VolumeLocation]:
-        """Return the volumes that a container mounts for writing."""
+        """Return the volumes that a container mounts for writing, including the pod's /dev/shm."""
 
     def warn(self, text: str) -> None:
         """Tell the user about a limit of the simulation that affects the pod."""

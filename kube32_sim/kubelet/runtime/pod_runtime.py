@@ -38,7 +38,7 @@ from kube32_sim.kubelet.runtime.job_attempts import count_earlier_failures, find
 from kube32_sim.kubelet.runtime.program import RUNC_ERROR_PREFIX, START_ERROR_EXIT_CODE, ProgramExit
 from kube32_sim.kubelet.runtime.records import AttemptRecord, EnvironmentSources, PodRecord
 from kube32_sim.kubelet.runtime.stock_images import find_stock_image
-from kube32_sim.kubelet.runtime.volumes import PersistentVolumes, VolumeLocation, locate_volume
+from kube32_sim.kubelet.runtime.volumes import SHARED_MEMORY, PersistentVolumes, VolumeLocation, locate_volume
 from kube32_sim.kubelet.usage import PodUsage, simulate_pod_usage
 from kube32_sim.storage.logs import LogStore, Stream
 
@@ -48,6 +48,7 @@ if TYPE_CHECKING:
     from kube32_sim.kubelet.runtime.scripts.runner import ScriptRunner
 
 MAX_TERMINATION_MESSAGE_LENGTH = 4096
+MAX_POD_TERMINATION_MESSAGES_LENGTH = 12 << 10  # Upstream divides this evenly between all of a pod's containers.
 MIN_MEMORY_LIMIT = 1 << 20  # bytes; the container runtime's own setup needs more
 
 LOG_CHECK_BYTES = 64 << 10  # how much a log grows between two checks of the pod's disk usage
@@ -186,7 +187,10 @@ class PodRuntime:
             tail = self._node.runtime.logs.get_tail(self.pod, attempt.name, attempt.restart_count)
             # An attempt that ends at once has not written its behavior's log yet.
             message = sources.get_annotated_log(self.pod) or tail.decode(errors="replace") or run.log or ""
-        return message[-MAX_TERMINATION_MESSAGE_LENGTH:]
+        if not message:
+            return ""
+        share = MAX_POD_TERMINATION_MESSAGES_LENGTH // len([*iter_containers(self.pod)])
+        return message[-MAX_TERMINATION_MESSAGE_LENGTH:][:share]
 
     def get_probe_result(self, attempt: Attempt, kind: ProbeKind, due: float | None) -> ProbeResult | None:
         name = attempt.name
@@ -524,7 +528,10 @@ class PodRuntime:
     def list_written_volumes(self, container: str) -> list[VolumeLocation]:
         mounts = self.get_container_spec(container).get("volumeMounts") or ()
         locations = (self.find_writable_volume(mount["name"]) for mount in mounts if not mount.get("readOnly"))
-        return [location for location in locations if location is not None]
+        written = [location for location in locations if location is not None]
+        if shared_memory := self.record.volumes.get(SHARED_MEMORY):  # It exists only once a script could use it.
+            written.append(VolumeLocation(shared_memory))
+        return written
 
     def write_program_output(self, record: AttemptRecord, data: bytes, stream: Stream, time: float) -> None:
         if self._get_run(record).log is None:

@@ -18,6 +18,11 @@ from kube32_sim.storage.objects import Event
 if TYPE_CHECKING:
     from kube32_sim.shell import Fork, Volume
 
+# The keys in `PodRecord.volumes` of the files that the container runtime shares between a pod's containers. The
+# volumes of a manifest cannot have such names.
+SHARED_MEMORY = "/dev/shm"
+SANDBOX_FILES = "/etc"
+
 _PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
 _PROVISIONED_PREFIX = "pvc-"  # followed by the UID of the claim, in a PersistentVolume's name
 

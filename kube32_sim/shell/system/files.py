@@ -24,7 +24,7 @@ from kube32_sim.shell.system.mounts import (
     unknown_path,
 )
 from kube32_sim.shell.system.permissions import EXECUTE, READ, WRITE
-from kube32_sim.shell.system.volumes import ENTRY_BYTES, Kind, Node, Volume
+from kube32_sim.shell.system.volumes import ENTRY_BYTES, Kind, Node, Volume, split_path
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -381,6 +381,8 @@ class Files(NamedTuple):
         new = self._resolve(target, follow=False)
         if node is new.node:
             return
+        if old.names in self.access.mounts.bindings or new.names in self.access.mounts.bindings:
+            raise create_error(errno.EBUSY)  # A mount point such as /etc/hosts can be neither moved nor replaced.
         if old.binding is not new.binding:
             raise create_error(errno.EXDEV)
         if new.names[: len(old.names)] == old.names:
@@ -431,6 +433,9 @@ class Files(NamedTuple):
             raise create_error(errno.EACCES if time is None else errno.EPERM)
         node.modified = self.access.meter.now if time is None else time
         self._record_change(location.binding.volume)
+
+    def is_mount_point(self, found: Stat) -> bool:
+        return split_path(found.path) in self.access.mounts.bindings
 
     def make_absolute(self, path: str) -> str:
         return path if path.startswith("/") else f"{self.directory.rstrip('/')}/{path}"

@@ -269,6 +269,9 @@ async def _copy_directory(process: Process, found: Stat, source: str, target: st
 async def _copy_file(
     process: Process, found: Stat, source: str, target: str, existing: Stat | None, options: Options
 ) -> None:
+    if existing and process.toolset == "busybox" and process.files.is_mount_point(existing):
+        # Most builds of BusyBox remove the target first, which fails for a mount point. Others write into it.
+        raise unsupported(f"copying over the mounted file {quote(target)} with BusyBox")
     with await process.open(source, "read") as reader:
         try:
             writer = await process.open(target, "write", 0o666 if found.kind == "device" else get_mode(found) & 0o777)

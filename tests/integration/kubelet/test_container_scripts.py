@@ -352,6 +352,58 @@ async def test_shared_memory_holds_64_mib(pods: PodCluster) -> None:
     assert "No space left on device" in await pods.read_log()
 
 
+async def test_shared_memory_and_resolver_file_belong_to_the_pod_and_hosts_file_to_the_attempt(
+    pods: PodCluster,
+) -> None:
+    init = script("for f in /dev/shm/f /etc/resolv.conf /etc/hosts; do echo edited >>$f; done", "init")
+    main = script("grep -l edited /dev/shm/f /etc/resolv.conf /etc/hosts")
+    await pods.create(main, initContainers=[init], restartPolicy="Never")
+    assert await pods.read_log() == "/dev/shm/f\n/etc/resolv.conf\n"
+
+
+@pytest.mark.parametrize(
+    "spec",
+    [
+        {"hostIPC": True},
+        {"initContainers": [container("app")]},
+        {"initContainers": [script("true", "first"), container("app")]},
+        {"initContainers": [container("app", restartPolicy="Always")]},
+    ],
+)
+async def test_shared_memory_is_unknown_if_something_else_could_write_to_it(pods: PodCluster, spec: JsonObject) -> None:
+    await pods.create(script("test -e /dev/shm/f"), restartPolicy="Never", **spec)
+    assert await pods.get_state() == "NotSimulated:127"
+
+
+@pytest.mark.parametrize(
+    ("text", "is_read_only", "state"),
+    [
+        ("echo a >>/etc/hosts", True, "Completed:0"),
+        ("echo a >>/etc/resolv.conf", True, "Error:1"),
+        ("rm /etc/resolv.conf", False, "Error:1"),
+        ("touch /tmp/f; mv /tmp/f /etc/hosts", False, "Error:1"),
+        ("touch /tmp/f; cp /tmp/f /etc/hosts", False, "NotSimulated:127"),
+    ],
+)
+async def test_network_files_are_mounted(pods: PodCluster, text: str, is_read_only: bool, state: str) -> None:
+    await pods.create(script(text, securityContext={"readOnlyRootFilesystem": is_read_only}), restartPolicy="Never")
+    assert await pods.get_state() == state
+
+
+@pytest.mark.parametrize(("others", "length"), [(2, 4096), (3, 3072)])
+async def test_containers_share_12_kib_for_termination_messages(pods: PodCluster, others: int, length: int) -> None:
+    idle = [container(f"c{number}", image="registry.k8s.io/pause") for number in range(others)]
+    await pods.create(script("seq 5000 >/dev/termination-log"), *idle, restartPolicy="Never")
+    assert len((await pods.get_container())["state"]["terminated"]["message"]) == length
+
+
+async def test_liveness_probe_that_cannot_start_restarts_nothing(pods: PodCluster) -> None:
+    await pods.create(script("sleep infinity", livenessProbe={"exec": {"command": ["bash", "-c", "true"]}}))
+    await pods.advance(120)
+    assert (await pods.get_container())["restartCount"] == 0
+    assert any("probe errored" in event and "failed to start exec" in event for event in await pods.count_events())
+
+
 async def test_ls_lists_the_parent_of_a_volume(pods: PodCluster) -> None:
     await pods.create(script("ls -la /shared", **SHARED), volumes=EMPTY_DIR, restartPolicy="Never")
     assert [line.split()[-1] for line in (await pods.read_log()).splitlines()[1:]] == [".", ".."]

@@ -6,9 +6,11 @@ from collections.abc import Sequence
 from functools import partial
 from math import inf
 
+from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.remote_command import KILLED_EXIT_CODE, ProcessStreams, RemoteCommandError
 from kube32_sim.apimachinery.util.timers import Callback, do_nothing
 from kube32_sim.kubelet.runtime import unsimulated
+from kube32_sim.kubelet.runtime.container_ids import compute_digest
 from kube32_sim.kubelet.runtime.interface import HookKind, ProbeResult, find_volume
 from kube32_sim.kubelet.runtime.pod_data import PodData, expand_references, find_unknown_reference
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
@@ -25,8 +27,6 @@ from kube32_sim.shell import NotSimulated, Output, Session, StartError, Volume
 MAX_PROBE_OUTPUT_BYTES = 10 << 10
 # The limit on an exec command's output between two waits. It is high because `kubectl cp` reads whole volumes at once.
 MAX_EXEC_OUTPUT_BYTES = 256 << 20
-EXEC_START_ERROR_EXIT_CODE = 126
-EXEC_START_ERROR_PREFIX = "OCI runtime exec failed: exec failed: unable to start container process: "
 
 
 class ContainerShell:
@@ -139,7 +139,9 @@ class ContainerShell:
             return str(session.result)
         is_stable = session.is_repeatable and not scheduled.has_read_api_objects
         if isinstance(session.result, StartError):
-            return ProbeResult(success=False, output=f"{EXEC_START_ERROR_PREFIX}{session.result}", stable=is_stable)
+            # The kubelet gets an error instead of an exit code, and never restarts a container because of an error.
+            message = f"rpc error: code = Unknown desc = {self._describe_start_error(session)}"
+            return ProbeResult(success=False, output=message, stable=is_stable, errored=True)
         return ProbeResult(success=session.result == 0, output=output.decode(errors="replace"), stable=is_stable)
 
     async def run_hook(self, kind: HookKind, command: Sequence[str]) -> bool | str:
@@ -157,7 +159,8 @@ class ContainerShell:
         """Run a client's command. Return its exit code, or why it is not simulated.
 
         Raises:
-            RemoteCommandError: The command cannot be started.
+            ApiError: The command cannot be started. As with containerd, it then has neither output nor an exit code.
+            RemoteCommandError: The container is no longer running.
         """
         state = self.open(await self.read_inputs())
         session = Session(
@@ -184,8 +187,16 @@ class ContainerShell:
             scheduled.write = lambda output: None
             scheduled.is_congested = lambda: False
         if isinstance(session.result, StartError):
-            raise RemoteCommandError(f"{EXEC_START_ERROR_PREFIX}{session.result}", EXEC_START_ERROR_EXIT_CODE)
+            raise errors.internal_error(f"error executing command in container: {self._describe_start_error(session)}")
         return str(session.result) if isinstance(session.result, NotSimulated) else session.result
+
+    def _describe_start_error(self, session: Session) -> str:
+        """Return containerd's message for a command whose result is a StartError."""
+        exec_id = compute_digest(self._record.attempt.container_id, *map(ascii, session.command))
+        return (
+            f'failed to exec in container: failed to start exec "{exec_id}": OCI runtime exec failed: exec failed: '
+            f"unable to start container process: {session.result}: unknown"
+        )
 
     # The methods of `SessionOwner`, which the runner calls.
 

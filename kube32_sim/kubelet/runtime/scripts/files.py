@@ -24,7 +24,7 @@ from kube32_sim.kubelet.runtime.stock_images import (
     StockImage,
     find_stock_image,
 )
-from kube32_sim.kubelet.runtime.volumes import VolumeLocation
+from kube32_sim.kubelet.runtime.volumes import SANDBOX_FILES, SHARED_MEMORY, VolumeLocation, WritableVolume
 from kube32_sim.shell import Budget, Container, Image, Mount, User, Volume, list_simulated_programs
 
 # The `script` of a ContainerBehavior always gets Bash and GNU's utilities, whatever the container's image has.
@@ -45,14 +45,17 @@ def create_shell_state(owner: PodHandle, record: AttemptRecord, budget: Budget, 
     root = _create_root(budget, stock)
     # On a node, the root directory was last modified when the container runtime created the mount points in it.
     root.root.modified = record.attempt.started_at
-    _add_network_files(root, pod, owner.pod_ip)
-    shared_memory = Volume(budget, mode=0o1777, created=record.attempt.started_at)
-    shared_memory.capacity = _SHARED_MEMORY_BYTES
     kubelet_files = Volume(budget, created=record.attempt.started_at)
     kubelet_files.add_file(TERMINATION_LOG, b"", mode=0o666)
+    kubelet_files.add_file("hosts", _encode(network_files.format_hosts_file(pod, owner.pod_ip)))
+    sandbox_files = _open_sandbox_files(owner, budget, record.attempt.started_at)
+    is_read_only = bool(get_nested(spec, "securityContext.readOnlyRootFilesystem"))
     mounts = [
-        Mount("/", root, is_read_only=bool(get_nested(spec, "securityContext.readOnlyRootFilesystem"))),
-        Mount("/dev/shm", shared_memory),
+        Mount("/", root, is_read_only=is_read_only),
+        Mount("/dev/shm", _open_shared_memory(owner, budget, record.attempt.started_at)),
+        Mount("/etc/hostname", sandbox_files, "hostname", is_read_only),
+        Mount("/etc/resolv.conf", sandbox_files, "resolv.conf", is_read_only),
+        Mount("/etc/hosts", kubelet_files, "hosts"),
         Mount(spec.get("terminationMessagePath") or "/dev/termination-log", kubelet_files, TERMINATION_LOG),
     ]
     lazy_volumes: dict[Volume, LazyVolume] = {}
@@ -81,7 +84,7 @@ def create_shell_state(owner: PodHandle, record: AttemptRecord, budget: Budget, 
         ),
         seed=record.attempt.container_id,
     )
-    return ShellState(container, environment.variables, root, shared_memory, kubelet_files, lazy_volumes)
+    return ShellState(container, environment.variables, root, kubelet_files, lazy_volumes)
 
 
 @cache
@@ -122,14 +125,36 @@ def _create_root(budget: Budget, stock: StockImage | None) -> Volume:
     return root
 
 
-def _add_network_files(root: Volume, pod: JsonObject, pod_ip: str) -> None:
-    contents = {
-        "/etc/hostname": f"{network_files.get_hostname(pod)}\n",
-        "/etc/hosts": network_files.format_hosts_file(pod, pod_ip),
-        "/etc/resolv.conf": network_files.format_resolver_file(pod),
-    }
-    for path, text in contents.items():
-        root.add_file(path, None if text is None else text.encode(errors="replace"))
+def _open_sandbox_files(owner: PodHandle, budget: Budget, now: float) -> Volume:
+    """Return the volume with `hostname` and `resolv.conf`, which containerd writes once for the whole pod."""
+    writable = owner.record.volumes.setdefault(SANDBOX_FILES, WritableVolume(is_known=True))
+    if writable.files is None:
+        writable.files = Volume(budget, created=now)
+        writable.files.add_file("hostname", _encode(f"{network_files.get_hostname(owner.pod)}\n"))
+        writable.files.add_file("resolv.conf", _encode(network_files.format_resolver_file(owner.pod)))
+    return writable.files
+
+
+def _encode(text: str | None) -> bytes | None:
+    return None if text is None else text.encode(errors="replace")
+
+
+def _open_shared_memory(owner: PodHandle, budget: Budget, now: float) -> Volume:
+    """Return the pod's /dev/shm, which all its containers share, and which outlives their restarts."""
+    writable = owner.record.volumes.get(SHARED_MEMORY)
+    if writable is not None and writable.files is not None:
+        return writable.files
+    # To save memory in pods without scripts, nothing has tracked the containers that could write here until now.
+    writers = [each for each in owner.record.attempts.values() if each.has_unknown_files]
+    running = [each for each in writers if each.is_running and (each.obstacle or each.local_rule is not None)]
+    is_host = bool(owner.pod["spec"].get("hostIPC"))
+    is_known = not (writers or is_host or owner.record.has_lost_state)
+    files = Volume(budget, is_known=is_known, mode=0o1777, created=now)
+    files.capacity = None if is_host else _SHARED_MEMORY_BYTES
+    files.has_unknown_writer = bool(running)
+    container_ids = frozenset(each.attempt.container_id for each in running)
+    owner.record.volumes[SHARED_MEMORY] = WritableVolume(is_known, unknown_writers=container_ids, files=files)
+    return files
 
 
 def _create_mount(

@@ -25,8 +25,7 @@ class ShellState:
     Attributes:
         variables: The manifest's variables, to which `$(VAR)` can refer. None is an unknown value.
         root: The image's files and the writable layer.
-        shared_memory: Mounted at /dev/shm.
-        kubelet_files: Holds `TERMINATION_LOG`.
+        kubelet_files: The files that the kubelet writes anew for each attempt: `TERMINATION_LOG` and /etc/hosts.
         main: The container's own command, if the shell runs it.
         hooks: The lifecycle hooks that have started.
         sessions: All sessions that have processes, in the order of their start. The values are unused.
@@ -35,7 +34,6 @@ class ShellState:
     container: Container
     variables: dict[str, str | None]
     root: Volume
-    shared_memory: Volume
     kubelet_files: Volume
     lazy_volumes: dict[Volume, LazyVolume]
     main: Session | None = None
@@ -44,9 +42,8 @@ class ShellState:
 
     def add_unknown_writer(self) -> None:
         """Record that a command which is not simulated may write to the container's own files from now on."""
-        for volume in (self.root, self.shared_memory):
-            volume.has_unknown_writer = True
-            volume.notify()
+        self.root.has_unknown_writer = True
+        self.root.notify()
 
     def read_termination_message(self, max_bytes: int) -> str:
         return (self.kubelet_files.read_file(TERMINATION_LOG, max_bytes) or b"").decode(errors="replace")
@@ -54,7 +51,7 @@ class ShellState:
     def release(self) -> None:
         """Kill all processes, and give the container's own files back to the cluster's budget."""
         self.container.kill()
-        for volume in (self.root, self.shared_memory, self.kubelet_files):
+        for volume in (self.root, self.kubelet_files):
             volume.clear()
 
     def copy(self, fork: Fork) -> ShellState:
@@ -62,7 +59,6 @@ class ShellState:
             self,
             container=fork.copy_container(self.container),
             root=fork.copy_volume(self.root),
-            shared_memory=fork.copy_volume(self.shared_memory),
             kubelet_files=fork.copy_volume(self.kubelet_files),
             lazy_volumes={fork.copy_volume(volume): lazy for volume, lazy in self.lazy_volumes.items()},
             main=self.main and fork.copy_session(self.main),

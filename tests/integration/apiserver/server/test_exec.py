@@ -204,8 +204,9 @@ async def test_unknown_program_fails_and_names_the_remedy(http) -> None:
 async def test_program_that_the_image_lacks_fails_to_start(cluster, http) -> None:
     await start_pod(cluster, "q", image="alpine", command=["sleep", "infinity"])
     output = await run(http, "bash", name="q")
-    assert output.exit_code == 126
-    assert b'exec: "bash": executable file not found in $PATH' in output.stderr
+    assert (output.stderr, output.status["reason"], output.status["code"]) == (b"", "InternalError", 500)
+    assert output.status["message"].startswith("Internal error occurred: error executing command in container: failed")
+    assert output.status["message"].endswith('exec: "bash": executable file not found in $PATH: unknown')
 
 
 async def receive_until(socket: aiohttp.ClientWebSocketResponse, end: bytes) -> bytes:
