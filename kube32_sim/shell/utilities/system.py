@@ -122,7 +122,9 @@ async def _supervise(process: Process, command: list[str], deadline: float, numb
             sent = timeout_signal = number
             deadline = inf
         if kill_after < inf:
-            deadline, number, kill_after = process.meter.now + kill_after, SIGKILL, inf
+            deadline = process.meter.now + kill_after
+            number = SIGKILL
+            kill_after = inf
         for member in tuple(process.kernel.processes):
             if member.group is process and member is not process:
                 member.signal(sent)
