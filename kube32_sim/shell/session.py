@@ -69,6 +69,7 @@ class Session:
 
     Attributes:
         result: The exit code, or why there is none. None until the command's own process has ended.
+        background_error: Why the processes that outlived the command were given up, if they were.
         is_finished: No process is left. Background processes can outlive a command that is not process 1.
         wake_time: The Unix time at which `run` must be called next, or infinity.
         needs_exit_code: Clear this if it matters only whether the command succeeds. `result` may then be 1 for a
@@ -106,6 +107,7 @@ class Session:
         self.max_burst_output = max_burst_output
         self.on_wake: Callable[[], None] = lambda: None
         self.result: int | NotSimulated | StartError | None = None
+        self.background_error: NotSimulated | None = None
         self.is_finished = False
         self.needs_exit_code = True
         self.wake_time = now
@@ -366,6 +368,8 @@ class Session:
     def _finish(self, result: int | NotSimulated | StartError) -> None:
         if self.result is None:
             self.result = result
+        elif isinstance(result, NotSimulated):
+            self.background_error = result
         self._stop()
         if self.is_main and isinstance(result, int):
             self.container.kill()

@@ -79,6 +79,15 @@ async def test_exec_and_hooks_report_their_assumptions(pods: PodCluster) -> None
     assert any("its preStop hook assumes that the variable A" in notice for notice in await list_notices(pods))
 
 
+async def test_background_process_that_outlives_its_hook_and_is_not_simulated_gets_an_event(pods: PodCluster) -> None:
+    lifecycle = {"postStart": {"exec": {"command": ["sh", "-c", "agent &"]}}}
+    await pods.create(script("sleep infinity", lifecycle=lifecycle))
+    assert await list_notices(pods) == [
+        'Container main: a background process of its postStart hook is not run: the program "agent" is not simulated'
+    ]
+    assert (await execute(pods, "test -e /tmp/agent.pid")).code == 127
+
+
 @pytest.mark.parametrize("image", ["busybox", "alpine", "bash", "debian", "ubuntu"])
 async def test_forgotten_mount_fails_in_a_stock_image(pods: PodCluster, image: str) -> None:
     parents = "/ /mnt /opt /srv /media /home /usr /var /var/cache /var/lib /var/log /var/run"

@@ -222,8 +222,9 @@ class ContainerShell:
         for volume in self._filled:
             volume.is_stale = True
         self._filled.clear()
-        if session.assumptions and (scheduled := self._scheduled.get(session)):
+        if scheduled := self._scheduled.get(session):
             self._report_assumptions(scheduled)
+            self._report_background_error(scheduled)
         if session.is_finished and self._record.shell is not None:
             self._record.shell.sessions.pop(session, None)
             self._scheduled.pop(session, None)
@@ -231,25 +232,44 @@ class ContainerShell:
     def _report_assumptions(self, scheduled: ScheduledSession) -> None:
         """Give the pod one Event for each kind of assumption that a command has made about the image."""
         session = scheduled.session
-        if isinstance(session.result, NotSimulated):
-            return  # The user is told that the command is not run, which makes its assumptions irrelevant.
-        if session.is_main:
-            subject = "script" if self._record.behavior and self._record.behavior.script else "command"
-        elif scheduled.has_client:
-            subject = "exec command"
-        elif session.result is None:
-            # Wait until a probe or hook has ended. It may still turn out not to be simulated, and would then get two
-            # Events.
+        if not session.assumptions or isinstance(session.result, NotSimulated):
+            return  # If the command is not run, the user is told that instead.
+        # Wait until a probe or hook has ended. If it turned out not to be simulated, it would get two Events.
+        if session.result is None and not (session.is_main or scheduled.has_client):
             return
-        else:
-            hooks = {} if self._record.shell is None else self._record.shell.hooks
-            subject = next((f"{kind} hook" for kind, hook in hooks.items() if hook is session), "exec probe")
-        name = self._record.attempt.name
+        subject = self._describe(scheduled)
         for kind, clauses in session.assumptions.items():
-            key = f"{kind} assumption of the {subject}"
-            if (name, key) not in self._owner.record.notices:
-                self._owner.add_notice(name, key, unsimulated.format_assumption_notice(subject, kind, clauses))
-                self._owner.wake()
+            notice = unsimulated.format_assumption_notice(subject, kind, clauses)
+            self._add_notice(f"{kind} assumption of the {subject}", notice)
+
+    def _report_background_error(self, scheduled: ScheduledSession) -> None:
+        """Report a process that is not simulated, as in `sh -c 'agent &'`, although its command has an exit code."""
+        error = scheduled.session.background_error
+        if error is None:
+            return
+        subject = f"background process of its {self._describe(scheduled)}"
+        self._add_notice(subject, f"a {subject} is not run: {error}")
+        # The real process could write to any of the container's files.
+        for location in self._owner.list_written_volumes(self._record.attempt.name):
+            location.volume.forget()
+        self._record.forget_files()
+
+    def _describe(self, scheduled: ScheduledSession) -> str:
+        """Return what a session is to its container, such as "command" or "preStop hook"."""
+        session = scheduled.session
+        if session.is_main:
+            return "script" if self._record.behavior and self._record.behavior.script else "command"
+        if scheduled.has_client:
+            return "exec command"
+        hooks = {} if self._record.shell is None else self._record.shell.hooks
+        return next((f"{kind} hook" for kind, hook in hooks.items() if hook is session), "exec probe")
+
+    def _add_notice(self, subject: str, notice: str) -> None:
+        # Keep the first text for a subject, so that `why` shows the same as the Event.
+        name = self._record.attempt.name
+        if (name, subject) not in self._owner.record.notices:
+            self._owner.add_notice(name, subject, notice)
+            self._owner.wake()
 
     def _on_file_change(self) -> None:
         self._runner.call_after_turn(self._owner.notify_files_changed)
