@@ -275,8 +275,7 @@ class Session:
             self._stop()
         elif original._kernel.history.is_lost:
             self._kernel.meter.now = original.time
-            self.result = self.result if self.result is not None else HistoryLost(_HISTORY_LOST)
-            self._stop()
+            self._finish(HistoryLost(_HISTORY_LOST))
         else:
             self._kernel.continue_from(original._kernel, copier)
 

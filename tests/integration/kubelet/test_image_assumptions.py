@@ -80,8 +80,9 @@ async def test_exec_and_hooks_report_their_assumptions(pods: PodCluster) -> None
 
 
 async def test_background_process_that_outlives_its_hook_and_is_not_simulated_gets_an_event(pods: PodCluster) -> None:
-    lifecycle = {"postStart": {"exec": {"command": ["sh", "-c", "agent &"]}}}
+    lifecycle = {"postStart": {"exec": {"command": ["sh", "-c", "(sleep 5; agent) &"]}}}
     await pods.create(script("sleep infinity", lifecycle=lifecycle))
+    await pods.advance(5)
     assert await list_notices(pods) == [
         'Container main: a background process of its postStart hook is not run: the program "agent" is not simulated'
     ]

@@ -51,3 +51,11 @@ def test_fork_gives_up_script_with_long_history_and_original_continues() -> None
     advance(original, 0)
     assert isinstance(Fork(Budget()).copy_session(original).result, HistoryLost)
     assert advance(original).status == 0
+
+
+def test_fork_says_that_it_gave_up_a_background_process() -> None:
+    original = start("head -c 2000000 /dev/zero >f; cat f >/dev/null; sleep 1 &")
+    advance(original, 0)
+    fork = Fork(Budget()).copy_session(original)
+    assert fork.result == 0
+    assert isinstance(fork.background_error, HistoryLost)

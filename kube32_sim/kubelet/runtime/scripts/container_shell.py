@@ -243,7 +243,7 @@ class ContainerShell:
             self._add_notice(f"{kind} assumption of the {subject}", notice)
 
     def _report_background_error(self, scheduled: ScheduledSession) -> None:
-        """Report a process that is not simulated, as in `sh -c 'agent &'`, although its command has an exit code."""
+        """Report a process that is not simulated after its command has exited, as in `(sleep 5; agent) &`."""
         error = scheduled.session.background_error
         if error is None:
             return
