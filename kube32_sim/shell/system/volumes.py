@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from copy import copy
 from dataclasses import dataclass, field, replace
 from typing import Literal, NamedTuple
@@ -110,9 +110,11 @@ class Volume:
     def add_symlink(self, path: str, target: str) -> None:
         self._add(path, Node("symlink", 0o777, data=target.encode()))
 
-    def add_unknown(self, path: str) -> None:
-        """Mark a path in a known directory as one that may or may not exist."""
-        self._add(path, Node("unknown"))
+    def add_unknown(self, paths: Iterable[str]) -> None:
+        """Mark paths in known directories as ones that may or may not exist."""
+        marker = Node("unknown")  # The paths share one node, because each container of a stock image has dozens.
+        for path in paths:
+            self._add(path, marker)
 
     def read_file(self, path: str, limit: int = MAX_VOLUME_BYTES) -> bytes | None:
         """Return the last `limit` bytes of a file, or None if it is absent, unknown or not a regular file."""

@@ -115,9 +115,8 @@ def _create_root(budget: Budget, stock: StockImage | None) -> Volume:
     for path in sorted({*stock.listed_directories, *stock.other_directories} - {"/"}):
         mode = 0o1777 if path.endswith("/tmp") else 0o700 if path == "/root" else 0o755
         root.add_directory(path, is_known=path in stock.listed_directories, mode=mode, owner=stock.owners.get(path, 0))
-    for directory, names in stock.listed_directories.items():
-        for name in names.split():
-            root.add_unknown(f"{directory}/{name}")
+    listings = stock.listed_directories.items()
+    root.add_unknown(f"{directory}/{name}" for directory, names in listings for name in names.split())
     for path, target in stock.links.items():
         root.add_symlink(path, target)
     root.add_file("/etc/passwd", None)
