@@ -8,6 +8,7 @@ from math import inf
 from typing import NamedTuple
 
 from kube32_sim.shell.errors import HistoryLost, NotSimulated, StartError, UnknownFailure, unsupported
+from kube32_sim.shell.system.assumptions import AssumptionKind
 from kube32_sim.shell.system.container import Container
 from kube32_sim.shell.system.limits import BUFFER_BYTES, MAX_HISTORY_STEPS, exceeded
 from kube32_sim.shell.system.loader import PROGRAM_DIRECTORIES, start_command
@@ -17,7 +18,8 @@ from kube32_sim.shell.system.terminal import Console
 from kube32_sim.shell.system.volumes import Copier, Volume
 from kube32_sim.shell.text import from_unicode
 
-_WAKE_STEPS = 5  # what it costs the caller to wake a session
+# Each wake-up counts as this many steps, because the caller must set a timer and schedule a turn for it.
+_WAKE_STEPS = 5
 _HISTORY_LOST = "its history is too long to continue in a fork"
 
 
@@ -41,7 +43,8 @@ class _Events(NamedTuple):
 
 
 def _load_programs() -> Mapping[str, Program]:
-    # The language and the utilities take 50 ms to import, and many clusters run no script.
+    # Import the language and the utilities only when they are needed. That takes 50 ms, and many clusters run no
+    # script.
     from kube32_sim.shell.programs import PROGRAMS
 
     return PROGRAMS
@@ -66,6 +69,7 @@ class Session:
 
     Attributes:
         result: The exit code, or why there is none. None until the command's own process has ended.
+        background_error: Why the processes that outlived the command were given up, if they were.
         is_finished: No process is left. Background processes can outlive a command that is not process 1.
         wake_time: The Unix time at which `run` must be called next, or infinity.
         needs_exit_code: Clear this if it matters only whether the command succeeds. `result` may then be 1 for a
@@ -103,14 +107,18 @@ class Session:
         self.max_burst_output = max_burst_output
         self.on_wake: Callable[[], None] = lambda: None
         self.result: int | NotSimulated | StartError | None = None
+        self.background_error: NotSimulated | None = None
         self.is_finished = False
         self.needs_exit_code = True
         self.wake_time = now
 
         self._output: list[Output] = []
         self._output_bytes = 0
-        self._emitted = 0  # the bytes that processes have written, including those of a replay
-        self._delivered = 0  # how many of those bytes have been added to `_output`, here or before a fork
+        # A fork replays the script, which writes its earlier output again. `_emitted` counts all bytes that processes
+        # have written, and `_delivered` those that this session or its original has passed on, so that none is passed
+        # on twice.
+        self._emitted = 0
+        self._delivered = 0
         self._signals: list[tuple[int, int | None]] = []
         self._input = ""
         self._is_input_closed = False
@@ -138,6 +146,11 @@ class Session:
         It would not if the command has changed a file, waited, sent a signal, or used the time or a random number.
         """
         return self._kernel.is_repeatable and not self._kernel.access.has_written
+
+    @property
+    def assumptions(self) -> Mapping[AssumptionKind, Sequence[str]]:
+        """What the command has assumed about its image so far, as clauses that can follow "assumes that"."""
+        return self._kernel.assumptions.by_kind
 
     @property
     def handles_signals(self) -> bool:
@@ -173,7 +186,8 @@ class Session:
                 self._check_exit()
                 if self.is_finished:
                     break
-                # The caller gets a chance to read before the session learns whether its output is full.
+                # If the output buffer has just filled up, return so that the caller can read it. The writer then
+                # continues at the same simulated time, instead of blocking.
                 may_be_read = self._console.is_full and bool(self._output) and kernel.meter.steps > first_step
                 if is_paused or may_be_read:
                     return True
@@ -232,9 +246,9 @@ class Session:
             self.on_wake()
 
     def time_out(self) -> None:
-        """Kill a command that has taken too long. If an unknown variable may be the cause, it is not simulated."""
-        if self._kernel.assumption:
-            self.give_up(self._kernel.create_assumption_error())
+        """Kill a command that has taken too long. If an assumption may be the cause, it is not simulated."""
+        if self._kernel.assumptions.suspect:
+            self.give_up(self._kernel.assumptions.create_error())
             self.on_wake()
         self.kill()
 
@@ -261,8 +275,7 @@ class Session:
             self._stop()
         elif original._kernel.history.is_lost:
             self._kernel.meter.now = original.time
-            self.result = self.result if self.result is not None else HistoryLost(_HISTORY_LOST)
-            self._stop()
+            self._finish(HistoryLost(_HISTORY_LOST))
         else:
             self._kernel.continue_from(original._kernel, copier)
 
@@ -313,7 +326,8 @@ class Session:
         """Return what happened outside, or None if a sleeping process comes first."""
         is_drained = self._console.is_full and not self._output
         if is_due:
-            # A writer whose output was read at once continues before time passes.
+            # If the caller has emptied a full output buffer, let the blocked writer continue before the time advances
+            # to the next sleeper.
             return _Events(self.time, (), "", False, True, False) if is_drained else None
         text = self._input if self._console.accepts_input else ""
         self._input = self._input[len(text) :]
@@ -342,8 +356,8 @@ class Session:
         status = kernel.root.status
         if status is None:
             return
-        if status and kernel.assumption and self.result is None and not kernel.root.was_killed:
-            raise kernel.create_assumption_error()
+        if status and kernel.assumptions.suspect and self.result is None and not kernel.root.was_killed:
+            raise kernel.assumptions.create_error()
         if isinstance(status, UnknownFailure) and self.needs_exit_code:
             raise status.create_error()
         self.result = int(status)
@@ -353,6 +367,8 @@ class Session:
     def _finish(self, result: int | NotSimulated | StartError) -> None:
         if self.result is None:
             self.result = result
+        elif isinstance(result, NotSimulated):
+            self.background_error = result
         self._stop()
         if self.is_main and isinstance(result, int):
             self.container.kill()

@@ -27,10 +27,11 @@ _CONDITION_EVENTS = {  # the reasons at the start and at the end of a fault
 }
 
 
-def evict_for_fault(entry: PodEntry, node: JsonObject, now: float) -> None:
+def evict_for_fault(worker: PodWorker, node: JsonObject, now: float) -> None:
     """Carry out the pod fault `evict`. As under real memory pressure, a critical pod is not evicted."""
-    if not is_critical(entry.pod):
-        _terminate(entry, eviction.build_pressure_eviction(entry.pod, "memory", node, now))
+    if not is_critical(worker.pod):
+        usage = worker.runtime.get_usage()
+        _terminate(worker.entry, eviction.build_pressure_eviction(worker.pod, "memory", usage, node, now))
 
 
 def enforce_storage_limits(worker: PodWorker, state: PodState, now: float) -> None:
@@ -82,7 +83,9 @@ async def disrupt_pods(context: NodeContext) -> None:
 
 def _evict_one(resource: eviction.StarvedResource, context: NodeContext) -> None:
     def rank(worker: PodWorker) -> tuple[object, ...]:
-        usage = eviction.measure_usage(worker.pod, resource, worker.runtime.get_disk_usage())
+        usage = eviction.measure_usage(
+            worker.pod, resource, worker.runtime.get_usage(), worker.runtime.get_disk_usage()
+        )
         return eviction.rank_for_eviction(worker.pod, resource, usage)
 
     state = context.state
@@ -91,7 +94,9 @@ def _evict_one(resource: eviction.StarvedResource, context: NodeContext) -> None
     if candidates and now >= state.next_eviction_at:
         context.status.record("Warning", "EvictionThresholdMet", f"Attempting to reclaim {resource}")
         victim = min(candidates, key=rank)
-        _terminate(victim.entry, eviction.build_pressure_eviction(victim.pod, resource, context.status.node or {}, now))
+        usage = victim.runtime.get_usage()
+        node = context.status.node or {}
+        _terminate(victim.entry, eviction.build_pressure_eviction(victim.pod, resource, usage, node, now))
         state.next_eviction_at = now + eviction.MONITORING_INTERVAL
     state.disruption_at = state.next_eviction_at if candidates else None
 

@@ -83,7 +83,7 @@ class LinuxPlatform(Platform):
         return admission.admit(worker, problems, context, now)
 
     def evict(self, worker: PodWorker, context: NodeContext, now: float) -> None:
-        disruptions.evict_for_fault(worker.entry, context.status.node or {}, now)
+        disruptions.evict_for_fault(worker, context.status.node or {}, now)
 
     def resize(self, worker: PodWorker, state: PodState, context: NodeContext, now: float) -> AdvanceResult | None:
         if not worker.entry.needs_resize or worker.entry.grant is None:

@@ -41,10 +41,6 @@ class AttemptOwner(PodHandle, Protocol):
 
     def report_assumed_success(self, name: str, subject: str, command: Sequence[str], obstacle: str) -> None: ...
 
-    def add_notice(self, name: str, subject: str, notice: str) -> None: ...
-
-    def wake(self) -> None: ...
-
 
 class AttemptRuntime:
     """A running attempt. It is the `ProgramListener` of its program, and keeps what it learns in `record`."""
@@ -167,7 +163,6 @@ class AttemptRuntime:
             # probe does not fail on a stale heartbeat file.
             if record.shell is not None:
                 record.shell.root.forget_written_files()
-                record.shell.shared_memory.forget_written_files()
             self._owner.handle_given_up(record)
             self._owner.wake()
 
@@ -197,10 +192,14 @@ class AttemptRuntime:
 
     async def _run_probe(self, kind: ProbeKind, probe: ExecProbe) -> None:
         settings = self._owner.get_container_spec(self.name)[f"{kind}Probe"]
+        if "exec" not in settings:
+            return  # An assumed network probe only waits for the script's first turn, whose end wakes the kubelet.
         command = settings["exec"]["command"]
         result: ProbeResult | str = self._find_obstacle(command)
         if not result:
             result = await self.get_shell().run_probe(kind, command, settings.get("timeoutSeconds") or 1)
+        if isinstance(result, str) and unsimulated.assume_probe_result(self.record, kind) == unsimulated.CRASHED:
+            result = unsimulated.CRASHED
         if isinstance(result, str):
             self._owner.report_assumed_success(self.name, f"{kind} probe", command, result)
         probe.result = _SUCCESS if isinstance(result, str) else result

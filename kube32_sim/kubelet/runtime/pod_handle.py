@@ -39,10 +39,16 @@ class PodHandle(Protocol):
         """Return where the files of one of the pod's volumes are, or None if they come from API objects."""
 
     def list_written_volumes(self, container: str) -> list[VolumeLocation]:
-        """Return the volumes that a container mounts for writing."""
+        """Return the volumes that a container mounts for writing, including the pod's /dev/shm."""
 
     def warn(self, text: str) -> None:
         """Tell the user about a limit of the simulation that affects the pod."""
+
+    def add_notice(self, name: str, subject: str, notice: str) -> None:
+        """Tell the user what is assumed about a container, once for each subject. The Event needs a `wake`."""
+
+    def wake(self) -> None:
+        """Make the kubelet sync the pod."""
 
     def report_network_probes(self, record: AttemptRecord) -> None:
         """Tell the user about the network probes that succeed, although the container's script listens on no port."""

@@ -39,7 +39,8 @@ from kube32_sim.kubelet.runtime.job_attempts import count_earlier_failures, find
 from kube32_sim.kubelet.runtime.program import RUNC_ERROR_PREFIX, START_ERROR_EXIT_CODE, ProgramExit
 from kube32_sim.kubelet.runtime.records import AttemptRecord, PodRecord
 from kube32_sim.kubelet.runtime.stock_images import find_stock_image
-from kube32_sim.kubelet.runtime.volumes import PersistentVolumes, VolumeLocation, locate_volume
+from kube32_sim.kubelet.runtime.volumes import SHARED_MEMORY, PersistentVolumes, VolumeLocation, locate_volume
+from kube32_sim.kubelet.usage import PodUsage, simulate_pod_usage
 from kube32_sim.storage.logs import LogStore, Stream
 
 if TYPE_CHECKING:
@@ -48,6 +49,7 @@ if TYPE_CHECKING:
     from kube32_sim.kubelet.runtime.scripts.runner import ScriptRunner
 
 MAX_TERMINATION_MESSAGE_LENGTH = 4096
+MAX_POD_TERMINATION_MESSAGES_LENGTH = 12 << 10  # Upstream divides this evenly between all of a pod's containers.
 # In bytes. With a lower limit, runc itself would be killed while it sets the container up.
 MIN_MEMORY_LIMIT = 1 << 20
 
@@ -184,24 +186,36 @@ class PodRuntime:
             tail = self._node.runtime.logs.get_tail(self.pod, attempt.name, attempt.restart_count)
             # Fall back to the behavior's log, which an attempt that ends as soon as it starts has not written yet.
             message = sources.get_annotated_log(self.pod) or tail.decode(errors="replace") or run.log or ""
-        return message[-MAX_TERMINATION_MESSAGE_LENGTH:]
+        if not message:
+            return ""
+        share = MAX_POD_TERMINATION_MESSAGES_LENGTH // len([*iter_containers(self.pod)])
+        return message[-MAX_TERMINATION_MESSAGE_LENGTH:][:share]
 
-    def get_probe_result(self, name: str, kind: ProbeKind, due: float | None) -> ProbeResult | None:
+    def get_probe_result(self, attempt: Attempt, kind: ProbeKind, due: float | None) -> ProbeResult | None:
+        name = attempt.name
         spec = self.get_container_spec(name)
         behavior = self._find_behavior(name)
         if behavior is not None and kind in behavior.probes:
             return ProbeResult(behavior.probes[kind], f"{behavior.display_name} sets probes.{kind} to false")
         command = (spec[f"{kind}Probe"].get("exec") or {}).get("command")
         if not command:
-            return _check_probe_port(spec, spec[f"{kind}Probe"])
+            result = _check_probe_port(spec, spec[f"{kind}Probe"])
+            return unsimulated.assume_probe_result(self._get_record(attempt), kind) if result.success else result
         if behavior is not None and (answer := behavior.find_exec_answer(command)) is not None:
             return ProbeResult(answer.exit_code == 0, answer.stdout + answer.stderr)
         if self._node.runtime.strict:
             return _SUCCESS
-        return self.running[name].get_probe_result(kind, due) if name in self.running else None
+        # When a container restarts, `running` still has its previous attempt, whose results say nothing about this one.
+        running = self.running.get(name)
+        is_current = running is not None and running.record.attempt.container_id == attempt.container_id
+        return running.get_probe_result(kind, due) if running and is_current else None
 
     def get_hook_result(self, attempt: Attempt, kind: HookKind) -> HookResult | None:
         return self._get_record(attempt).hooks.get(kind)
+
+    def get_usage(self) -> PodUsage:
+        """Return the CPU and memory usage of the running containers."""
+        return simulate_pod_usage(self.pod, self._node.runtime.behaviors)
 
     def get_disk_usage(self) -> DiskUsage:
         """Return the size of scripts' files and of logs. The kubelet is woken when it changes, if the pod limits it."""
@@ -240,12 +254,16 @@ class PodRuntime:
             record.obstacle = sources.find_command_obstacle(
                 self.pod, spec, kind, record.behavior, strict=runtime.strict
             )
+        if self._get_run(record).is_startup_crash:  # The pod's annotations override the end of a regular container.
+            record.is_startup_crash = kind != "container" or not sources.is_ended_by_annotation(self.pod, kind)
         if lacks_history:
             return record
         if record.obstacle:
             self._fail_if_required(record, attempt.started_at)
         elif error := sources.find_start_error(spec, record):
             record.exit = ProgramExit(START_ERROR_EXIT_CODE, attempt.started_at, START_ERROR, RUNC_ERROR_PREFIX + error)
+        elif record.local_rule is None and sources.runs_program(spec, record):
+            record.is_script_starting = any(field.endswith("Probe") for field in spec)
         return record
 
     def _get_run(self, record: AttemptRecord) -> AttemptBehavior:
@@ -365,6 +383,12 @@ class PodRuntime:
             text = get_nested(spec, "resources.limits.memory")
             if text and is_quantity(text) and not is_wasm_container(pod, spec) and (limit := parse_value(text)):
                 limits.append(limit)
+                behavior = self._find_behavior(spec["name"])
+                if behavior is not None and parse_value(behavior.usage.get("memory", "0")) > limit:
+                    self.warn(
+                        f'container "{spec["name"]}" uses {behavior.usage["memory"]} of memory, but its limit of '
+                        f"{text} is not enforced; to end it, give the behavior the reason OOMKilled"
+                    )
                 if limit < MIN_MEMORY_LIMIT:
                     self.warn(
                         f'container "{spec["name"]}" has a memory limit of {text}, with which it could not start on '
@@ -493,7 +517,10 @@ class PodRuntime:
     def list_written_volumes(self, container: str) -> list[VolumeLocation]:
         mounts = self.get_container_spec(container).get("volumeMounts") or ()
         locations = (self.find_writable_volume(mount["name"]) for mount in mounts if not mount.get("readOnly"))
-        return [location for location in locations if location is not None]
+        written = [location for location in locations if location is not None]
+        if shared_memory := self.record.volumes.get(SHARED_MEMORY):  # It exists only once a script could use it.
+            written.append(VolumeLocation(shared_memory))
+        return written
 
     def write_program_output(self, record: AttemptRecord, data: bytes, stream: Stream, time: float) -> None:
         if self._get_run(record).log is None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Literal
 
@@ -14,7 +15,7 @@ from kube32_sim.shell.language.conditional import run_conditional
 from kube32_sim.shell.language.declarations import assign, declare
 from kube32_sim.shell.language.dialects import Dialects
 from kube32_sim.shell.language.expansion import expand_number, expand_pattern, expand_text, expand_words
-from kube32_sim.shell.language.parser import DECLARATIONS, Parser
+from kube32_sim.shell.language.parser import DECLARATIONS, Parser, estimate_parsing_steps
 from kube32_sim.shell.language.redirections import Redirections
 from kube32_sim.shell.language.state import EXIT_TRAP, Exit, LoopJump, Return, Shell, measure_words
 from kube32_sim.shell.language.syntax import Assignment, Command, ScriptSyntaxError
@@ -25,11 +26,12 @@ from kube32_sim.shell.system.processes import Process
 from kube32_sim.shell.system.signals import KILLED, SIGINT, SIGQUIT, SIGTERM
 from kube32_sim.shell.system.streams import Device, PipeReader, PipeWriter, Stream
 
-_MAX_DEPTH = 128  # Each level takes up to four of Python's 1,000 stack frames.
+# Each level of nested commands takes up to four stack frames, and Python allows 1,000.
+_MAX_DEPTH = 128
 _TREE_BYTES_PER_CHARACTER = 16
 
 Tail = Literal["no", "yes", "maybe"]
-"""Whether a command is the process's last, so that the shell lets a program replace it."""
+"""Whether the shell replaces itself with a program, as shells do for their last command. `maybe` if shells differ."""
 
 
 class Interpreter(Shell):
@@ -63,7 +65,7 @@ class Interpreter(Shell):
         end = len(text.rstrip(" \t\n"))
         status = 0
         try:
-            await self.meter.step(len(text) // 64)
+            await self.meter.step(estimate_parsing_steps(text))
             while (command := parser.parse_line()) is not None:
                 status = await self.execute(command, tail if parser.position >= end else "no")
         except ScriptSyntaxError as error:
@@ -127,7 +129,8 @@ class Interpreter(Shell):
             if action := self.traps.get(number):
                 saved = (self.status, self.status_before_trap, self.checks_errors, self.loop_depth, self.statuses)
                 self.status_before_trap = self.status
-                # Shells differ in whether a condition that a trap interrupts suspends `set -e` for it.
+                # If the trap interrupts a condition, where `set -e` is suspended, shells differ in whether it is also
+                # suspended in the trap. None stands for that uncertainty.
                 self.checks_errors = self.checks_errors or None
                 self.loop_depth = 0
                 self.is_in_signal_trap = True
@@ -180,7 +183,8 @@ class Interpreter(Shell):
 
     def _start_substitution(self, command: Command, reader: PipeReader) -> Process:
         child = self._fork(command, {1: PipeWriter(reader)}, unset_status=1)
-        # Only dash keeps `set -e`, and it applies it even if the substitution is part of a condition.
+        # In a command substitution, ash and Bash turn `set -e` off. dash keeps it on, even if the substitution is part
+        # of a condition.
         if self.dialects.possible == ("dash",):
             child.checks_errors = True
         elif "dash" in self.dialects.possible:
@@ -201,7 +205,11 @@ class Interpreter(Shell):
         return children
 
     async def _wait_in_foreground(self, child: Process) -> int:
-        """Wait for a child. Traps wait too, but a signal that the shell catches only to clean up does not."""
+        """Wait for a child, and return its status.
+
+        A signal's trap runs only after the child has ended. But Bash also catches signals that have no trap, so that
+        it can run the EXIT trap, and such a signal ends the shell at once.
+        """
         while child.status is None:
             if not self.is_interactive and any(number not in self.traps for number in self.process.pending):
                 await self.run_traps()
@@ -236,7 +244,10 @@ class Interpreter(Shell):
         return status
 
     def _is_ending(self, tail: Tail) -> bool:
-        """Return whether nothing runs after the current command. Descriptors saved for later would keep pipes open."""
+        """Return whether the process runs nothing after the current command.
+
+        It must then close the descriptors that redirections have saved, or it would keep a pipe open for its reader.
+        """
         return tail == "yes" and not any(self.traps.values())
 
     def _exit_on_error(self, status: int, tail: Tail) -> None:
@@ -257,10 +268,9 @@ class Interpreter(Shell):
 
     async def _run_simple(self, command: syntax.Simple, tail: Tail) -> int:
         words = command.words
-        is_declaration = any(isinstance(word, Assignment) for word in words)
         arguments = await expand_words(self, [word for word in words if not isinstance(word, Assignment)])
         if not command.redirects:
-            return await self._run_assigned(command, arguments, tail, is_declaration=is_declaration)
+            return await self._run_assigned(command, arguments, tail, None)
         with Redirections(self, self._start_reader) as redirections:
             name = arguments[0] if arguments else None
             if not await redirections.apply(command.redirects):
@@ -272,34 +282,31 @@ class Interpreter(Shell):
                 if command.assignments and not arguments:
                     raise unsupported("an assignment with a failed redirection")
                 return status
-            is_program = name not in BUILTINS and name not in self.functions
-            if name == "exec" or (is_program and self._is_ending(tail)):
-                redirections.keep()
-            return await self._run_assigned(command, arguments, tail, is_declaration=is_declaration)
+            return await self._run_assigned(command, arguments, tail, redirections)
 
     def _get_redirection_status(self) -> int:
         return self.dialects.choose_failure(ash=1, dash=2, bash=1)
 
     async def _run_assigned(
-        self, command: syntax.Simple, arguments: list[str], tail: Tail, *, is_declaration: bool
+        self, command: syntax.Simple, arguments: list[str], tail: Tail, redirections: Redirections | None
     ) -> int:
         """Make a command's assignments, and run it."""
         if not arguments:
-            await self._trace([await assign(self, assignment) for assignment in command.assignments])
+            await self._trace([await assign(self, assignment) for assignment in command.assignments], (), redirections)
             return self.substitution_status or 0
         name = arguments[0]
         if name in DECLARATIONS and name not in self.functions and not command.assignments:
             if name in ("declare", "typeset") and not self.dialects.choose(name, ash=False, dash=False, bash=True):
                 return await self._run_program([name], "no")
             assignments = [word for word in command.words if isinstance(word, Assignment)]
-            await self._trace([*arguments, *await declare(self, name, arguments[1:], assignments)])
+            await self._trace([*arguments, *await declare(self, name, arguments[1:], assignments)], (), redirections)
             return 0
-        if is_declaration:
+        if any(isinstance(word, Assignment) for word in command.words):
             raise unsupported(f"this use of {name}")
         if not command.assignments:
             if "x" in self.options:
-                await self._trace([], arguments)
-            return await self._call(arguments, tail)
+                await self._trace([], arguments, redirections)
+            return await self._call(arguments, tail, redirections)
         if name in SPECIAL_BUILTINS and (name != "exec" or len(arguments) == 1):
             raise unsupported(f"an assignment before {name}")
         self.variables.push_scope()
@@ -309,21 +316,27 @@ class Interpreter(Shell):
                 self.variables.make_local(assignment.name)
                 assigned.append(await assign(self, assignment))
                 self.variables.export(assignment.name)
-            await self._trace(assigned, arguments)
-            return await self._call(arguments, tail)
+            await self._trace(assigned, arguments, redirections)
+            return await self._call(arguments, tail, redirections)
         finally:
             self.variables.pop_scope()
 
-    async def _trace(self, assigned: list[str], arguments: Sequence[str] = ()) -> None:
-        if "x" in self.options and 2 in self.process.streams:
-            words = arguments if self.dialects.possible == ("dash",) else map(shlex.quote, arguments)
-            try:
-                await self.process.write(f"+ {' '.join([*assigned, *words])}\n", 2)
-            except OSError:
-                return
+    async def _trace(self, assigned: list[str], arguments: Sequence[str], redirections: Redirections | None) -> None:
+        """Show a command for `set -x`, on the standard error that the shell had before the command's redirections."""
+        if "x" not in self.options:
+            return
+        stream = self.process.streams.get(2) if redirections is None else redirections.find_original(2)
+        words = arguments if self.dialects.possible == ("dash",) else map(shlex.quote, arguments)
+        if stream is not None:
+            with suppress(OSError):
+                await self.process.write(f"+ {' '.join([*assigned, *words])}\n", stream)
 
-    async def _call(self, arguments: list[str], tail: Tail) -> int:
+    async def _call(self, arguments: list[str], tail: Tail, redirections: Redirections | None) -> int:
         name = arguments[0]
+        if redirections is not None:
+            is_program = name not in BUILTINS and name not in self.functions
+            if name == "exec" or (is_program and self._is_ending(tail)):
+                redirections.keep()
         if name in self.functions:
             return await self._call_function(self.functions[name], arguments[1:])
         if name in BUILTINS:
@@ -397,7 +410,8 @@ class Interpreter(Shell):
 
     async def _run_subshell(self, subshell: syntax.Subshell, tail: Tail) -> int:
         if self._is_ending(tail) and self.process.is_background:
-            # Shells start only one process for `(...) &`, so `kill $!` reaches it.
+            # Run `(...) &` in the background process itself, as real shells do. With a second process, `kill $!` would
+            # not stop the commands.
             return await self.execute(subshell.body, tail)
         return await self._wait_in_foreground(self._fork(subshell.body, {}, unset_status=1).process)
 

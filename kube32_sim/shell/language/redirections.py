@@ -31,6 +31,10 @@ class Redirections:
             self._shell.process.set_stream(descriptor, stream)
         self.keep()
 
+    def find_original(self, descriptor: int) -> Stream | None:
+        """Return what a descriptor referred to before the redirections, or None if it was closed."""
+        return self._saved.get(descriptor, self._shell.process.streams.get(descriptor))
+
     def keep(self) -> None:
         for stream in self._saved.values():
             if stream is not None:
@@ -59,7 +63,8 @@ class Redirections:
         if "bash" not in shell.dialects.possible:
             return await expand_text(shell, word)
         if not shell.dialects.is_bash and not all(isinstance(part, Text) for part in word):
-            # As sh, Bash treats the target as other shells do.
+            # Bash splits the target and matches it against files, but not when it runs as `sh`. So all candidates for
+            # an unknown `sh` agree here.
             return await expand_text(shell, word)
         targets = await expand_words(shell, [word])
         if len(targets) != 1:

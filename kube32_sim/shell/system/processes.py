@@ -10,6 +10,7 @@ from math import inf
 from typing import Any
 
 from kube32_sim.shell.errors import NotSimulated, quote, unsupported
+from kube32_sim.shell.system.assumptions import Assumptions
 from kube32_sim.shell.system.container import Container, Member
 from kube32_sim.shell.system.files import FileAccess, Files, OpenFile, OpenMode
 from kube32_sim.shell.system.history import History
@@ -28,7 +29,8 @@ Program = Callable[["Process", list[str]], Coroutine[Any, Any, int]]
 
 _PROCESS_BYTES = 4096
 _SPAWN_STEPS = 3
-_LISTED_BYTES = 1000  # how much of a command line every pgrep reads
+# Implementations of pgrep cut long command lines at different lengths, but all of them read this much.
+_LISTED_BYTES = 1000
 _STANDARD_PATHS = {"/dev/stdin": 0, "/dev/stdout": 1, "/dev/stderr": 2}
 _MAIN_OUTPUT_PATHS = {"/proc/1/fd/1": 1, "/proc/1/fd/2": 2}
 
@@ -50,8 +52,11 @@ class Process:
         caught: The signals that are added to `pending` instead of taking their default action.
         is_background: Ctrl-C does not reach the process.
         group: The leader of the process group, unless that is the session's.
+        error_prefix: What error messages start with. That is `$0` for a shell, and the first argument for GNU's
+            utilities. BusyBox uses `name`, which has no directory.
         command_line: The arguments of the program that the process runs, starting with its name.
-        replacement: A child that some shells would have run in this process instead.
+        replacement: The child that runs the shell's last command, if the real shell might have replaced itself with
+            that command instead. A signal for the shell might then have reached the command.
         deadline: The time at which the process wakes, if nothing else wakes it.
     """
 
@@ -69,6 +74,7 @@ class Process:
         self.ignored: frozenset[int] = parent.ignored if parent else frozenset()
         self.is_background: bool = parent.is_background if parent else False
         self.name: str = parent.name if parent else ""
+        self.error_prefix: str = parent.error_prefix if parent else ""
         self.replacement: Process | None = None
         self.command_line: Sequence[str] = parent.command_line if parent else ()
         self.executed_programs = 0
@@ -78,7 +84,9 @@ class Process:
         self.status: int | None = None
         self.was_killed = False
         self.deadline = inf
-        self.pid = 0  # Assigned only when a script asks, because that must be recorded.
+        # A process gets an ID only when a script asks for it. Each assignment is recorded in the history, which a loop
+        # that starts many processes would otherwise fill.
+        self.pid = 0
         self._main = main
         self._coroutine: Coroutine[Any, Any, int] | None = None
         self._queue: WaitQueue | None = None
@@ -157,7 +165,7 @@ class Process:
         """Write a diagnostic after the program's name. Like real programs, ignore a failure to do so."""
         if 2 in self.streams:
             try:
-                await self.write(f"{self.name}: {message}\n", 2)
+                await self.write(f"{self.error_prefix}: {message}\n", 2)
             except OSError:
                 return
 
@@ -225,7 +233,9 @@ class Process:
         if self._coroutine is not None:
             self._coroutine.close()
         self._coroutine = None
-        del self._main  # A shell's variables must not outlive it.
+        # Other processes may still refer to this one for its status. Drop the function, so that the shell and the
+        # variables that it refers to can be freed.
+        del self._main
         for descriptor in tuple(self.streams):
             self.set_stream(descriptor, None)
         self.meter.allocate(-self._memory)
@@ -263,8 +273,8 @@ class Kernel:
 
     Attributes:
         root: The process that runs the session's command.
-        assumption: The first unknown variable that a script has read as empty.
-        interactive_shell: The process that reports NotSimulated to its user, instead of the session ending with it.
+        interactive_shell: The shell that reads commands from a user, if any. When one is not simulated, that shell
+            prints the reason and continues. Without one, the session ends.
     """
 
     root: Process
@@ -286,7 +296,8 @@ class Kernel:
         self.initial_directory = container.working_directory or UNKNOWN_DIRECTORY
         self.history = History(container.budget.history)
         self.meter = Meter(container.budget, self.history, now)
-        self.access = FileAccess(container.mounts, container.user, self.history, self.meter, is_main)
+        self.assumptions = Assumptions()
+        self.access = FileAccess(container.mounts, container.user, self.history, self.meter, self.assumptions, is_main)
         self.processes: dict[Process, None] = {}
         self.ready: deque[Process] = deque()
         self.running: Process | None = None
@@ -294,7 +305,6 @@ class Kernel:
         self.process_exit = WaitQueue()
         self.file_change = WaitQueue()
         self.is_repeatable = True
-        self.assumption = ""
         self.interactive_shell: Process | None = None
         self._on_file_change = on_file_change
         self._is_watching = False
@@ -320,7 +330,7 @@ class Kernel:
             self.container.pids.pop(process.pid, None)
 
     def run(self) -> bool:
-        """Resume processes until all of them wait, or the container does. Return True if one has paused instead."""
+        """Resume processes until all wait or the container's command ends. Return True if one has paused instead."""
         while self.ready and not (self.access.is_main and self.root.status is not None):
             process = self.ready.popleft()
             if process.status is not None:
@@ -346,9 +356,6 @@ class Kernel:
         for process in self.processes:
             if process.deadline <= self.meter.now:
                 process.wake()
-
-    def create_assumption_error(self) -> NotSimulated:
-        return NotSimulated(f"it failed after it read {self.assumption}, which the image might set")
 
     def read_clock(self) -> float:
         self.is_repeatable = False
@@ -386,7 +393,8 @@ class Kernel:
     def list_pids(self, text: str) -> list[int]:
         """Return this session's part of `find_processes` for another session."""
         pids = [process.pid for process in self._match_processes(text)]
-        # Only a session's own processes can assign IDs, because that is part of its history.
+        # Assigning an ID is part of this session's history, so it cannot be done for another session. The list is also
+        # unknown while this session has processes that are about to run.
         if self.ready or not all(pids):
             raise NotSimulated("it lists the processes of another command, which are unknown")
         return pids
@@ -404,7 +412,7 @@ class Kernel:
         self.container.watch(self._on_file_change)
 
     def continue_from(self, original: Kernel, copier: Copier) -> None:
-        """Take over what a replay does not rebuild."""
+        """Prepare to replay another kernel's history, and copy the state that the replay will not recreate."""
         self._seed = original._seed
         self.is_repeatable = False
         self.history.copy_from(original.history)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from copy import copy
 from dataclasses import dataclass, field, replace
 from typing import Literal, NamedTuple
@@ -12,7 +12,8 @@ from kube32_sim.shell.system.image import Identity
 from kube32_sim.shell.system.limits import MAX_VOLUME_BYTES, Budget, exceeded
 from kube32_sim.shell.text import from_unicode
 
-ENTRY_BYTES = 1024  # what a directory entry counts toward the limits
+# Each file, directory or link counts as this many bytes toward the limits, in addition to its contents.
+ENTRY_BYTES = 1024
 
 Kind = Literal["file", "directory", "symlink", "device", "unknown"]
 
@@ -102,16 +103,18 @@ class Volume:
         """Add or replace a file. If `data` is None, its contents are unknown."""
         self._add(path, Node("file", mode, uid, gid, data=data))
 
-    def add_directory(self, path: str, *, is_known: bool = True, mode: int | None = 0o755) -> None:
+    def add_directory(self, path: str, *, is_known: bool = True, mode: int | None = 0o755, owner: int = 0) -> None:
         """Add or replace a directory, which is empty if `is_known` and otherwise has unknown files."""
-        self._add(path, Node("directory", mode, is_complete=is_known))
+        self._add(path, Node("directory", mode, owner, owner, is_complete=is_known))
 
     def add_symlink(self, path: str, target: str) -> None:
         self._add(path, Node("symlink", 0o777, data=target.encode()))
 
-    def add_unknown(self, path: str) -> None:
-        """Mark a path in a known directory as one that may or may not exist."""
-        self._add(path, Node("unknown"))
+    def add_unknown(self, paths: Iterable[str]) -> None:
+        """Mark paths in known directories as ones that may or may not exist."""
+        marker = Node("unknown")  # The paths share one node, because each container of a stock image has dozens.
+        for path in paths:
+            self._add(path, marker)
 
     def read_file(self, path: str, limit: int = MAX_VOLUME_BYTES) -> bytes | None:
         """Return the last `limit` bytes of a file, or None if it is absent, unknown or not a regular file."""
@@ -167,7 +170,7 @@ class Volume:
             watcher()
 
     def resize(self, node: Node, memory: int, size: int) -> None:
-        """Account for a node that is about to take `memory` bytes and have the apparent size `size`."""
+        """Account for a node that is about to take `memory` bytes. `size` also counts its trailing null bytes."""
         growth = memory - node.charged
         if growth > 0 and self.charged + growth > MAX_VOLUME_BYTES:
             raise exceeded(f"{MAX_VOLUME_BYTES >> 20} MiB for the files of a volume")

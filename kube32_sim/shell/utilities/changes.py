@@ -40,20 +40,24 @@ async def _for_each(
 
 async def make_directories(process: Process, path: str) -> None:
     """Create a directory and its parents, unless they exist."""
-    names = path.split("/")
-    for end in range(1, len(names) + 1):
-        if names[end - 1] or not path:
-            await process.files.make_directory("/".join(names[:end]), may_exist=True)
+    names = path.rstrip("/").split("/")
+    for end in range(1, len(names)):
+        if names[end - 1]:
+            await process.files.make_parent_directory("/".join(names[:end]))
+    await process.files.make_directory(path, may_exist=True)
 
 
 async def mkdir(process: Process, arguments: list[str]) -> int:
     options, paths = parse_options(process, arguments, "pm:", gnu_names={"parents": "p"})
 
+    if "m" in options:
+        _parse_octal(options["m"])  # `mkdir` applies a symbolic mode differently from `chmod`, so reject one.
+
     async def create(path: str) -> None:
         is_new = "m" in options and await process.files.find(path, skip_unknown=True) is None
         await (make_directories(process, path) if "p" in options else process.files.make_directory(path))
         if is_new:
-            await process.files.change_mode(path, _parse_octal(options["m"]))
+            await process.files.change_mode(path, _apply_mode(process, options["m"], await process.files.stat(path)))
 
     return await _for_each(process, paths, create, "create directory")
 
@@ -94,6 +98,8 @@ async def rm(process: Process, arguments: list[str]) -> int:
     options, paths = parse_options(process, arguments, "frR", gnu_names={"force": "f", "recursive": "r"})
 
     async def remove(path: str) -> None:
+        if get_base_name(path) in (".", "..") and await process.files.find(path):
+            raise OSError(errno.EINVAL, "refusing to remove '.' or '..'")
         _refuse_special_path(process, path)
         found = await process.files.find(path.rstrip("/"), follow=False, skip_unknown=True)
         if found and path.endswith("/") and found.kind != "directory":
@@ -160,7 +166,7 @@ async def mktemp(process: Process, arguments: list[str]) -> int:
 async def _transfer(
     process: Process, operands: list[str], move: Callable[[str, str], Awaitable[None]], action: str
 ) -> int:
-    """Call `move` with each source and its destination, as cp, mv and ln find it."""
+    """Call `move` with each source and its destination, which is in the last operand if that is a directory."""
     if len(operands) < 2:
         raise reject(process, operands)
     *sources, target = operands
@@ -168,7 +174,8 @@ async def _transfer(
     is_directory = found is not None and found.kind == "directory"
     is_known = await process.files.is_known(target)
     if not is_directory and (len(sources) > 1 or target.endswith("/")):
-        # A script may write into an unknown directory.
+        # With several sources or a trailing slash, the target must be a directory. It is unknown, so assume that it is
+        # one.
         if is_known:
             raise reject(process, operands)
         is_directory = True
@@ -178,7 +185,9 @@ async def _transfer(
 
     status = await _for_each(process, sources, move_one, action)
     if not (is_known or is_directory or _is_new_name(process, sources[0], target)):
-        await process.files.forget(target)  # It may be a directory, into which the source has gone.
+        # If the unknown target was a directory, the real source is now inside it, and otherwise it has replaced it. So
+        # the target is still unknown.
+        await process.files.forget(target)
     return status
 
 
@@ -260,6 +269,9 @@ async def _copy_directory(process: Process, found: Stat, source: str, target: st
 async def _copy_file(
     process: Process, found: Stat, source: str, target: str, existing: Stat | None, options: Options
 ) -> None:
+    if existing and process.toolset == "busybox" and process.files.is_mount_point(existing):
+        # Most builds of BusyBox remove the target first, which fails for a mount point. Others write into it.
+        raise unsupported(f"copying over the mounted file {quote(target)} with BusyBox")
     with await process.open(source, "read") as reader:
         try:
             writer = await process.open(target, "write", 0o666 if found.kind == "device" else get_mode(found) & 0o777)
@@ -269,7 +281,8 @@ async def _copy_file(
             raise
         with writer:
             await copy_bytes(process, reader, writer)
-    # BusyBox replaces an existing file, and so its mode and owner, where GNU writes into it.
+    # GNU's cp writes into an existing file, which keeps its mode. The BusyBox of the stock images creates a new file
+    # instead, which gets the source's mode.
     if existing and existing.kind == "file" and not options.has_any("ap") and process.toolset == "busybox":
         await process.files.change_mode(target, get_mode(found) & 0o777 & ~process.files.umask)
 
@@ -290,6 +303,8 @@ async def mv(process: Process, arguments: list[str]) -> int:
     async def move(source: str, target: str) -> None:
         _refuse_special_path(process, source)
         found = await process.files.stat(source, follow=False)
+        if source.endswith("/") and await process.files.stat(source.rstrip("/"), follow=False) != found:
+            raise unsupported("moving a link whose name is followed by a slash")
         existing = await process.files.find(target, skip_unknown=True)
         if existing and existing == await process.files.find(source):
             raise reject(process, arguments)
@@ -312,11 +327,12 @@ async def _change_trees(
     """Change files, and if `is_recursive` also everything below them, without following links there."""
     status = 0
     pending = paths[::-1]
+    operands = set(paths)
     while pending:
         path = pending.pop()
         try:
             found = await process.files.stat(path, follow=not is_recursive)
-            if found.kind == "symlink" and path in paths:
+            if found.kind == "symlink" and path in operands:
                 raise unsupported(f"{process.name} -R for a link")
             if is_recursive and found.kind == "directory":
                 names = await process.files.list_directory(path)
@@ -341,7 +357,7 @@ def _apply_mode(process: Process, text: str, found: Stat) -> int:
         kept = mode & _SET_ID_BITS if found.kind == "directory" else 0
         return _parse_octal(text) | choose(process, "chmod for a setgid directory", busybox=0, gnu=kept)
     for clause in text.split(","):
-        process.meter.charge(1)
+        process.meter.charge(1 + len(clause) // 64)
         end = skip(clause, 0, "ugoa")
         operator, letters = clause[end : end + 1], clause[end + 1 :]
         if operator not in ("+", "-", "=") or letters.strip("rwxX") or (operator != "+" and not end):

@@ -6,8 +6,11 @@ from collections.abc import Sequence
 from functools import partial
 from math import inf
 
+from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.remote_command import KILLED_EXIT_CODE, ProcessStreams, RemoteCommandError
 from kube32_sim.apimachinery.util.timers import Callback, do_nothing
+from kube32_sim.kubelet.runtime import unsimulated
+from kube32_sim.kubelet.runtime.container_ids import compute_digest
 from kube32_sim.kubelet.runtime.interface import HookKind, ProbeKind, ProbeResult, find_volume
 from kube32_sim.kubelet.runtime.pod_data import PodData, expand_references, find_unknown_reference
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
@@ -20,10 +23,10 @@ from kube32_sim.kubelet.runtime.scripts.runner import ScheduledSession, ScriptRu
 from kube32_sim.kubelet.runtime.scripts.state import RunningProbe, ShellState
 from kube32_sim.shell import NotSimulated, Output, Session, StartError, Volume
 
-MAX_PROBE_OUTPUT_BYTES = 10 << 10  # as upstream
-MAX_EXEC_OUTPUT_BYTES = 256 << 20  # between two waits; `kubectl cp` reads whole volumes
-EXEC_START_ERROR_EXIT_CODE = 126
-EXEC_START_ERROR_PREFIX = "OCI runtime exec failed: exec failed: unable to start container process: "
+# Upstream's kubelet keeps this much of a probe's output for its Event.
+MAX_PROBE_OUTPUT_BYTES = 10 << 10
+# The limit on an exec command's output between two waits. It is high because `kubectl cp` reads whole volumes at once.
+MAX_EXEC_OUTPUT_BYTES = 256 << 20
 
 
 class ContainerShell:
@@ -52,7 +55,9 @@ class ContainerShell:
         for session in tuple(state.sessions):
             self.schedule(session)
             if not session.is_main:
-                session.close_input()  # Its client is connected to the parent.
+                # The client of an exec session is still connected to the original cluster, so this copy gets no more
+                # input.
+                session.close_input()
 
     async def read_inputs(self, *, is_starting: bool = False) -> ShellInputs:
         """Return what the container takes from the API, which is read only once.
@@ -69,7 +74,8 @@ class ContainerShell:
                 if (mount.get("subPath") or mount.get("subPathExpr")) and not self._owner.find_writable_volume(name):
                     pod = self._owner.pod
                     projections[name] = await read_projection(self._data, pod, find_volume(pod, name))
-            # Another command may have read them in the meantime.
+            # Another command may have stored its inputs while this one waited for the API. Keep those, so that all
+            # commands see the same values.
             record.shell_inputs = record.shell_inputs or ShellInputs(environment, projections)
         return record.shell_inputs
 
@@ -132,7 +138,8 @@ class ContainerShell:
         scheduled = self.schedule(session)
         scheduled.write = collect
         while session.result is None:
-            # The time that a probe waits for its turn does not count.
+            # A probe times out only if it is blocked until the deadline. Otherwise a busy cluster could fail a probe
+            # that merely had to wait for its turn.
             is_late = scheduled.is_waiting and session.wake_time >= deadline
             if is_late and self._owner.clock.now() >= deadline - 1e-6:
                 session.time_out()
@@ -146,7 +153,9 @@ class ContainerShell:
             return str(session.result)
         is_stable = session.is_repeatable and not probe.has_read_api_objects
         if isinstance(session.result, StartError):
-            return ProbeResult(success=False, output=f"{EXEC_START_ERROR_PREFIX}{session.result}", stable=is_stable)
+            # The kubelet gets an error instead of an exit code, and never restarts a container because of an error.
+            message = f"rpc error: code = Unknown desc = {self._describe_start_error(session)}"
+            return ProbeResult(success=False, output=message, stable=is_stable, errored=True)
         return ProbeResult(success=session.result == 0, output=probe.output.decode(errors="replace"), stable=is_stable)
 
     async def run_hook(self, kind: HookKind, command: Sequence[str]) -> bool | str:
@@ -164,7 +173,8 @@ class ContainerShell:
         """Run a client's command. Return its exit code, or why it is not simulated.
 
         Raises:
-            RemoteCommandError: The command cannot be started.
+            ApiError: The command cannot be started. As with containerd, it then has neither output nor an exit code.
+            RemoteCommandError: The container is no longer running.
         """
         state = self.open(await self.read_inputs())
         session = Session(
@@ -186,14 +196,23 @@ class ContainerShell:
                 scheduled.flush()
         finally:
             forwarder.cancel()
-            # Background processes outlive the command, but not its streams.
+            # The command's background processes may keep running after the client has gone, so discard their output
+            # from now on.
             scheduled.write = lambda output: None
             scheduled.is_congested = lambda: False
         if isinstance(session.result, StartError):
-            raise RemoteCommandError(f"{EXEC_START_ERROR_PREFIX}{session.result}", EXEC_START_ERROR_EXIT_CODE)
+            raise errors.internal_error(f"error executing command in container: {self._describe_start_error(session)}")
         return str(session.result) if isinstance(session.result, NotSimulated) else session.result
 
-    # What the runner needs.
+    def _describe_start_error(self, session: Session) -> str:
+        """Return containerd's message for a command whose result is a StartError."""
+        exec_id = compute_digest(self._record.attempt.container_id, *map(ascii, session.command))
+        return (
+            f'failed to exec in container: failed to start exec "{exec_id}": OCI runtime exec failed: exec failed: '
+            f"unable to start container process: {session.result}: unknown"
+        )
+
+    # The methods of `SessionOwner`, which the runner calls.
 
     async def fill_volume(self, session: Session, volume: Volume) -> None:
         state = self._record.shell
@@ -212,14 +231,61 @@ class ContainerShell:
         self._filled.append(volume)
 
     def end_turn(self, session: Session) -> None:
-        for volume in self._filled:  # The next turn sees the API objects as they are then.
+        # Mark the volumes that were filled during this turn as stale, so that the next turn sees changes to their
+        # ConfigMaps and Secrets.
+        for volume in self._filled:
             volume.is_stale = True
         self._filled.clear()
+        if scheduled := self._scheduled.get(session):
+            self._report_assumptions(scheduled)
+            self._report_background_error(scheduled)
         if session.is_main:
             self._record.last_turn = self._runner.turn_count
         if session.is_finished and self._record.shell is not None:
             self._record.shell.sessions.pop(session, None)
             self._scheduled.pop(session, None)
+
+    def _report_assumptions(self, scheduled: ScheduledSession) -> None:
+        """Give the pod one Event for each kind of assumption that a command has made about the image."""
+        session = scheduled.session
+        if not session.assumptions or isinstance(session.result, NotSimulated):
+            return  # If the command is not run, the user is told that instead.
+        # Wait until a probe or hook has ended. If it turned out not to be simulated, it would get two Events.
+        if session.result is None and not (session.is_main or scheduled.has_client):
+            return
+        subject = self._describe(scheduled)
+        for kind, clauses in session.assumptions.items():
+            notice = unsimulated.format_assumption_notice(subject, kind, clauses)
+            self._add_notice(f"{kind} assumption of the {subject}", notice)
+
+    def _report_background_error(self, scheduled: ScheduledSession) -> None:
+        """Report a process that is not simulated after its command has exited, as in `(sleep 5; agent) &`."""
+        error = scheduled.session.background_error
+        if error is None:
+            return
+        subject = f"background process of its {self._describe(scheduled)}"
+        self._add_notice(subject, f"a {subject} is not run: {error}")
+        # The real process could write to any of the container's files.
+        for location in self._owner.list_written_volumes(self._record.attempt.name):
+            location.volume.forget()
+        self._record.forget_files()
+
+    def _describe(self, scheduled: ScheduledSession) -> str:
+        """Return what a session is to its container, such as "command" or "preStop hook"."""
+        session = scheduled.session
+        if session.is_main:
+            return "script" if self._record.behavior and self._record.behavior.script else "command"
+        if scheduled.has_client:
+            return "exec command"
+        hooks = {} if self._record.shell is None else self._record.shell.hooks
+        return next((f"{kind} hook" for kind, hook in hooks.items() if hook is session), "exec probe")
+
+    def _add_notice(self, subject: str, notice: str) -> None:
+        # Keep the first text for a subject, so that `why` shows the same as the Event.
+        name = self._record.attempt.name
+        if (name, subject) not in self._owner.record.notices:
+            self._owner.add_notice(name, subject, notice)
+            self._owner.wake()
 
     def _on_file_change(self) -> None:
         self._runner.call_after_turn(self._owner.notify_files_changed)

@@ -24,13 +24,14 @@ from kube32_sim.kubelet.runtime.stock_images import (
     StockImage,
     find_stock_image,
 )
-from kube32_sim.kubelet.runtime.volumes import VolumeLocation
+from kube32_sim.kubelet.runtime.volumes import SANDBOX_FILES, SHARED_MEMORY, VolumeLocation, WritableVolume
 from kube32_sim.shell import Budget, Container, Image, Mount, User, Volume, list_simulated_programs
 
-_STAND_IN_IMAGE = Image(shell="bash", toolset="gnu")  # for the `script` of a ContainerBehavior
+# The `script` of a ContainerBehavior always gets Bash and GNU's utilities, whatever the container's image has.
+_STAND_IN_IMAGE = Image(shell="bash", toolset="gnu", has_old_bash=False)
 _ROOT_CAPABILITIES = User().capabilities
-_HOST_FILE = "file"  # the name of a host path's file in its volume
-_FIRST_UNNAMED_UID = 1001  # No stock image has an entry in /etc/passwd from here up to `nobody`.
+# The root of a `Volume` is always a directory, so a host path that is a file is stored in it under this name.
+_HOST_FILE = "file"
 _NOBODY = 65534
 _SHARED_MEMORY_BYTES = 64 << 20  # the size of /dev/shm in containerd and CRI-O
 
@@ -42,15 +43,19 @@ def create_shell_state(owner: PodHandle, record: AttemptRecord, budget: Budget, 
     spec = owner.get_container_spec(record.attempt.name)
     stock = find_stock_image(spec.get("image", ""))
     root = _create_root(budget, stock)
-    root.root.modified = record.attempt.started_at  # The container runtime has just added the mount points.
-    _add_network_files(root, pod, owner.pod_ip)
-    shared_memory = Volume(budget, mode=0o1777, created=record.attempt.started_at)
-    shared_memory.capacity = _SHARED_MEMORY_BYTES
+    # On a node, the root directory was last modified when the container runtime created the mount points in it.
+    root.root.modified = record.attempt.started_at
     kubelet_files = Volume(budget, created=record.attempt.started_at)
     kubelet_files.add_file(TERMINATION_LOG, b"", mode=0o666)
+    kubelet_files.add_file("hosts", _encode(network_files.format_hosts_file(pod, owner.pod_ip)))
+    sandbox_files = _open_sandbox_files(owner, budget, record.attempt.started_at)
+    is_read_only = bool(get_nested(spec, "securityContext.readOnlyRootFilesystem"))
     mounts = [
-        Mount("/", root, is_read_only=bool(get_nested(spec, "securityContext.readOnlyRootFilesystem"))),
-        Mount("/dev/shm", shared_memory),
+        Mount("/", root, is_read_only=is_read_only),
+        Mount("/dev/shm", _open_shared_memory(owner, budget, record.attempt.started_at)),
+        Mount("/etc/hostname", sandbox_files, "hostname", is_read_only),
+        Mount("/etc/resolv.conf", sandbox_files, "resolv.conf", is_read_only),
+        Mount("/etc/hosts", kubelet_files, "hosts"),
         Mount(spec.get("terminationMessagePath") or "/dev/termination-log", kubelet_files, TERMINATION_LOG),
     ]
     lazy_volumes: dict[Volume, LazyVolume] = {}
@@ -60,12 +65,13 @@ def create_shell_state(owner: PodHandle, record: AttemptRecord, budget: Budget, 
         if mount.volume.is_stale:
             lazy_volumes[mount.volume] = LazyVolume(entry["name"])
         mounts.append(mount)
-    user = _find_user(pod, spec, record, stock)
-    variables = _list_runtime_variables(pod, spec, stock, user) | environment.variables
+    image = Image() if stock is None else _describe_image(stock.name, has_old_bash=stock.has_old_bash(spec["image"]))
+    user = _find_user(pod, spec, record, stock, image)
+    variables = _list_runtime_variables(pod, spec, stock, image, user) | environment.variables
     has_stand_in = record.behavior is not None and record.behavior.script is not None
     container = Container(
         budget,
-        image=_STAND_IN_IMAGE if has_stand_in else _describe_image(stock.name if stock else ""),
+        image=_STAND_IN_IMAGE if has_stand_in else image,
         user=user,
         mounts=mounts,
         environment={name: value for name, value in variables.items() if value is not None},
@@ -78,14 +84,12 @@ def create_shell_state(owner: PodHandle, record: AttemptRecord, budget: Budget, 
         ),
         seed=record.attempt.container_id,
     )
-    return ShellState(container, environment.variables, root, shared_memory, kubelet_files, lazy_volumes)
+    return ShellState(container, environment.variables, root, kubelet_files, lazy_volumes)
 
 
 @cache
-def _describe_image(name: str) -> Image:
-    stock = next((image for image in STOCK_IMAGES if image.name == name), None)
-    if stock is None:
-        return Image()
+def _describe_image(name: str, *, has_old_bash: bool) -> Image:
+    stock = next(image for image in STOCK_IMAGES if image.name == name)
     shells = {posixpath.basename(path) for path in stock.shells}
     utilities = (name for name in list_simulated_programs() if name not in SHELL_NAMES)
     return Image(
@@ -93,38 +97,63 @@ def _describe_image(name: str) -> Image:
         toolset=stock.toolset,
         programs=frozenset((*stock.shells, *chain.from_iterable(map(stock.list_utility_paths, utilities)))),
         absent_programs=frozenset(SHELL_NAMES) - shells,
+        has_old_bash=has_old_bash,
+        user_names=stock.user_names,
+        group_names=stock.group_names,
     )
 
 
 def _create_root(budget: Budget, stock: StockImage | None) -> Volume:
     if stock is None:
         root = Volume(budget, is_known=False, mode=None)
-        root.add_directory("/tmp", is_known=False, mode=None)  # `kubectl cp` asks whether its target is a directory.
+        # Every image is taken to have /tmp. Without it, `kubectl cp` could not tell that this usual target is a
+        # directory.
+        root.add_directory("/tmp", is_known=False, mode=None)
         return root
     root = Volume(budget, mode=0o755)
-    for path in ("/usr", "/var"):
-        root.add_directory(path, is_known=False)
-    for path in stock.directories:
-        root.add_directory(path, is_known=False, mode=0o700 if path == "/root" else 0o755)
-    for path in stock.empty_directories:
-        root.add_directory(path, mode=0o1777 if path.endswith("/tmp") else 0o700 if path == "/root" else 0o755)
+    # Adding a directory replaces its contents, so sort the paths to add each parent before its children.
+    for path in sorted({*stock.listed_directories, *stock.other_directories} - {"/"}):
+        mode = 0o1777 if path.endswith("/tmp") else 0o700 if path == "/root" else 0o755
+        root.add_directory(path, is_known=path in stock.listed_directories, mode=mode, owner=stock.owners.get(path, 0))
+    listings = stock.listed_directories.items()
+    root.add_unknown(f"{directory}/{name}" for directory, names in listings for name in names.split())
     for path, target in stock.links.items():
         root.add_symlink(path, target)
-    for path in stock.optional_entries:
-        root.add_unknown(path)
     root.add_file("/etc/passwd", None)
     root.add_file("/etc/group", None)
     return root
 
 
-def _add_network_files(root: Volume, pod: JsonObject, pod_ip: str) -> None:
-    contents = {
-        "/etc/hostname": f"{network_files.get_hostname(pod)}\n",
-        "/etc/hosts": network_files.format_hosts_file(pod, pod_ip),
-        "/etc/resolv.conf": network_files.format_resolver_file(pod),
-    }
-    for path, text in contents.items():
-        root.add_file(path, None if text is None else text.encode(errors="replace"))
+def _open_sandbox_files(owner: PodHandle, budget: Budget, now: float) -> Volume:
+    """Return the volume with `hostname` and `resolv.conf`, which containerd writes once for the whole pod."""
+    writable = owner.record.volumes.setdefault(SANDBOX_FILES, WritableVolume(is_known=True))
+    if writable.files is None:
+        writable.files = Volume(budget, created=now)
+        writable.files.add_file("hostname", _encode(f"{network_files.get_hostname(owner.pod)}\n"))
+        writable.files.add_file("resolv.conf", _encode(network_files.format_resolver_file(owner.pod)))
+    return writable.files
+
+
+def _encode(text: str | None) -> bytes | None:
+    return None if text is None else text.encode(errors="replace")
+
+
+def _open_shared_memory(owner: PodHandle, budget: Budget, now: float) -> Volume:
+    """Return the pod's /dev/shm, which all its containers share, and which outlives their restarts."""
+    writable = owner.record.volumes.get(SHARED_MEMORY)
+    if writable is not None and writable.files is not None:
+        return writable.files
+    # To save memory in pods without scripts, nothing has tracked the containers that could write here until now.
+    writers = [each for each in owner.record.attempts.values() if each.has_unknown_files]
+    running = [each for each in writers if each.is_running and (each.obstacle or each.local_rule is not None)]
+    is_host = bool(owner.pod["spec"].get("hostIPC"))
+    is_known = not (writers or is_host or owner.record.has_lost_state)
+    files = Volume(budget, is_known=is_known, mode=0o1777, created=now)
+    files.capacity = None if is_host else _SHARED_MEMORY_BYTES
+    files.has_unknown_writer = bool(running)
+    container_ids = frozenset(each.attempt.container_id for each in running)
+    owner.record.volumes[SHARED_MEMORY] = WritableVolume(is_known, unknown_writers=container_ids, files=files)
+    return files
 
 
 def _create_mount(
@@ -139,7 +168,9 @@ def _create_mount(
     location = owner.find_writable_volume(name)
     if location is None:
         volume = Volume(budget, created=started_at)
-        if sub_path:  # Such a mount does not follow updates.
+        # A mount with `subPath` never follows updates, so fill it now. Other mounts are filled whenever a script uses
+        # them.
+        if sub_path:
             projections[name].write_to(volume, with_links=False)
         volume.is_stale = not sub_path
         return Mount(entry["mountPath"], volume, sub_path, is_read_only=True)
@@ -158,36 +189,41 @@ def _open_volume(owner: PodHandle, location: VolumeLocation, budget: Budget, sou
         created = owner.clock.now() if writable.is_known else None
         writable.files = Volume(budget, is_known=writable.is_known, mode=location.mode, created=created)
         writable.files.has_unknown_writer = bool(writable.unknown_writers)
-        writable.files.is_stale = writable.kind is None  # It can never be filled, so nothing can use it.
+        # Nothing is known about a host path that may be a file or a directory. Marking it as stale makes any use of it
+        # reach `ContainerShell.fill_volume`, which gives the script up.
+        writable.files.is_stale = writable.kind is None
         if writable.kind == "file":
             writable.files.add_file(_HOST_FILE, None, mode=None)
         if get_nested(source, "emptyDir.medium") == "Memory" and get_nested(source, "emptyDir.sizeLimit"):
             writable.files.capacity = parse_value(source["emptyDir"]["sizeLimit"]) or None
-    # A kubelet changes the owners once for each pod, and a claim's root shows whether it has.
+    # A kubelet applies `fsGroup` once for each pod, but this runs for each attempt. If the root has the group already,
+    # skip it, so that changes which scripts have made to the modes are kept.
     if group is not None and location.follows_fs_group and (is_new or writable.files.root.gid != group):
         writable.files.apply_group(group)
     return writable.files
 
 
-def _find_user(pod: JsonObject, spec: JsonObject, record: AttemptRecord, stock: StockImage | None) -> User:
+def _find_user(
+    pod: JsonObject, spec: JsonObject, record: AttemptRecord, stock: StockImage | None, image: Image
+) -> User:
     """Return the user of a container's processes. The shell takes a string for an ID that only the image knows."""
-    image = spec.get("image", "")
+    reference = spec.get("image", "")
     uid: int | str | None = get_security_setting(pod, spec, "runAsUser")
     if uid is None and record.behavior is not None:
         uid = 0 if record.behavior.user == "root" else record.behavior.user
     if uid is None:
-        uid = stock.user if stock else f"the user of {image}"
+        uid = stock.user if stock else f"the user of {reference}"
     gid: int | str | None = get_security_setting(pod, spec, "runAsGroup")
-    if gid is None:  # A container runtime looks it up in /etc/passwd, and otherwise uses 0.
-        is_unnamed = stock is not None and isinstance(uid, int) and _is_unnamed_user(stock, uid)
-        gid = 0 if uid == 0 or is_unnamed else f"the group of {uid} in {image}"
+    if gid is None:
+        # A container runtime takes the group from the user's entry in /etc/passwd, and uses 0 if there is no entry.
+        groups_by_name = {"": 0, "root": 0, "nobody": _NOBODY}
+        name = image.find_name("user", uid)
+        gid = f"the group of {uid} in {reference}" if name is None else groups_by_name[name]
     context = pod["spec"].get("securityContext") or {}
     groups = {*(context.get("supplementalGroups") or ()), context.get("fsGroup")} - {None}
+    if stock is not None and uid == 0 and context.get("supplementalGroupsPolicy") != "Strict":
+        groups.update(stock.root_groups)
     return User(uid, gid, tuple(sorted(groups)), _list_capabilities(spec))
-
-
-def _is_unnamed_user(stock: StockImage, uid: int) -> bool:
-    return uid != _NOBODY and (uid >= _FIRST_UNNAMED_UID or (uid == 1000 and stock.name != "ubuntu"))
 
 
 def _list_capabilities(spec: JsonObject) -> frozenset[str]:
@@ -201,7 +237,7 @@ def _list_capabilities(spec: JsonObject) -> frozenset[str]:
 
 
 def _list_runtime_variables(
-    pod: JsonObject, spec: JsonObject, stock: StockImage | None, user: User
+    pod: JsonObject, spec: JsonObject, stock: StockImage | None, image: Image, user: User
 ) -> dict[str, str | None]:
     """Return the variables that the image and the container runtime set, unless the manifest does."""
     variables: dict[str, str | None] = {"HOSTNAME": network_files.get_hostname(pod)}
@@ -210,6 +246,6 @@ def _list_runtime_variables(
     if stock is not None:
         variables |= dict.fromkeys(stock.unknown_variables)
         variables["PATH"] = DEFAULT_PATH
-        is_unnamed = isinstance(user.uid, int) and _is_unnamed_user(stock, user.uid)
+        is_unnamed = image.find_name("user", user.uid) == ""
         variables["HOME"] = "/root" if user.uid == 0 else "/" if is_unnamed else None
     return variables
