@@ -566,7 +566,7 @@ class ClusterOperations:
                 condition, and at least one must exist unless the condition is `delete`. An object can also be given
                 as a dict, a model, or the result of `apply`.
             condition: `condition=Available`, `condition=Ready=False`, `jsonpath={.status.phase}=Running`, `delete`,
-                `create`, or a predicate that takes the object.
+                `create`, or a predicate that takes the object. A LookupError or TypeError in it counts as false.
             timeout: Duration on the cluster's clock. Defaults to 10m, or to 30s on the real clock. The default also
                 ends after a local program has held the clock to real time for a minute.
             labels: A label selector, used if `reference` is a type.

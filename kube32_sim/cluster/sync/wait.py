@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+import traceback
+from collections.abc import Callable, Collection, Coroutine, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Protocol
@@ -156,21 +157,29 @@ class _PredicateCondition:
 
     def is_met(self, obj: JsonObject | None) -> bool:
         try:
-            return obj is not None and bool(self._predicate(obj))
+            result = obj is not None and self._predicate(obj)
         except (LookupError, TypeError):
             return False
         except AttributeError as error:
             if error.obj is obj:
                 error.args = (f'{error}; the function gets a dict, so write obj["status"]["phase"]',)
             raise
+        # These objects are always true, so the wait would end without having checked anything.
+        if isinstance(result, Coroutine):
+            result.close()
+            raise UsageTypeError(f"the wait condition {self.text} must be a plain function, not an async one")
+        if isinstance(result, Iterator):
+            raise UsageTypeError(f"the wait condition {self.text} returned an iterator; wrap it in any() or all()")
+        return bool(result)
 
     def describe(self, obj: JsonObject) -> str:
         description = f"status is {json.dumps(obj.get('status'), default=repr)}"
         try:
-            self._predicate(obj)
+            result = self._predicate(obj)
         except (LookupError, TypeError) as error:
-            return f"{type(error).__name__}: {error}; {description}"
-        return description
+            frame = traceback.extract_tb(error.__traceback__)[-1]
+            return f"{type(error).__name__}: {error}; {description}\n  raised at: {frame.filename}:{frame.lineno}"
+        return f"the function returned None; {description}" if result is None else description
 
 
 def _format_value(value: Any) -> str:

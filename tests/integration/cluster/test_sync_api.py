@@ -404,6 +404,23 @@ def test_predicate_that_expects_a_model_keeps_its_traceback(cluster: BlockingClu
     assert list_frames(caught.value)[-1] == "<lambda>"
 
 
+def test_timeout_says_where_a_predicate_failed_or_that_it_returned_nothing(cluster: BlockingCluster) -> None:
+    with pytest.raises(TimeoutError, match=r"KeyError: 'phaze';.*\n  raised at: .*test_sync_api\.py:\d+"):
+        cluster.wait_for("namespace/default", lambda namespace: namespace["status"]["phaze"], timeout=0)
+    with pytest.raises(TimeoutError, match="the function returned None"):
+        cluster.wait_for("namespace/default", lambda namespace: None, timeout=0)
+
+
+def test_predicate_whose_result_is_always_true_is_rejected(cluster: BlockingCluster) -> None:
+    async def is_gone(namespace: object) -> bool:
+        return False
+
+    with pytest.raises(TypeError, match="is_gone must be a plain function"):
+        cluster.wait_for("namespace/default", is_gone)
+    with pytest.raises(TypeError, match=r"returned an iterator; wrap it in any\(\)"):
+        cluster.wait_for("namespace/default", lambda namespace: (key == "gone" for key in namespace))
+
+
 def test_bug_in_the_store_keeps_its_traceback(cluster: BlockingCluster, monkeypatch: pytest.MonkeyPatch) -> None:
     def get_with_bug(*_: object) -> None:
         raise TypeError("oops")
