@@ -31,11 +31,11 @@ MAX_HINTS = 3  # about failed nodes in one response or report, because thousands
 MAX_REQUEST_DELAY = 1.0  # real seconds from when a kubelet reads the system time until its heartbeat arrives
 _FAILURE_HINTS = {
     "Ticking": (
-        "node {name} failed because its kubelet sent no heartbeat for {timeout}; a script that does not run in the "
+        "node {name} failed because its Lease was not renewed for {timeout}; a script that does not renew in the "
         "background has to renew its Lease between advances that are shorter than that"
     ),
     "Virtual": (
-        "node {name} failed because its kubelet sent no heartbeat for {timeout} of cluster time; on a virtual clock, "
+        "node {name} failed because its Lease was not renewed for {timeout} of cluster time; on a virtual clock, "
         "a script has to renew its Lease between advances that are shorter than that"
     ),
 }

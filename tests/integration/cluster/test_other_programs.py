@@ -308,7 +308,7 @@ async def test_advance_over_http_waits_and_warns_about_a_failed_node() -> None:
         failures = record_failures(cluster)
         await register(cluster)
         async with http.post(ADVANCE_PATH, json={"spec": {"duration": "1h"}}) as response:
-            assert "node desk failed because its kubelet sent no heartbeat for 1s" in response.headers["Warning"]
+            assert "node desk failed because its Lease was not renewed for 1s" in response.headers["Warning"]
         assert failures == {"desk": EPOCH + 1}
 
 
