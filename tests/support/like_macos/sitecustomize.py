@@ -12,7 +12,6 @@ import runpy
 import subprocess
 import sys
 from pathlib import Path
-from types import ModuleType
 from typing import Any
 
 _MISSING_FROM_OS = ("waitid", "sched_getaffinity", "pidfd_open", "unshare", "setns", "memfd_create", "pipe2", "eventfd")
@@ -26,10 +25,14 @@ def _is_called_by_simulator() -> bool:
     return caller is not None and caller.f_code.co_filename.startswith(_OWN_FOLDERS)
 
 
-class _Sys(ModuleType):
-    @property
-    def platform(self) -> str:
-        return "darwin" if _is_called_by_simulator() else "linux"
+def _get_missing_sys_attribute(name: str) -> str:
+    """Compute `sys.platform` for each caller.
+
+    A property on a subclass would affect every module, because the import system creates modules as `type(sys)`.
+    """
+    if name != "platform":
+        raise AttributeError(f"module 'sys' has no attribute {name!r}")
+    return "darwin" if _is_called_by_simulator() else "linux"
 
 
 def _deny_linux_facilities(event: str, arguments: tuple[Any, ...]) -> None:
@@ -49,7 +52,8 @@ def _start_process(self: subprocess.Popen[Any], args: Any, *rest: Any, **options
 
 for _name in _MISSING_FROM_OS:
     vars(os).pop(_name, None)
-sys.__class__ = _Sys
+del sys.platform
+vars(sys)["__getattr__"] = _get_missing_sys_attribute
 sys.addaudithook(_deny_linux_facilities)
 _original_init = subprocess.Popen.__init__
 subprocess.Popen.__init__ = _start_process
