@@ -18,7 +18,9 @@ def _tune_gc() -> None:
     """Exclude long-lived startup objects from garbage collection, and collect less often."""
     gc.collect()
     gc.freeze()
-    gc.set_threshold(25_000, 2, 200)  # Collect generation 1 often, so that each of its pauses is short.
+    # Every collection scans the store's decoded objects, which are always young, so collect rarely. Every second one
+    # includes generation 1, which keeps that generation small and its pauses short.
+    gc.set_threshold(50_000, 0, 200)
 
 
 async def serve(options: ServeOptions) -> None:
