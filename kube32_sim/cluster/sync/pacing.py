@@ -170,7 +170,8 @@ class ClockDriver:
                 await self._pause()  # The limit moves with real time, so this would otherwise be a busy loop.
             return True
         # A node that has already outlived its expiry fails whenever its real timeout ends, so the clock need not stop.
-        stop_at = expiry - EXPIRY_MARGIN if now < expiry else inf
+        # It is held to real speed, because a fast clock would use up the wait's timeout before that node has failed.
+        stop_at = expiry - EXPIRY_MARGIN if now < expiry else self._start + self.real_elapsed
         clock.set_ceiling(self, min(self._until - real_time_left, stop_at))
         has_time_left = real_time_left > 0 or now < self._until
         if has_time_left:

@@ -363,6 +363,14 @@ async def test_skip_does_not_overtake_the_real_timeout_of_a_node(skip: str, monk
         assert failures["desk"] <= EPOCH + 11
 
 
+async def test_fast_clock_does_not_use_up_a_wait_before_a_dead_node_fails() -> None:
+    async with build_cluster(1, clock_speed=10_000) as cluster:
+        await register(cluster)
+        await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
+        await cluster.clock.advance(10)  # The timeout passes on the cluster's clock first.
+        await cluster.wait_for("pod/p", lambda obj: obj["spec"].get("nodeName") != "desk", timeout="10m")
+
+
 async def test_live_node_stays_ready_during_a_wait(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pacing, "MAX_SPEEDUP", 10_000)
     async with build_cluster(LONG, nodes=1) as cluster:
