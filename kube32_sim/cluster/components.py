@@ -119,6 +119,7 @@ async def build_components(
         commands=executor,
         cluster_metrics=backend.metrics,
         faults=faults,
+        external_kubelets=external_kubelets,
         record_event=backend.recorder.record,
         is_ready=callbacks.is_ready,
         is_leader=callbacks.is_leader,

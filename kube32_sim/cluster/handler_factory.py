@@ -32,6 +32,7 @@ from kube32_sim.cluster.profile import Profile
 from kube32_sim.cluster.wiring import wrap_with_faults
 from kube32_sim.features.boards.external_faults import wrap_with_node_faults
 from kube32_sim.features.boards.overcommit import OvercommitDetector
+from kube32_sim.features.external_kubelets import ExternalKubelets
 from kube32_sim.features.faults.resource import FaultScenarioResource
 from kube32_sim.features.strict.warnings import wrap_with_warnings
 from kube32_sim.options import ServeOptions
@@ -49,6 +50,7 @@ def build_handlers(
     commands: RemoteCommands,
     cluster_metrics: ClusterMetrics,
     faults: FaultScenarioResource,
+    external_kubelets: ExternalKubelets,
     record_event: Callable[[Emit], None],
     is_ready: Callable[[], bool],
     is_leader: Callable[[], bool | None],
@@ -92,7 +94,7 @@ def build_handlers(
         inflight=inflight,
         commands=commands,
         middleware=_list_middleware(profile, registry, faults),
-        inner_middleware=_list_inner_middleware(profile, deps.store, record_event),
+        inner_middleware=_list_inner_middleware(profile, deps.store, external_kubelets, record_event),
         request_filter=_build_strict_filter(registry, non_resource_handler) if profile.api.strict else None,
     )
     return handler, non_resource_handler
@@ -105,8 +107,10 @@ def _list_middleware(profile: Profile, registry: Registry, faults: FaultScenario
     return middleware
 
 
-def _list_inner_middleware(profile: Profile, store: Store, record_event: Callable[[Emit], None]) -> list[Middleware]:
-    middleware: list[Middleware] = [partial(wrap_with_node_faults, store)]
+def _list_inner_middleware(
+    profile: Profile, store: Store, external_kubelets: ExternalKubelets, record_event: Callable[[Emit], None]
+) -> list[Middleware]:
+    middleware: list[Middleware] = [partial(wrap_with_node_faults, store, external_kubelets.note_rejected_request)]
     if profile.api.warn_about_boards and "scheduler" in profile.controllers:
         middleware.append(OvercommitDetector(store, record_event).wrap)
     return middleware

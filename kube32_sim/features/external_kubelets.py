@@ -163,18 +163,28 @@ class ExternalKubelets(KindHook):
     def note_failure(self, node: JsonObject) -> None:
         """Record that a node's timeout has passed, so that only a new heartbeat makes its kubelet count as alive."""
         last_heartbeat = self._last_heartbeats.pop(get_name(node), None)
-        if last_heartbeat is None or self._monitor is None:
+        if last_heartbeat is None:
             return
         if get_node_fault(node).silences_node:
-            self._recovery_deadlines[get_name(node)] = last_heartbeat + self._monitor.get_timeout(node)
+            self._extend_recovery_deadline(node, last_heartbeat)
         elif self._seen_in_jump is not None and (hint := self.explain_failure(node)):
             self._failures_in_jump.append(hint)
+
+    def note_rejected_request(self, node: JsonObject) -> None:
+        """Record that a node's fault has rejected a request of its kubelet, which is therefore still running."""
+        self._extend_recovery_deadline(node, self._real.monotonic())
+
+    def _extend_recovery_deadline(self, node: JsonObject, last_seen: float) -> None:
+        if self._monitor is not None and self._clock.mode == "Ticking":
+            name = get_name(node)
+            deadline = last_seen + self._monitor.get_timeout(node)
+            self._recovery_deadlines[name] = max(deadline, self._recovery_deadlines.get(name, -inf))
 
     def _awaits_recovery(self, name: str) -> bool:
         """Return whether a node that failed under a fault has been healed, and its kubelet may be about to report back.
 
         A skip would evict the pods of a kubelet that works. Renewing the Lease does not make the node Ready again, so
-        the evidence is a status report too. As for any node, the wait ends one timeout after its last heartbeat.
+        the evidence is a status report too. The wait ends one timeout after its last heartbeat or rejected request.
         """
         stored = self._store.get(NODES, name)
         if stored is None or self._recovery_deadlines[name] <= self._real.monotonic():

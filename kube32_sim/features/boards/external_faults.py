@@ -12,6 +12,7 @@ from kube32_sim.apimachinery.group_resources import EVENTS, LEASES, NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import find_fault_obstacle, has_simulated_kubelet
 from kube32_sim.apis.sim.annotations import FAULT, get_node_fault, parse_fault
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext, read_body
@@ -50,8 +51,17 @@ class UnsupportedFaultHook(KindHook):
             )
 
 
-def wrap_with_node_faults(store: Store, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget) -> HandlerFunc:
-    """Wrap a request handler so that it returns 503 to the external kubelet of a stopped or partitioned node."""
+def wrap_with_node_faults(
+    store: Store,
+    on_rejected: Callable[[JsonObject], None],
+    handler: HandlerFunc,
+    endpoint: Endpoint,
+    target: RequestTarget,
+) -> HandlerFunc:
+    """Wrap a request handler so that it returns 503 to the external kubelet of a stopped or partitioned node.
+
+    `on_rejected` is called with the Node for each such response.
+    """
     find_sender = _SENDER_FINDERS.get((target.resource_type.group, target.resource_type.plural))
     if find_sender is None:
         return handler
@@ -63,6 +73,7 @@ def wrap_with_node_faults(store: Store, handler: HandlerFunc, endpoint: Endpoint
             node = stored.get_object()
             fault = get_node_fault(node)
             if fault.silences_node and not has_simulated_kubelet(node):
+                on_rejected(node)
                 raise errors.service_unavailable(
                     f"node {name} is {fault.kind} by an injected fault; to heal it, remove the annotation {FAULT}"
                 )

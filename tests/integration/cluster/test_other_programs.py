@@ -289,6 +289,29 @@ async def test_jump_after_healing_keeps_the_pods_only_of_a_script_that_reports_b
         assert any("deletionTimestamp" not in item["metadata"] for item in pods) == renews
 
 
+async def test_jump_after_a_long_fault_waits_for_a_script_that_kept_trying(monkeypatch: pytest.MonkeyPatch) -> None:
+    async with build_cluster(LONG) as cluster:
+        script = kubelet_script.Script(cluster.port, LONG)
+        await asyncio.to_thread(script.register)
+        await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
+        await cluster.client.patch(NODES, "", "desk", {"metadata": {"annotations": {FAULT: "partitioned"}}})
+        monotonic = RealClock.monotonic
+        monkeypatch.setattr(RealClock, "monotonic", lambda clock: monotonic(clock) + 2 * LONG)
+        with pytest.raises(AssertionError, match="partitioned by an injected fault"):
+            await asyncio.to_thread(script.renew)
+        await cluster.advance("2m")
+        await cluster.client.patch(NODES, "", "desk", {"metadata": {"annotations": {FAULT: None}}})
+
+        assert cluster.external_kubelets.get_unproven_expiry(REAL_CLOCK.monotonic()) < cluster.clock.now()
+        advance = asyncio.create_task(cluster.advance("10m"))
+        await asyncio.wait([advance], timeout=0.1)
+        assert not advance.done()
+        await renew(cluster)
+        await cluster.client.patch(NODES, "", "desk", {"status": node("desk")["status"]}, subresource="status")
+        await advance
+        assert (await cluster.client.get(PODS, "default", "p"))["spec"]["nodeName"] == "desk"
+
+
 async def test_cancelled_advance_lets_the_clock_run_and_shutdown_ends_the_wait() -> None:
     async with build_cluster(NEVER, clock_speed=1) as cluster:
         await register(cluster)
