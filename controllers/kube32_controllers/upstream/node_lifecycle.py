@@ -134,6 +134,8 @@ class NodeMonitor(NodeMonitorBase):
                 self._reported_at.pop(name, None)
             elif _get_heartbeat_time(node) != _get_heartbeat_time(obj):
                 self._reported_at[name] = self._now()
+                if (lease := self._timeouts.find_local_lease(name)) is not None:
+                    lease.note_report(self._now())
         return super().map_to_keys(resource, obj, lister)
 
     def _get_lease_duration(self, renewal: LeaseRenewal | None) -> float:
@@ -146,7 +148,8 @@ class NodeMonitor(NodeMonitorBase):
 
     def _get_last_heartbeat(self, health: NodeHealth, node: JsonObject, unknown: bool, now: float) -> float:
         renewed_at = super()._get_last_heartbeat(health, node, unknown, now)
-        reported_at = self._reported_at.get(get_name(node), -inf)
+        lease = self._timeouts.find_local_lease(get_name(node))
+        reported_at = self._reported_at.get(get_name(node), -inf if lease is None else lease.reported_at)
         return max(renewed_at, reported_at) if reported_at <= now else renewed_at
 
     def _is_down(self, node: JsonObject) -> bool:

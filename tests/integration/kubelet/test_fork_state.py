@@ -16,6 +16,7 @@ from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.apis.kube32 import FIRMWARE_TARGET
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client import CONFIG_MAPS, EVENTS, LEASES, NODES, PODS
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.firmware import stage_firmware
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
 from tests.support.properties import property_settings
@@ -66,6 +67,18 @@ async def test_fork_does_not_see_what_a_partitioned_node_has_missed() -> None:
 
 async def test_node_that_fails_in_a_fork_becomes_not_ready_when_it_does_in_the_parent() -> None:
     await compare_with_fork("kube32", "linux", [Action("stopped", 4)], [Action("config-map", 31)])
+
+
+async def test_fork_counts_a_status_report_from_before_the_fork_as_a_heartbeat() -> None:
+    async with Cluster(profile="kubernetes", clock="virtual", nodes=3) as cluster:
+        parent = PodCluster(cluster)
+        await parent.advance(7)
+        await parent.fault("linux-1", "shutdown")  # The node's last report comes after its last renewal.
+        await parent.advance(48)
+        async with cluster.fork() as fork:
+            await parent.advance(60)
+            await fork.advance(60)
+            assert await observe(PodCluster(fork)) == await observe(parent)
 
 
 @pytest.mark.parametrize("pod", ["flapping", "pair"])
