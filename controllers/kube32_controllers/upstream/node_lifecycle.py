@@ -259,7 +259,11 @@ class NodeTaintController(Controller):
                 desired.append((failure, NO_EXECUTE))
         new = {pair: taint for pair, taint in old.items() if pair not in _MANAGED_TAINTS or pair in desired}
         for name, effect in desired:
-            new.setdefault((name, effect), {"key": name, "effect": effect, "timeAdded": format_rfc3339(now)})
+            # Upstream keeps its eviction timers when one failure taint replaces the other. Here, tolerations count
+            # from timeAdded so that they survive forks and restarts, and so the new taint takes over that time.
+            replaced = old.get((NOT_READY, effect)) or old.get((UNREACHABLE, effect))
+            since = replaced.get("timeAdded") if replaced and effect == NO_EXECUTE else None
+            new.setdefault((name, effect), {"key": name, "effect": effect, "timeAdded": since or format_rfc3339(now)})
         if new == old:
             return ReconcileResult((), requeue_at)
         added = " and ".join(":".join(pair) for pair in new if pair not in old)

@@ -118,3 +118,11 @@ def test_eviction_by_another_taint_is_forecast(cluster: Kube32) -> None:
     (line,) = explain(cluster, "Pod", "p")["upcoming"]
     assert line.endswith("(in 1m0s)")
     assert_happens_on_time(cluster, line, "pod/p", is_evicted)
+
+
+@pytest.mark.parametrize("cluster", ["kubernetes"], indirect=True)
+def test_eviction_is_not_postponed_when_an_unready_node_becomes_unreachable(cluster: Kube32) -> None:
+    cluster.fault(start_pod(cluster), "shutdown")
+    cluster.advance("5s")
+    (line,) = explain(cluster, "Pod", "p")["upcoming"]
+    assert_happens_on_time(cluster, line, "pod/p", "delete")
