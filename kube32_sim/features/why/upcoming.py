@@ -6,6 +6,7 @@ Every time comes from the controller or kubelet that will act on it, so a disabl
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import cached_property
 from math import ceil, inf
 from typing import Protocol, TypeVar
 
@@ -22,6 +23,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import MAX_TIME, format_rfc3339
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names
+from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.sim.annotations import get_node_fault
 from kube32_sim.client.runtime.controller import Controller
@@ -37,6 +39,10 @@ class Controllers(Protocol):
     """The running controllers. See `ControllerManager`."""
 
     def find_controller(self, kind: type[C]) -> C | None: ...
+
+
+def _is_silenced(node: JsonObject) -> bool:
+    return get_node_fault(node).silences_node
 
 
 class Forecast:
@@ -89,13 +95,22 @@ class Forecast:
         monitor = self._monitor
         if monitor is None or not monitor.has_observed(get_name(node)):
             return inf
-        is_renewed = monitor.has_local_kubelet(get_name(node)) and not get_node_fault(node).silences_node
-        return inf if is_renewed and not is_marked_unknown(node) else monitor.get_expiry(node)
+        return inf if self._is_renewing(node) and not is_marked_unknown(node) else monitor.get_expiry(node)
+
+    def _is_renewing(self, node: JsonObject) -> bool:
+        """Return whether a simulated kubelet sends the node's heartbeats, although a fault may delay them."""
+        is_simulated = self._monitor is not None and self._monitor.has_local_kubelet(get_name(node))
+        return is_simulated and not _is_silenced(node)
+
+    @cached_property
+    def _are_all_nodes_failing(self) -> bool:
+        nodes = self._store.list(NODES)
+        return all(node.summarize(_is_silenced) or not node.summarize(is_node_ready) for node in nodes)
 
     def _iter_node_entries(self, node: JsonObject, pods: Iterable[JsonObject]) -> Iterator[_Entry]:
         name = get_name(node)
         expiry = self._get_expiry(node)
-        is_silenced = get_node_fault(node).silences_node
+        is_silenced = _is_silenced(node)
         real_seconds = self._external_kubelets.get_real_time_left(node)
         if self._now < expiry < inf:
             condition = "" if is_silenced else " unless it is renewed"
@@ -113,7 +128,9 @@ class Forecast:
                 names_by_time.setdefault(time, []).append(get_name(pod))
         for time, names in names_by_time.items():
             line = f"{format_noun_and_names('pod', names)} will be evicted from node {name} {self._format_time(time)}"
-            if self._monitor is not None and is_failing and 0 < expiry < time:
+            if self._is_renewing(node) and is_marked_unknown(node):
+                line += " unless the node recovers"
+            elif self._monitor is not None and is_failing and 0 < expiry < time:
                 line += f", {round(time - expiry + self._monitor.get_timeout(node))}s after the node's last heartbeat"
             yield time, line
 
@@ -122,7 +139,10 @@ class Forecast:
         if isinstance(self._monitor, NodeLifecycleController):
             return self._monitor.forecast_taint_time(node, self._now)
         tainter = self._controllers.find_controller(NodeTaintController)
-        return inf if tainter is None else tainter.forecast_taint_time(node, expiry, self._now)
+        # The controller does not know yet that the silenced nodes will fail, and evicts nothing once no node is ready.
+        if tainter is None or self._are_all_nodes_failing:
+            return inf
+        return tainter.forecast_taint_time(node, expiry, self._now)
 
     def _forecast_eviction_time(self, pod: JsonObject, node: JsonObject, tainted_at: float) -> float:
         if isinstance(self._monitor, NodeLifecycleController):

@@ -105,6 +105,8 @@ def test_no_eviction_is_forecast_if_no_node_stays_ready(cluster: Kube32) -> None
     start_pod(cluster)
     for name in ("linux-0", "linux-1"):
         cluster.fault(name, "stopped")
+    (line,) = explain(cluster, "Pod", "p")["upcoming"]
+    assert line.startswith("the Lease of node ")
     cluster.advance("2m")
     assert "upcoming" not in explain(cluster, "Pod", "p")
 
@@ -126,3 +128,9 @@ def test_eviction_is_not_postponed_when_an_unready_node_becomes_unreachable(clus
     cluster.advance("5s")
     (line,) = explain(cluster, "Pod", "p")["upcoming"]
     assert_happens_on_time(cluster, line, "pod/p", "delete")
+
+
+def test_eviction_from_a_slow_node_is_not_stated_as_certain(cluster: Kube32) -> None:
+    cluster.fault(start_pod(cluster), "slow:70s")
+    cluster.advance("1m")
+    assert explain(cluster, "Pod", "p")["upcoming"][-1].endswith(" unless the node recovers")
