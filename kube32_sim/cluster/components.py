@@ -108,6 +108,7 @@ async def build_components(
             runtime=runtime,
             external_kubelets=external_kubelets,
             create_forecast=callbacks.create_forecast,
+            start_deferred_components=executor.prepare,
         )
     )
     handler, non_resource_handler = build_handlers(

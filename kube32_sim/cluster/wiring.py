@@ -75,6 +75,7 @@ class SimApiDependencies:
     runtime: ContainerRuntime
     external_kubelets: ExternalKubelets
     create_forecast: Callable[[], Forecast | None]
+    start_deferred_components: Callable[[], Awaitable[None]]
 
 
 def build_admission_config(options: ServeOptions) -> AdmissionConfig:
@@ -264,6 +265,8 @@ class _LazyExplanationResource:
         from kube32_sim.features.why.resource import ExplanationResource
 
         deps = self._dependencies
+        # The forecast asks the controllers and kubelets, which a new fork has not started yet.
+        await deps.start_deferred_components()
         explanations = ExplanationResource(
             registry=deps.registry,
             journal=deps.journal,

@@ -403,7 +403,9 @@ class NodeMonitorBase(Controller):
             # The start of a fork is not a restart, so it gives the nodes that the fork inherits no new grace period.
             if health.grace_start != self._started or not self._is_inherited(name):
                 times.append(health.grace_start)
-        if renewal is not None and renewal.time and renewal.at <= now and (renewal.fresh or not unknown):
+        # An inherited renewal has its true time, and not that of the controller's start, so it revives no failed node.
+        counts_old_renewal = not unknown or self._is_inherited(name)
+        if renewal is not None and renewal.time and renewal.at <= now and (renewal.fresh or counts_old_renewal):
             times.append(renewal.at)
         if self._timeouts.external is not None:
             times.append(self._timeouts.external.get_credited_time(name))

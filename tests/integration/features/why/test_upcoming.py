@@ -10,6 +10,7 @@ import pytest
 
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.sync.operations import ClusterOperations
 from kube32_sim.testing import Kube32
 from kube32_sim.testing.report import describe_cluster
 from tests.support.objects import job, node, pod, pod_template, with_kind
@@ -21,11 +22,13 @@ def cluster(request: pytest.FixtureRequest) -> Iterator[Kube32]:
         yield cluster
 
 
-def explain(cluster: Kube32, kind: str, name: str) -> dict[str, Any]:
+def build_explanation(kind: str, name: str) -> dict[str, Any]:
     spec = {"object": {"kind": kind, "name": name}}
-    status: dict[str, Any] = cluster.create(
-        {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Explanation", "spec": spec}
-    )["status"]
+    return {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Explanation", "spec": spec}
+
+
+def explain(cluster: Kube32, kind: str, name: str) -> dict[str, Any]:
+    status: dict[str, Any] = cluster.create(build_explanation(kind, name))["status"]
     return status
 
 
@@ -134,3 +137,18 @@ def test_eviction_from_a_slow_node_is_not_stated_as_certain(cluster: Kube32) -> 
     cluster.fault(start_pod(cluster), "slow:70s")
     cluster.advance("1m")
     assert explain(cluster, "Pod", "p")["upcoming"][-1].endswith(" unless the node recovers")
+
+
+@pytest.mark.parametrize("elapsed", ["5s", "2m"])
+def test_new_fork_has_the_forecast_of_its_parent(cluster: Kube32, elapsed: str) -> None:
+    name = start_pod(cluster)
+    cluster.advance("20s")
+    cluster.fault(name, "stopped")
+    cluster.advance(elapsed)
+
+    async def explain_in_fork() -> dict[str, Any]:
+        assert isinstance(cluster.cluster, Cluster)
+        async with cluster.cluster.fork() as fork:
+            return await ClusterOperations(fork).create(build_explanation("Pod", "p"))
+
+    assert cluster.run(explain_in_fork())["status"]["upcoming"] == explain(cluster, "Pod", "p")["upcoming"]
