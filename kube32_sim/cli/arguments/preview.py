@@ -8,6 +8,24 @@ from kube32_sim.cli.arguments.flags import add_serve_flags
 from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP, Commands, add_command, add_server_options
 
 
+class _StoreQuestion(argparse.Action):
+    """Rejects a second value, because an answer for only the last one would be taken for an answer for both."""
+
+    def __call__(
+        self,
+        parser: argparse.ArgumentParser,
+        namespace: argparse.Namespace,
+        values: object,
+        option_string: str | None = None,
+    ) -> None:
+        if getattr(namespace, self.dest) not in (None, values):
+            remedy = "ask one question at a time"
+            if self.dest == "drain":
+                remedy = "to drain several nodes, use a selector such as 'kubernetes.io/hostname in (a,b)'"
+            parser.error(f"{option_string} is given more than once; {remedy}")
+        setattr(namespace, self.dest, values)
+
+
 def add_parser(commands: Commands) -> None:
     parser = add_command(
         commands,
@@ -101,6 +119,7 @@ def _add_scheduling_options(parser: argparse.ArgumentParser) -> None:
 def add_analysis_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--explain",
+        action=_StoreQuestion,
         default=None,
         metavar="POD",
         help="Suggest the smallest changes that would make this pod fit. Without -f, POD is a Pending pod in the "
@@ -122,6 +141,7 @@ def add_analysis_options(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--survive",
+        action=_StoreQuestion,
         choices=("node", "zone"),
         metavar="DOMAIN",
         help="Check whether all pods still fit after the loss of any one DOMAIN: node or zone. With --how-many, "
@@ -129,6 +149,7 @@ def add_analysis_options(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--drain",
+        action=_StoreQuestion,
         default=None,
         metavar="NODE|SELECTOR",
         help="Check whether `kubectl drain --ignore-daemonsets` finishes for a node, or for the nodes that match a "

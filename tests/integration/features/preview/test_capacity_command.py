@@ -308,6 +308,9 @@ def test_survive_option_does_not_move_daemonset_pods(
     [
         ("--explain x --operations y", "--explain cannot be used with --operations"),
         ("--how-many --operations y", "--how-many cannot be used with --operations"),
+        ("--drain a --drain b", "--drain is given more than once; to drain several nodes, use a selector"),
+        ("--survive zone --survive node", "--survive is given more than once"),
+        ("--explain a --explain b", "--explain is given more than once"),
         ("--drain a --survive node", "--survive cannot be used with --drain"),
         ("-f x --explain y --how-many", "--how-many cannot be used with --explain"),
         ("-f x --explain y --survive node", "--survive cannot be used with --explain"),
