@@ -153,7 +153,8 @@ class NodeLifecycleController(NodeMonitorBase):
         if not is_marked_unknown(node):
             return max(self.get_expiry(node), now) + self._timeouts.eviction
         lost_at = parse_optional_time(find_condition(node, "Ready").get("lastTransitionTime"))
-        return (now if lost_at is None else lost_at) + self._timeouts.eviction
+        # A renewal without a status report leaves the condition as it is, so the Lease may have expired again since.
+        return max(now if lost_at is None else lost_at, self.get_expiry(node)) + self._timeouts.eviction
 
     def _is_down(self, node: JsonObject) -> bool:
         return is_marked_unknown(node) or has_unreachable_taint(node)

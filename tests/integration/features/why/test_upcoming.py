@@ -152,3 +152,15 @@ def test_new_fork_has_the_forecast_of_its_parent(cluster: Kube32, elapsed: str) 
             return await ClusterOperations(fork).create(build_explanation("Pod", "p"))
 
     assert cluster.run(explain_in_fork())["status"]["upcoming"] == explain(cluster, "Pod", "p")["upcoming"]
+
+
+@pytest.mark.parametrize("cluster", ["kube32"], indirect=True)
+def test_eviction_counts_from_the_last_renewal_of_a_node_that_stayed_unknown(cluster: Kube32) -> None:
+    cluster.create(with_kind("Node", node("desk")))
+    cluster.create(with_kind("Pod", pod("p", spec={"nodeName": "desk"})))
+    cluster.advance("2m")
+    lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "desk"}}
+    cluster.create(lease | {"spec": {"renewTime": "2026-01-01T00:02:00.000000Z"}}, "kube-node-lease")
+    cluster.advance("20s")
+    (line,) = explain(cluster, "Pod", "p")["upcoming"]
+    assert_happens_on_time(cluster, line, "pod/p", lambda obj: obj["spec"].get("nodeName") != "desk")
