@@ -12,7 +12,7 @@ import logging
 from collections.abc import Callable, Iterator, Sequence
 from math import inf
 
-from kube32_controllers.common.node_monitor import LEASE_NAMESPACE, NodeMonitorBase, is_marked_unknown
+from kube32_controllers.common.node_monitor import LEASE_NAMESPACE, NodeMonitorBase, is_marked_unknown, is_self_reported
 
 from kube32_sim.apimachinery.group_resources import LEASES, NODES
 from kube32_sim.apimachinery.meta import find_condition, get_name, get_nested
@@ -51,7 +51,7 @@ def _get_heartbeat_timestamps(write: Write, monitor: NodeMonitorBase) -> tuple[o
     if request.resource_type.group_resource == LEASES:
         if request.namespace == LEASE_NAMESPACE:
             old, new = (get_nested(lease, "spec.renewTime") for lease in (write.old, write.obj))
-    elif write.old is not None and monitor.counts_status_reports and writes_status and not is_marked_unknown(write.obj):
+    elif write.old is not None and monitor.counts_status_reports and writes_status and is_self_reported(write.obj):
         old, new = (find_condition(node, "Ready").get("lastHeartbeatTime") for node in (write.old, write.obj))
     return old, new
 

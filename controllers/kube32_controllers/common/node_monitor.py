@@ -32,6 +32,7 @@ from kube32_sim.storage.objects import Event
 COMPONENT = "node-controller"
 LEASE_NAMESPACE = "kube-node-lease"
 REASON_STATUS_UNKNOWN = "NodeStatusUnknown"
+REASON_NEVER_UPDATED = "NodeStatusNeverUpdated"
 STALL_THRESHOLD = 5.0
 """If a check is late by two intervals plus this many seconds, the controller stalled (for example, the host slept)."""
 
@@ -131,6 +132,13 @@ def is_marked_unknown(node: JsonObject) -> bool:
     """Return whether this controller has set the node's Ready condition to Unknown."""
     condition = find_condition(node, "Ready")
     return condition.get("status") == "Unknown" and condition.get("reason") == REASON_STATUS_UNKNOWN
+
+
+def is_self_reported(node: JsonObject) -> bool:
+    """Return whether the node's Ready condition comes from its kubelet, as opposed to this controller."""
+    condition = find_condition(node, "Ready")
+    has_controller_reason = condition.get("reason") in (REASON_STATUS_UNKNOWN, REASON_NEVER_UPDATED)
+    return not (condition.get("status") == "Unknown" and has_controller_reason)
 
 
 def _build_conditions_update(node: JsonObject, conditions: Sequence[JsonObject], cause: Cause) -> Update:

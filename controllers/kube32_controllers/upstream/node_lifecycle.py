@@ -12,6 +12,7 @@ from math import inf
 
 from kube32_controllers.common.node_monitor import (
     COMPONENT,
+    REASON_NEVER_UPDATED,
     LeaseRenewal,
     NodeHealth,
     NodeMonitorBase,
@@ -21,6 +22,7 @@ from kube32_controllers.common.node_monitor import (
     build_status_event,
     build_unknown_status_update,
     is_marked_unknown,
+    is_self_reported,
 )
 from kube32_controllers.common.pod_garbage_collector import build_failed_status_patch
 from kube32_controllers.common.util.pod_conditions import build_disruption_condition, with_condition
@@ -132,7 +134,7 @@ class NodeMonitor(NodeMonitorBase):
             node = lister.get(NODES, "", name)
             if node is None:
                 self._reported_at.pop(name, None)
-            elif _get_heartbeat_time(node) != _get_heartbeat_time(obj):
+            elif _get_heartbeat_time(node) != _get_heartbeat_time(obj) and is_self_reported(node):
                 self._reported_at[name] = self._now()
                 if (lease := self._timeouts.find_local_lease(name)) is not None:
                     lease.note_report(self._now())
@@ -161,7 +163,7 @@ class NodeMonitor(NodeMonitorBase):
         expires = observed.expires
         actions: list[Action] = []
         if now >= expires and ready.get("status") != "Unknown":
-            never = {"reason": "NodeStatusNeverUpdated", "lastHeartbeatTime": node["metadata"].get("creationTimestamp")}
+            never = {"reason": REASON_NEVER_UPDATED, "lastHeartbeatTime": node["metadata"].get("creationTimestamp")}
             actions.append(build_unknown_status_update(observed, now, _KUBELET_CONDITIONS, never))
             if is_node_ready(node):
                 actions.append(build_status_event(node, "NodeNotReady"))

@@ -251,6 +251,18 @@ async def test_status_reports_count_only_in_the_kubernetes_profile(profile: str,
         assert bool(failures) == fails
 
 
+async def test_marking_a_node_that_never_reported_is_no_heartbeat() -> None:
+    async with build_cluster(1, profile="kubernetes") as cluster:
+        await cluster.client.create(NODES, "", {"metadata": {"name": "desk"}})
+        await cluster.advance("2s")
+        failed = await cluster.client.get(NODES, "", "desk")
+        assert find_condition(failed, "Ready")["reason"] == "NodeStatusNeverUpdated"
+        assert cluster.external_kubelets.list_live_nodes() == []
+        forecast = cluster.create_forecast()
+        assert forecast is not None
+        assert forecast.describe(nodes=[failed]) == []
+
+
 async def test_jump_does_not_wait_for_a_node_that_cannot_renew() -> None:
     async with build_cluster(NEVER) as cluster:
         failures = record_failures(cluster)
