@@ -66,6 +66,8 @@ class TickingClock(VirtualClock):
 
     def now(self) -> float:
         """Return the current Unix time. This changes nothing, so other threads may call it."""
+        if self._limit == -inf:  # An advance reads the held clock for every heartbeat, and real time is costly to read.
+            return self._now
         return max(self._now, min(self._get_target_time(), self._limit))
 
     def monotonic(self) -> float:
