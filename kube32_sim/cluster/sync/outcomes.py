@@ -71,11 +71,17 @@ class CodeAtStart:
     def __init__(self) -> None:
         self.threads = set(threading.enumerate())
         # On other systems, the check would slow down the start of every cluster, so all children count as new.
-        self._has_process = sys.platform == "linux" and _has_child_process()
+        self._pids = _list_pids() if sys.platform == "linux" and _has_child_process() else set()
 
     def has_newer_code(self) -> bool:
         """Return whether a task runs beside the waiting code, or a thread or child process that was started since."""
-        return _has_task_or_thread(self.threads) or (not self._has_process and _has_child_process())
+        return _has_task_or_thread(self.threads) or self._has_newer_process()
+
+    def _has_newer_process(self) -> bool:
+        if not self._pids:
+            return _has_child_process()
+        # An older child, such as the server of a session fixture, must not hide one that the test has started.
+        return any(map(_has_child_process, _list_pids() - self._pids))
 
 
 def _has_task_or_thread(ignored: set[threading.Thread]) -> bool:
@@ -84,13 +90,23 @@ def _has_task_or_thread(ignored: set[threading.Thread]) -> bool:
     return CALLER_HAS_TASKS.get() or any(thread.name.partition("_")[0] not in _OWN_THREADS for thread in threads)
 
 
-def _has_child_process() -> bool:
+def _list_pids() -> set[int]:
+    """Return the IDs of all processes on Linux, or none if /proc cannot be read."""
+    try:
+        return {int(name) for name in os.listdir("/proc") if name.isdigit()}
+    except OSError:
+        return set()
+
+
+def _has_child_process(pid: int = 0) -> bool:
+    """Return whether this process has a child with that ID, or any child if it is 0."""
     if sys.platform != "linux":  # Windows has no `os.waitid`, and macOS has it only from Python 3.13.
         import psutil
 
-        return bool(psutil.Process().children())
+        return any(pid in (0, child.pid) for child in psutil.Process().children())
     try:
-        os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)  # WNOWAIT leaves the exit code to its owner.
+        # WNOWAIT leaves the exit code to its owner.
+        os.waitid(os.P_PID if pid else os.P_ALL, pid, os.WEXITED | os.WNOHANG | os.WNOWAIT)
     except ChildProcessError:
         return False
     return True

@@ -459,6 +459,15 @@ def test_wait_gives_a_new_thread_time_to_send_its_first_request() -> None:
         kube32.wait_for("pod/p", lambda _: is_waiting.set() or not thread.is_alive())
 
 
+def test_older_child_process_does_not_hide_a_new_script(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(pacing, "RECENT_SECONDS", NEVER)
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE), build_cluster(LONG) as kube32:
+        with pytest.raises(TimeoutError, match="did not wait in real time"):
+            kube32.wait_for("node/desk", "create")
+        with run_in_process(kube32, LONG, renews=True):
+            kube32.wait_for("node/desk", "create")
+
+
 def test_wait_for_a_node_does_not_race_ahead_of_a_script_that_is_starting(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pacing, "MAX_SPEEDUP", CRAWL)
     monkeypatch.setattr(pacing, "RECENT_SECONDS", NEVER)
