@@ -188,7 +188,10 @@ class _DaemonSetSync:
         in_progress = 0
         broken: list[JsonObject] = []
         candidates: list[JsonObject] = []
-        for node in self._desired:
+        # Like upstream, count a node against maxUnavailable for as long as it has a pod, even if it should not have
+        # one. A pod that stays Terminating on an unreachable node therefore blocks a rollout with the default of 1.
+        nodes = self._desired if self._max_surge else [node for node in self._pods if node in self._nodes]
+        for node in nodes:
             pods = [pod for pod in self._pods[node] if not is_terminating(pod)]
             is_outdated = len(pods) == 1 and not self._is_updated(pods[0])
             if is_outdated and self._is_available(pods[0]):
@@ -203,11 +206,15 @@ class _DaemonSetSync:
         if self._max_surge:
             budget = max(0, self._max_surge - in_progress)
             self._to_create += map(get_target_node, broken + candidates[:budget])
+            self._clear_tainted_nodes()
         else:
             max_unavailable = compute_max_unavailable(self._daemonset["spec"], len(self._desired))
             budget = max(0, max_unavailable - in_progress - len(broken))
-            self._to_delete += ((pod, "OldTemplate") for pod in broken + candidates[:budget])
-        # A node with an untolerated NoSchedule taint loses its outdated pod without a replacement.
+            for pod in broken + candidates[:budget]:
+                self._to_delete.append((pod, "OldTemplate" if self._matching[get_target_node(pod)] else "NotWanted"))
+
+    def _clear_tainted_nodes(self) -> None:
+        """Queue the deletion of outdated pods that cannot surge, because of an untolerated NoSchedule taint."""
         tainted_nodes = [node for node, eligible in self._matching.items() if not eligible]
         for node in tainted_nodes:
             for pod in self._pods.get(node, ()):
