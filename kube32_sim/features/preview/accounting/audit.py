@@ -12,7 +12,7 @@ from kube32_sim.features.preview.accounting.census import Census, Fate
 from kube32_sim.features.preview.accounting.new_pods import NewPodChecks, list_persistent_volumes
 from kube32_sim.features.preview.accounting.omissions import Risk, list_omitted_pods
 from kube32_sim.features.preview.accounting.room import list_future_pods, select_without_room
-from kube32_sim.features.preview.cluster_copy.backends import CSI_CONTROLLER, DNS
+from kube32_sim.features.preview.cluster_copy.backends import CSI_CONTROLLER, DNS, PROVISIONER
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.notes import Notes
 from kube32_sim.features.preview.cluster_copy.pod_roles import list_budgets
@@ -103,7 +103,8 @@ class Audit:
             elif not is_available and cluster.state.has_listed("Pod"):
                 # A webhook or API that is already down is reported when a request needs it.
                 needs_volumes = any(list_persistent_volumes(cluster.store, pod) for pod in new_pods)
-                if (DNS in backend.roles and new_pods) or (CSI_CONTROLLER in backend.roles and needs_volumes):
+                provides_volumes = CSI_CONTROLLER in backend.roles or PROVISIONER in backend.roles
+                if (DNS in backend.roles and new_pods) or (provides_volumes and needs_volumes):
                     notes.add_component("the new pods may not work, because no pod is ready for", str(backend))
 
 

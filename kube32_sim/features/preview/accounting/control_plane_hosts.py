@@ -32,14 +32,19 @@ class ControlPlaneHosts:
         nodes = () if cluster.state.server_profile else cluster.store.list(NODES)
         self._labeled_nodes = {node.name for node in nodes if CONTROL_PLANE_LABEL in node.labels}
 
+    def list_stopped_components(self, failed_nodes: Collection[str] = ()) -> list[str]:
+        """Return the components that do not work without these nodes. etcd needs a majority, and the others one pod."""
+        stopped = []
+        for component, nodes in sorted(self._nodes.items()):
+            needed = len(nodes) // 2 + 1 if component == _ETCD else 1
+            if len(self._healthy_nodes[component].difference(failed_nodes)) < needed:
+                stopped.append(component)
+        return stopped
+
     def list_lost_components(self, failed_nodes: Collection[str]) -> list[str]:
-        """Return the components that stop if these nodes fail. etcd needs a majority, and the others need one pod."""
-        lost = []
-        for component, healthy in sorted(self._healthy_nodes.items()):
-            needed = len(self._nodes[component]) // 2 + 1 if component == _ETCD else 1
-            if len(healthy) >= needed > len(healthy.difference(failed_nodes)):
-                lost.append(component)
-        return lost
+        """Return the components that work now, and stop if these nodes fail."""
+        already_stopped = self.list_stopped_components()
+        return [name for name in self.list_stopped_components(failed_nodes) if name not in already_stopped]
 
     def loses_all_nodes(self, failed_nodes: Collection[str]) -> bool:
         """Return whether every node with the role fails. This is the only sign if no pod shows the components."""

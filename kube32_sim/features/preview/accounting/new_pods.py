@@ -6,16 +6,16 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 from functools import cached_property
 
-from kube32_controllers.common.util.pod_control import resolve_int_or_percent
+from kube32_controllers.common.util.pod_control import get_controller_ref, resolve_int_or_percent
 
 from kube32_sim.apimachinery.group_resources import (
     CLAIMS,
     CSI_DRIVERS,
     CSI_NODES,
     DEPLOYMENTS,
+    LEASES,
     NAMESPACES,
     NODES,
-    PODS,
     SECRETS,
     VOLUME_ATTACHMENTS,
     VOLUMES,
@@ -27,6 +27,7 @@ from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.apiserver.admission.plugins.placement import list_resource_tolerations
 from kube32_sim.apiserver.admission.plugins.pod_security import list_forbidden_reasons
 from kube32_sim.features.preview.accounting.census import Census, Fate
+from kube32_sim.features.preview.accounting.evidence import FailureEvidence
 from kube32_sim.features.preview.cluster_copy.admission import (
     OPENSHIFT_NODE_SELECTOR,
     PLUGINS_BY_ANNOTATION,
@@ -34,9 +35,10 @@ from kube32_sim.features.preview.cluster_copy.admission import (
     read_component_flags,
 )
 from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload, without_node
-from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem
+from kube32_sim.features.preview.cluster_copy.pod_roles import list_containers, list_images
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
-from kube32_sim.scheduler.cache import get_pod_key
+from kube32_sim.features.preview.source.kinds import VERTICAL_AUTOSCALER_KEY
+from kube32_sim.features.preview.source.state import get_object_key
 from kube32_sim.storage.interface import Store
 
 _UID_RANGE = "openshift.io/sa.scc.uid-range"
@@ -50,6 +52,7 @@ class NewPodChecks:
     def __init__(self, cluster: ClusterCopy) -> None:
         self._cluster = cluster
         self._store = cluster.store
+        self.evidence = FailureEvidence(cluster)
 
     def iter_doubts(self, census: Census) -> Iterator[tuple[str, str]]:
         """Yield the start of a warning and its subject for each doubt about the new pods."""
@@ -58,12 +61,20 @@ class NewPodChecks:
             predecessors[find_workload(self._store, pod)].append(pod)
         # The pods of a workload are alike, so one for each node is enough.
         samples: dict[Workload, dict[str, JsonObject]] = defaultdict(dict)
-        for record in self._cluster.experiment.log.created.values():
+        # A real scheduler breaks ties at random, so a pod may land on any node with the best score.
+        tied_nodes: dict[Workload, set[str]] = defaultdict(set)
+        log = self._cluster.experiment.log
+        for uid, record in log.created.items():
             if not record.is_deleted:
+                tied_nodes[record.workload].update(log.decisions[uid].tied if uid in log.decisions else ())
                 samples[record.workload][record.latest.get_field_value("spec.nodeName")] = record.latest.get_object()
         for workload, pods_by_node in samples.items():
             pod = next(iter(pods_by_node.values()))
             texts = [*self._check_admission(pod), *self._check_pull_secrets(pod)]
+            texts += self._check_vertical_autoscalers(workload)
+            texts += self._check_leader_election(workload, pod, predecessors[workload])
+            texts += self.evidence.check_workload(workload, pod)
+            texts += self.evidence.check_nodes(pod, {*pods_by_node, *tied_nodes[workload]}, self._list_drivers(pod))
             for name, pod in pods_by_node.items():
                 if node := self._cluster.registry.lookup.get(NODES, "", name):
                     texts += self._check_images(pod, node)
@@ -71,19 +82,42 @@ class NewPodChecks:
                 else:
                     texts += self._check_resource_taints(pod)
             yield from ((text, workload[1]) for text in texts)
-            for other in (*predecessors[workload], *self._unready_pods.get(workload, ())):
-                if _is_failing(other) and _list_images(other) == _list_images(pod):
-                    yield "assuming that a replacement becomes ready, unlike", get_pod_key(other)
+            yield from self.evidence.iter_failing_peers(workload, pod, predecessors[workload])
 
-    @cached_property
-    def _unready_pods(self) -> dict[Workload, list[JsonObject]]:
-        """The existing pods that the copy keeps in their failing state, by workload."""
-        pods = defaultdict(list)
-        loaded = self._cluster.loaded
-        for stored in filter(None, (self._store.get(PODS, key) for key in loaded.unusual_pods)):
-            if stored.uid in loaded.frozen_pods and stored.get_field_value("spec.nodeName") not in loaded.down_nodes:
-                pods[find_workload(self._store, stored.get_object())].append(stored.get_object())
-        return pods
+    # Controllers
+
+    def _check_vertical_autoscalers(self, workload: Workload) -> Iterator[str]:
+        for autoscaler in self._cluster.state.objects.get(VERTICAL_AUTOSCALER_KEY, ()):
+            namespace, name = get_object_key(autoscaler)
+            target = f"{get_nested(autoscaler, 'spec.targetRef.kind')}/{get_nested(autoscaler, 'spec.targetRef.name')}"
+            if (namespace, target) == workload and get_nested(autoscaler, "spec.updatePolicy.updateMode") != "Off":
+                yield f"VerticalPodAutoscaler {namespace}/{name} may change the requests, and so the nodes, of"
+
+    def _check_leader_election(
+        self, workload: Workload, pod: JsonObject, predecessors: list[JsonObject]
+    ) -> Iterator[str]:
+        """Yield a doubt if a rollout keeps the old leader until the new pod is ready, which may need its Lease.
+
+        Most programs are ready without being the leader. A second replica or an earlier rollout proves that.
+        """
+        has_probe = any("readinessProbe" in container for container in pod["spec"]["containers"])
+        if not has_probe or len(predecessors) != 1:
+            return
+        old = predecessors[0]
+        deployment = self._find_deployment(workload)
+        if deployment is None or get_controller_ref(old) == get_controller_ref(pod):
+            return
+        is_first_rollout = get_annotations(deployment).get("deployment.kubernetes.io/revision") == "2"
+        if not is_first_rollout or not _starts_new_pod_first(deployment):
+            return
+        for lease in self._store.list(LEASES, workload[0]):
+            # Leader election libraries use the pod's name as the identity, usually followed by `_` and a random ID.
+            if (get_nested(lease.get_object(), "spec.holderIdentity") or "").partition("_")[0] == get_name(old):
+                yield f"the old pod holds the Lease {lease.key}; if only a leader is ready, it blocks the rollout of"
+
+    def _find_deployment(self, workload: Workload) -> JsonObject | None:
+        kind, _, name = workload[1].partition("/")
+        return self._cluster.registry.lookup.get(DEPLOYMENTS, workload[0], name) if kind == "Deployment" else None
 
     # Admission and scheduling
 
@@ -142,7 +176,7 @@ class NewPodChecks:
     def _check_images(self, pod: JsonObject, node: JsonObject) -> Iterator[str]:
         if reports_free_resources(node):  # A WebAssembly module runs on any board.
             return
-        for container in _list_containers(pod["spec"]):
+        for container in list_containers(pod["spec"]):
             image = container.get("image", "")
             if container.get("imagePullPolicy") == "Never" and not self._cluster.state.server_profile:
                 names = (name for item in get_nested(node, "status.images") or () for name in item.get("names") or ())
@@ -155,7 +189,9 @@ class NewPodChecks:
         """Return whether a pod landed by chance on a platform on which its image may not run."""
         if len(self._platform_counts) < 2 or platform == "/":
             return False
-        proven = self._platforms_by_image.get(_get_repository(image)) or {self._platform_counts.most_common(1)[0][0]}
+        # For an image that runs nowhere yet, guess the most common Linux platform, because few images support Windows.
+        usual = max(self._platform_counts, key=lambda name: (name.startswith("linux/"), self._platform_counts[name]))
+        proven = self._platforms_by_image.get(_get_repository(image)) or {usual}
         if platform in proven:
             return False
         has_proven_os = any(other.partition("/")[0] == platform.partition("/")[0] for other in proven)
@@ -173,7 +209,7 @@ class NewPodChecks:
         by_node = {get_name(node): _get_platform(node) for node in state.nodes}
         platforms = defaultdict(set)
         for pod in filter(is_ready, state.pods):
-            for image in _list_images(pod):
+            for image in list_images(pod):
                 platforms[_get_repository(image)].add(by_node.get(pod["spec"].get("nodeName"), "/"))
         return platforms
 
@@ -205,14 +241,15 @@ class NewPodChecks:
 
     def _needs_same_node(self, workload: Workload, is_update: bool) -> bool:
         """Return whether a workload is a Deployment that has to run two pods at once."""
-        kind, _, name = workload[1].partition("/")
-        deployment = self._cluster.registry.lookup.get(DEPLOYMENTS, workload[0], name) if kind == "Deployment" else None
+        deployment = self._find_deployment(workload)
         if deployment is None:
             return False
-        spec = deployment["spec"]
-        unavailable = get_nested(spec, "strategy.rollingUpdate.maxUnavailable")
-        starts_first = is_update and unavailable is not None and not resolve_int_or_percent(unavailable, 1, up=False)
-        return bool(spec.get("replicas", 1) > 1 or starts_first)
+        return deployment["spec"].get("replicas", 1) > 1 or (is_update and _starts_new_pod_first(deployment))
+
+    def _list_drivers(self, pod: JsonObject) -> list[str]:
+        persistent = (volume["spec"] for volume in list_persistent_volumes(self._store, pod))
+        sources = (*(pod["spec"].get("volumes") or ()), *persistent)
+        return [driver for source in sources if (driver := get_nested(source, "csi.driver"))]
 
     def _has_other_node(self, pod: JsonObject) -> bool:
         """Return whether a node other than its own passes the scheduler's filters for a pod."""
@@ -240,28 +277,20 @@ def is_attached_to_one_node(store: Store, volume: JsonObject) -> bool:
     return any(get_nested(item, "spec.source.persistentVolumeName") == get_name(volume) for item in attachments)
 
 
-def _is_failing(pod: JsonObject) -> bool:
-    """Return whether a pod has a problem that does not come from a lack of room."""
-    has_started = pod["status"].get("phase") == "Running" or pod["status"].get("containerStatuses")
-    return bool(has_started and describe_startup_problem(pod))
+def _starts_new_pod_first(deployment: JsonObject) -> bool:
+    """Return whether the rollout of a single replica keeps the old pod until the new one is ready."""
+    unavailable = get_nested(deployment, "spec.strategy.rollingUpdate.maxUnavailable")
+    return unavailable is not None and not resolve_int_or_percent(unavailable, 1, up=False)
 
 
 def _needs_privileges(spec: JsonObject, uid_range: str) -> bool:
     """Return whether OpenShift's default constraints would deny a pod. `uid_range` has the form `FIRST/COUNT`."""
     first, _, count = uid_range.partition("/")
     allowed = range(int(first), int(first) + int(count)) if first.isdecimal() and count.isdecimal() else range(0)
-    user_ids = [get_nested(item, "securityContext.runAsUser") for item in (spec, *_list_containers(spec))]
+    user_ids = [get_nested(item, "securityContext.runAsUser") for item in (spec, *list_containers(spec))]
     user_ids.append(get_nested(spec, "securityContext.fsGroup"))
     has_other_user = any(user_id is not None and user_id not in allowed for user_id in user_ids)
     return has_other_user or bool(list_forbidden_reasons(spec, "baseline"))
-
-
-def _list_containers(spec: JsonObject) -> list[JsonObject]:
-    return [*(spec.get("initContainers") or ()), *(spec.get("containers") or ())]
-
-
-def _list_images(pod: JsonObject) -> list[str]:
-    return sorted(container.get("image", "") for container in _list_containers(pod["spec"]))
 
 
 def _get_repository(image: str) -> str:

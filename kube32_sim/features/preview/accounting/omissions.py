@@ -9,7 +9,9 @@ from typing import NamedTuple
 from kube32_controllers.common.util.pod_control import get_controller_ref
 from kube32_controllers.common.util.taints import NO_EXECUTE, compute_tolerated_seconds
 
-from kube32_sim.apimachinery.group_resources import NODES, PODS
+from kube32_sim.apimachinery.group_resources import CLAIMS, NODES, PODS
+from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.cluster_copy.new_nodes import REMOVAL_TAINTS
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
@@ -41,9 +43,12 @@ ON_LEAVING_NODE = Omission(Risk.NEEDS_ROOM, "no room would be left for the pods 
 UNDER_PRESSURE = Omission(Risk.NEEDS_ROOM, "no room would be left for pods that a node under pressure may evict:")
 GATED = Omission(Risk.NEEDS_ROOM, "no room would be left for pods that wait for a scheduling gate:")
 OTHER_SCHEDULER = Omission(Risk.NEEDS_ROOM, "no room would be left for pods that wait for another scheduler:")
+UNBOUND_CLAIM = Omission(Risk.NEEDS_ROOM, "no room would be left for pods that wait for a volume:")
+ON_CORDONED_NODE = Omission(Risk.NEEDS_ROOM, "no room would be left for the pods of nodes that are already cordoned:")
 OVERDUE = Omission(Risk.HOLDS_ROOM, "assuming that pods that are long overdue stay Terminating:")
 RUNNING_TASK = Omission(Risk.HOLDS_ROOM, "assuming that running tasks keep their room, although they may finish:")
 STARTING = Omission(Risk.COUNTS_AS_READY, "assuming that pods that have not started yet become ready:")
+FLAPPING = Omission(Risk.COUNTS_AS_READY, "assuming that pods that keep restarting stay ready:")
 
 _PRESSURE_TAINTS = ("node.kubernetes.io/memory-pressure", "node.kubernetes.io/disk-pressure")
 
@@ -64,13 +69,29 @@ def find_omission(cluster: ClusterCopy, stored: StoredObject) -> Omission | None
         return None
     if not node:
         if stored.key in cluster.scheduler.cache.waiting:
-            return None
+            return UNBOUND_CLAIM if list_unbound_volumes(cluster, stored.get_object()) else None
         return GATED if stored.get_object()["spec"].get("schedulingGates") else OTHER_SCHEDULER
     if (omission := _find_node_omission(cluster, node, stored)) and not is_tied_to_node(stored.get_object()):
         return omission
     if stored.uid in loaded.starting_pods:
         return STARTING
-    return RUNNING_TASK if stored.uid in loaded.running_tasks else None
+    if stored.uid in loaded.flapping_pods:
+        return FLAPPING
+    if stored.uid in loaded.running_tasks:
+        return RUNNING_TASK
+    is_cordoned = node in loaded.cordoned_nodes and bool(stored.owners)
+    return ON_CORDONED_NODE if is_cordoned and not is_tied_to_node(stored.get_object()) else None
+
+
+def list_unbound_volumes(cluster: ClusterCopy, pod: JsonObject) -> list[JsonObject]:
+    """Return the entries of a pod's `volumes` whose claim is missing or has no volume yet."""
+    unbound = []
+    for volume in pod["spec"].get("volumes") or ():
+        if name := get_nested(volume, "persistentVolumeClaim.claimName"):
+            claim = cluster.registry.lookup.get(CLAIMS, pod["metadata"]["namespace"], name)
+            if not get_nested(claim, "spec.volumeName"):
+                unbound.append(volume)
+    return unbound
 
 
 def _find_node_omission(cluster: ClusterCopy, name: str, pod: StoredObject) -> Omission | None:
@@ -109,7 +130,7 @@ def list_omitted_pods(cluster: ClusterCopy, risk: Risk | None = None) -> list[tu
     keys = (key for key, node in loaded.unusual_pods.items() if not node or risk is not Risk.NEEDS_ROOM)
     pods = {pod.uid: pod for key in keys if (pod := store.get(PODS, key))}
     restricted = (name for name in loaded.active[NODES] if (node := store.get(NODES, name)) and _may_lose_pods(node))
-    for name in sorted({*restricted, *loaded.down_nodes}):
+    for name in sorted({*restricted, *loaded.down_nodes, *loaded.cordoned_nodes}):
         pods |= {pod.uid: pod for pod in store.list_by_field(PODS, "spec.nodeName", name)}
     omitted = ((pod, find_omission(cluster, pod)) for pod in pods.values())
     return [(pod, omission) for pod, omission in omitted if omission and risk in (None, omission.risk)]

@@ -7,59 +7,125 @@ from copy import deepcopy
 from itertools import chain, islice
 from typing import NamedTuple
 
-from kube32_sim.apimachinery.group_resources import AUTOSCALERS, CRON_JOBS, JOBS
+from kube32_sim.apimachinery.group_resources import AUTOSCALERS, CRON_JOBS, JOBS, PODS, QUOTAS, STATEFUL_SETS
 from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.quantity import parse_resource_list
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.features.preview.accounting.omissions import Omission, Risk
+from kube32_sim.apis.core.quota_usage import ZERO, compute_scoped_usage, parse_hard_limits
+from kube32_sim.features.preview.accounting.omissions import Omission, Risk, list_unbound_volumes
 from kube32_sim.features.preview.cluster_copy.change_log import list_workload_pods
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.cluster_copy.stand_ins import build_twin
 from kube32_sim.features.preview.source.decoding import POD, RESOURCE_TYPES
+from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.storage.objects import StoredObject
 
-MAX_FUTURE_PODS = 100  # Each costs a scheduling cycle, which `--survive` repeats for every node.
+# Each future pod costs a scheduling cycle, and `--survive` repeats the check for every node.
+MAX_FUTURE_PODS = 100
 _CRON_JOB = "no room would be left for the next run of CronJob"
 _SUSPENDED_JOB = "no room would be left for the pods of the suspended Job"
+_STATEFUL_SET = "no room would be left for the replicas that still wait for their turn in StatefulSet"
+_STOPPING = "the change may have to wait for Terminating pods with a long grace period:"
 _AUTOSCALER = "no room would be left for the next pod of HorizontalPodAutoscaler"
 
 
 class FuturePod(NamedTuple):
-    """A pod that may need a node later. `text` starts the warning that it lacks room, and `subject` names it there."""
+    """A pod that may need a node later. `text` starts the warning that it lacks room, and `subject` names it there.
+
+    `needs_quota` is false for a pod that exists, because quotas already count it.
+    """
 
     text: str
     subject: str
     pod: JsonObject
+    needs_quota: bool = True
 
 
 def list_future_pods(cluster: ClusterCopy, omitted: Iterable[tuple[StoredObject, Omission]]) -> list[FuturePod]:
     """Return the first `MAX_FUTURE_PODS` pods that may need a node later, starting with the `omitted` pods."""
     existing = (
-        FuturePod(omission.text, stored.key, _make_schedulable(stored.get_object()))
+        FuturePod(omission.text, stored.key, _make_schedulable(cluster, stored.get_object()), needs_quota=False)
         for stored, omission in omitted
         if omission.risk is Risk.NEEDS_ROOM
     )
-    planned = chain(_iter_job_pods(cluster), _iter_autoscaled_pods(cluster)) if cluster.is_upstream else ()
-    return list(islice(chain(existing, planned), MAX_FUTURE_PODS))
+    planned = chain(
+        _iter_stopping_pods(cluster),
+        _iter_waiting_replicas(cluster),
+        _iter_job_pods(cluster),
+        _iter_autoscaled_pods(cluster),
+    )
+    return list(islice(chain(existing, planned if cluster.is_upstream else ()), MAX_FUTURE_PODS))
 
 
 def select_without_room(cluster: ClusterCopy, pods: Iterable[FuturePod]) -> list[FuturePod]:
-    """Return the pods that find no node if all are scheduled in turn, without preemption. The copy is not changed."""
+    """Return the pods that exceed a quota, or find no node if all are scheduled in turn without preemption.
+
+    The copy is not changed.
+    """
     algorithm = cluster.scheduler.algorithm
     cache = algorithm.cache
     without_room = []
     with cache.transaction():
         for future in pods:
             spec = cache.model.read_pod(future.pod, None).spec
-            if best := algorithm.select_node(spec):
+            is_denied = future.needs_quota and _exceeds_quota(cluster, future.pod)
+            if not is_denied and (best := algorithm.select_node(spec)):
                 cache.assume(cache.new_pod(spec), best[1].name)
             else:
                 without_room.append(future)
     return without_room
 
 
-def _make_schedulable(pod: JsonObject) -> JsonObject:
-    """Return a pod without the fields that keep the default scheduler from looking for a node."""
+def _exceeds_quota(cluster: ClusterCopy, pod: JsonObject) -> bool:
+    for stored in cluster.store.list(QUOTAS, pod["metadata"]["namespace"]):
+        quota = stored.get_object()
+        hard = parse_hard_limits(quota)
+        used = parse_resource_list(get_nested(quota, "status.used"))
+        requested = compute_scoped_usage(quota.get("spec") or {}, hard, PODS, pod)
+        if any(used.get(name, ZERO).nanos + amount.nanos > hard[name].nanos for name, amount in requested.items()):
+            return True
+    return False
+
+
+def _make_schedulable(cluster: ClusterCopy, pod: JsonObject) -> JsonObject:
+    """Return a pod without the fields and volumes that keep the default scheduler from looking for a node."""
     ignored = ("nodeName", "schedulerName", "schedulingGates")
-    return {**pod, "spec": {name: value for name, value in pod["spec"].items() if name not in ignored}}
+    spec = {name: value for name, value in pod["spec"].items() if name not in ignored}
+    if unbound := list_unbound_volumes(cluster, pod):
+        spec["volumes"] = [volume for volume in spec["volumes"] if volume not in unbound]
+    return {**pod, "spec": spec}
+
+
+def _build_pod(cluster: ClusterCopy, owner: StoredObject, template: JsonObject) -> JsonObject:
+    metadata = {**(template.get("metadata") or {}), "namespace": owner.namespace, "name": owner.name}
+    pod = {"metadata": metadata, "spec": deepcopy(template["spec"])}
+    # A container that has only limits gets equal requests when it becomes part of a pod.
+    POD.strategy.set_defaults(pod)
+    return _make_schedulable(cluster, pod)
+
+
+def _iter_stopping_pods(cluster: ClusterCopy) -> Iterator[FuturePod]:
+    """Yield the pods that have stopped in the copy but may keep running for long, each restricted to its own node."""
+    for pod in cluster.loaded.stopping_pods:
+        node = pod["spec"]["nodeName"]
+        if node in cluster.scope.failed_nodes or cluster.store.get_by_uid(pod["metadata"]["uid"]):
+            continue
+        twin = _make_schedulable(cluster, build_twin(pod))
+        terms = [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}]
+        required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}
+        twin["spec"]["affinity"] = {"nodeAffinity": required}
+        yield FuturePod(_STOPPING, get_pod_key(pod), twin)
+
+
+def _iter_waiting_replicas(cluster: ClusterCopy) -> Iterator[FuturePod]:
+    """Yield the pods that a StatefulSet creates only once an earlier replica, which is failing now, becomes ready."""
+    store = cluster.store
+    for stored in cluster.scope.list_active(STATEFUL_SETS):
+        pods = list_workload_pods(store, stored)
+        if any(pod.key in cluster.loaded.unusual_pods and pod.uid in cluster.loaded.frozen_pods for pod in pods):
+            spec = stored.get_object()["spec"]
+            for _ in range(spec.get("replicas", 1) - len(pods)):
+                yield FuturePod(_STATEFUL_SET, stored.key, _build_pod(cluster, stored, spec["template"]))
 
 
 def _iter_job_pods(cluster: ClusterCopy) -> Iterator[FuturePod]:
@@ -67,21 +133,19 @@ def _iter_job_pods(cluster: ClusterCopy) -> Iterator[FuturePod]:
     for stored in (*cluster.store.list(CRON_JOBS), *cluster.store.list(JOBS)):
         spec = stored.get_object().get("spec") or {}
         is_cron_job = stored.group_resource == CRON_JOBS
-        if is_cron_job == bool(spec.get("suspend")):  # A suspended CronJob has no next run, and other Jobs have pods.
+        # Skip a suspended CronJob, which has no next run, and a Job that is not suspended, whose pods already exist.
+        if is_cron_job == bool(spec.get("suspend")):
             continue
         job_spec = get_nested(spec, "jobTemplate.spec") if is_cron_job else spec
         if not get_nested(job_spec, "template.spec.containers"):
             continue
-        template = deepcopy(job_spec["template"])
-        metadata = {**(template.get("metadata") or {}), "namespace": stored.namespace, "name": stored.name}
-        pod = {"metadata": metadata, "spec": template["spec"]}
-        POD.strategy.set_defaults(pod)  # This turns limits into requests.
+        pod = _build_pod(cluster, stored, job_spec["template"])
         for _ in range(job_spec.get("parallelism", 1)):
-            yield FuturePod(_CRON_JOB if is_cron_job else _SUSPENDED_JOB, stored.key, _make_schedulable(pod))
+            yield FuturePod(_CRON_JOB if is_cron_job else _SUSPENDED_JOB, stored.key, pod)
 
 
 def _iter_autoscaled_pods(cluster: ClusterCopy) -> Iterator[FuturePod]:
-    """Yield one more pod of each workload that an autoscaler can still scale up."""
+    """Yield the pods that each autoscaler has decided to add, or one pod if it can still scale up."""
     for stored in cluster.store.list(AUTOSCALERS):
         spec = stored.get_object()["spec"]
         resource_type = RESOURCE_TYPES.get(get_nested(spec, "scaleTargetRef.kind"))
@@ -89,4 +153,6 @@ def _iter_autoscaled_pods(cluster: ClusterCopy) -> Iterator[FuturePod]:
         target = cluster.store.get(resource_type.group_resource, key) if resource_type else None
         pods = list_workload_pods(cluster.store, target) if target else []
         if 0 < len(pods) < spec.get("maxReplicas", 0):
-            yield FuturePod(_AUTOSCALER, stored.key, _make_schedulable(pods[0].get_object()))
+            desired = get_nested(stored.get_object(), "status.desiredReplicas") or 0
+            for _ in range(max(1, desired - len(pods))):
+                yield FuturePod(_AUTOSCALER, stored.key, _make_schedulable(cluster, pods[0].get_object()))

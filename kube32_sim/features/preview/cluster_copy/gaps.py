@@ -24,6 +24,8 @@ from kube32_sim.scheduler.cache import get_pod_key, get_scheduled_condition
 
 # A pod counts as stuck once it has been starting, or has been past its grace period, for this many seconds.
 STUCK_AFTER = 300.0
+# A container counts as crash-looping after this many restarts.
+MAX_RESTARTS = 3
 
 
 @dataclass(slots=True)
@@ -35,12 +37,16 @@ class LoadedState:
         indexed_pods: The keys of the pods for which `is_indexed_pod` is true.
         frozen_pods: The node of each pod, by UID, that keeps its status until it is deleted or leaves that node.
         down_nodes: Names of the nodes that are not Ready, and therefore get no kubelet.
+        cordoned_nodes: Names of the nodes that were unschedulable, which usually means that a drain will follow.
         unhealthy_nodes: The nodes that are tainted for their health. The taints must stay, whatever a kubelet reports.
         unknown_owners: UIDs of owners that were not loaded.
         unmanaged_pods: The keys of the unfinished pods whose controller is a custom resource or was not loaded.
         paused_workloads: The controller, namespace and name of each workload whose pods would be deleted, because
             it was not loaded or because a manifest adds a pod to it.
         stuck_pods: UIDs of the pods that were still terminating long after their grace period.
+        stopping_pods: The terminating pods that have much of their grace period left. The copy stops them at once.
+        failed_pods: The pods in the phase Failed.
+        flapping_pods: UIDs of the pods that are ready, but have restarted repeatedly and recently.
         starting_pods: UIDs of the pods that had a node but had not started, and that the copy starts.
         running_tasks: UIDs of the pods that were running and are meant to finish.
         unusual_pods: The node, or "", of each unfinished pod that is not a ready server on a known node, by key.
@@ -54,11 +60,15 @@ class LoadedState:
     indexed_pods: dict[str, None] = field(default_factory=dict)
     frozen_pods: dict[str, str] = field(default_factory=dict)
     down_nodes: set[str] = field(default_factory=set)
+    cordoned_nodes: set[str] = field(default_factory=set)
     unhealthy_nodes: set[str] = field(default_factory=set)
     unknown_owners: set[str] = field(default_factory=set)
     unmanaged_pods: set[str] = field(default_factory=set)
     paused_workloads: set[tuple[str, str, str]] = field(default_factory=set)
     stuck_pods: set[str] = field(default_factory=set)
+    stopping_pods: list[JsonObject] = field(default_factory=list)
+    failed_pods: list[JsonObject] = field(default_factory=list)
+    flapping_pods: set[str] = field(default_factory=set)
     starting_pods: set[str] = field(default_factory=set)
     running_tasks: set[str] = field(default_factory=set)
     unusual_pods: dict[str, str] = field(default_factory=dict)
@@ -133,6 +143,7 @@ def _convert_to_min_available(budget: JsonObject, pods: Iterable[JsonObject], or
 def inspect_pods(objects: Objects, now: float, result: LoadedState) -> None:
     """Learn from the pods' status what the kubelets and controllers that are absent from the copy do."""
     overdue = format_rfc3339(now - STUCK_AFTER)
+    soon = format_rfc3339(now + STUCK_AFTER)
     for pod in objects["Pod"].values():
         metadata = pod["metadata"]
         if gates := {gate.get("conditionType") for gate in pod["spec"].get("readinessGates") or ()}:
@@ -141,6 +152,11 @@ def inspect_pods(objects: Objects, now: float, result: LoadedState) -> None:
         if is_task := is_running_task(pod):
             result.running_tasks.add(metadata["uid"])
         is_steady = not is_task and is_ready(pod) and not is_terminating(pod)
+        if is_steady and _has_crashed_again_since(pod, overdue):
+            result.flapping_pods.add(metadata["uid"])
+            is_steady = False
+        if pod["status"]["phase"] == "Failed":
+            result.failed_pods.append(pod)
         if (not is_steady or ("", node) not in objects["Node"]) and (is_terminating(pod) or not is_finished(pod)):
             result.unusual_pods[get_pod_key(pod)] = node
         if not node and get_scheduled_condition(pod).get("reason") == "Unschedulable":
@@ -150,6 +166,16 @@ def inspect_pods(objects: Objects, now: float, result: LoadedState) -> None:
         is_stopping = metadata.get("deletionGracePeriodSeconds") and node not in result.down_nodes
         if is_stopping and metadata.get("deletionTimestamp", overdue) < overdue:
             result.stuck_pods.add(metadata["uid"])
+        elif is_stopping and metadata.get("deletionTimestamp", soon) > soon and node and not is_finished(pod):
+            result.stopping_pods.append(pod)
+
+
+def _has_crashed_again_since(pod: JsonObject, timestamp: str) -> bool:
+    for container in pod["status"].get("containerStatuses") or ():
+        has_restarted_often = container.get("restartCount", 0) >= MAX_RESTARTS
+        if has_restarted_often and (get_nested(container, "lastState.terminated.finishedAt") or "") > timestamp:
+            return True
+    return False
 
 
 def pause_named_controllers(objects: Objects, manifests: Sequence[Manifest], result: LoadedState) -> None:

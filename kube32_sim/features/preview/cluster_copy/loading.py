@@ -207,6 +207,8 @@ class StateLoader:
         is_ready = any((item.get("type"), item.get("status")) == ("Ready", "True") for item in get_conditions(node))
         if not is_ready or FAULT in (node["metadata"].get("annotations") or ()):
             self._result.down_nodes.add(get_name(node))
+        if node["spec"].get("unschedulable"):
+            self._result.cordoned_nodes.add(get_name(node))
         taints = [taint.get("key", "") for taint in node["spec"].get("taints") or ()]
         # Protect the health taints that a node already has from the taint controller. A handwritten node that is not
         # Ready may lack its taint, and is left unprotected so that the controller adds it.

@@ -59,3 +59,11 @@ def list_budgets(store: Store, pod: JsonObject) -> list[StoredObject]:
         for budget in store.list(BUDGETS, pod["metadata"]["namespace"])
         if compile_label_selector(budget.get_object().get("spec", {}).get("selector")).matches(get_labels(pod))
     ]
+
+
+def list_containers(spec: JsonObject) -> list[JsonObject]:
+    return [*(spec.get("initContainers") or ()), *(spec.get("containers") or ())]
+
+
+def list_images(pod: JsonObject) -> list[str]:
+    return sorted(container.get("image", "") for container in list_containers(pod["spec"]))

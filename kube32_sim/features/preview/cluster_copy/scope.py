@@ -16,15 +16,12 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating, list_container_statuses
 from kube32_sim.apis.sim.annotations import FOREVER, RUN_SECONDS
 from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload
-from kube32_sim.features.preview.cluster_copy.gaps import LoadedState
+from kube32_sim.features.preview.cluster_copy.gaps import MAX_RESTARTS, LoadedState
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_running_task
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
 from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
-
-# A container counts as crash-looping after this many restarts.
-MAX_RESTARTS = 3
 
 # The copy does not run these controllers. They affect no pod, or act only because time passes, or would delete objects
 # whose namespace or node is merely missing from a partial export. The package `accounting` warns where that matters.

@@ -6,20 +6,22 @@ remains in the cluster throughout. DaemonSet pods and static pods are lost with 
 
 from __future__ import annotations
 
+from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 
 from kube32_controllers.common.util.pod_control import get_controller_ref
+from kube32_controllers.common.util.taints import compute_tolerated_seconds
 
-from kube32_sim.apimachinery.group_resources import PODS
-from kube32_sim.apimachinery.meta import get_labels, get_name
+from kube32_sim.apimachinery.group_resources import BUDGETS, PODS
+from kube32_sim.apimachinery.meta import get_labels, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
-from kube32_sim.apis.core.pod.state import is_active
+from kube32_sim.apis.core.pod.state import is_active, is_ready
 from kube32_sim.features.preview.accounting.control_plane_hosts import ControlPlaneHosts
 from kube32_sim.features.preview.accounting.new_pods import is_attached_to_one_node, list_persistent_volumes
 from kube32_sim.features.preview.cluster_copy.notes import Notes
-from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
+from kube32_sim.features.preview.cluster_copy.pod_roles import is_mirror_pod, is_tied_to_node, list_budgets
 from kube32_sim.features.preview.cluster_copy.running import RETRY_PERIOD, UNSETTLED_MESSAGE, ClusterCopy
 from kube32_sim.features.preview.questions.apply.placements import explain_missing_pods
 from kube32_sim.features.preview.questions.displacement import DisplacementCheck
@@ -28,8 +30,10 @@ from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.scheduler.cache import ZONE_LABEL, get_pod_key
 
 NODE = "node"
-DETECTION_PERIOD = 120.0  # seconds within which a silent node is tainted, even at the slowest eviction rate
-MAX_TOLERATION = 3600  # seconds; a pod that tolerates a failed node for longer counts as stranded
+# A silent node is tainted within this many seconds, even at the slowest eviction rate.
+DETECTION_PERIOD = 120.0
+# A pod that tolerates a failed node for more than this many seconds counts as stranded.
+MAX_TOLERATION = 3600
 _FENCING_WARNING = (
     "these pods are replaced only after their failed node is deleted or tainted node.kubernetes.io/out-of-service, "
     "which the preview assumes:"
@@ -119,6 +123,7 @@ async def analyze_failures(
     cluster.start_experiment(notes=notes)
     check = DisplacementCheck(cluster)
     control_plane = ControlPlaneHosts(cluster)
+    static_pods = _group_static_pods(cluster.state)
     failures: list[DomainFailure] = []
     for domain, nodes in domains.items():
         pods = list_movable_pods(cluster, nodes)
@@ -137,6 +142,10 @@ async def analyze_failures(
                 # Explain only the first failure that strands pods. The others usually repeat its cause.
                 if stranded and not any(failure.stranded for failure in failures):
                     warnings += explain_missing_pods(cluster)
+        _note_broken_budgets(cluster, pods, domain, notes)
+        for group in static_pods if not lost_components else ():
+            if all(pod["spec"]["nodeName"] in nodes for pod in group):
+                notes.add("static pods that run on no other node would be lost:", get_pod_key(group[0]))
         if not lost_components and control_plane.loses_all_nodes(nodes):
             notes.add("assuming that the control plane keeps running, although all its nodes are lost with", domain)
         for pod in pods if cluster.is_upstream else ():
@@ -146,6 +155,26 @@ async def analyze_failures(
         progress(len(nodes))
     warnings += check.warnings
     return FailureAnalysis(domain_type, tuple(failures), find_worst_failure(failures), warnings=tuple(warnings))
+
+
+def _group_static_pods(state: ClusterState) -> list[list[JsonObject]]:
+    """Return the mirror pods, grouped by the name in their file. A kubelet appends its node's name to that name."""
+    groups = defaultdict(list)
+    for pod in filter(is_mirror_pod, state.pods):
+        if node := get_nested(pod, "spec.nodeName"):
+            groups[get_pod_key(pod).removesuffix(f"-{node}")].append(pod)
+    return list(groups.values())
+
+
+def _note_broken_budgets(cluster: ClusterCopy, pods: Iterable[JsonObject], domain: str, notes: Notes) -> None:
+    """Note the budgets that the loss of `pods` violates. A budget cannot stop that, but often stands for a quorum."""
+    losses = Counter(budget.key for pod in filter(is_ready, pods) for budget in list_budgets(cluster.store, pod))
+    for key, lost in losses.items():
+        budget = cluster.store.get(BUDGETS, key)
+        if budget and lost > (get_nested(budget.get_object(), "status.disruptionsAllowed") or 0):
+            notes.add(
+                "fewer pods would stay ready than required by PodDisruptionBudget", f"{key} after losing {domain}"
+            )
 
 
 def _hosts_whole_backend(cluster: ClusterCopy, nodes: Collection[str]) -> bool:
@@ -171,6 +200,11 @@ async def _wait_for_recovery(cluster: ClusterCopy, nodes: Collection[str], pods:
     tolerated = (item.get("tolerationSeconds") or 0 for pod in pods for item in pod["spec"].get("tolerations") or ())
     longest = min(max(tolerated, default=0), MAX_TOLERATION)
     await cluster.settle(DETECTION_PERIOD + longest, until=lambda: not list_movable_pods(cluster, nodes))
+    for pod in list_movable_pods(cluster, nodes) if cluster.is_upstream else ():
+        if compute_tolerated_seconds(pod, "node.kubernetes.io/unreachable", "") > MAX_TOLERATION:
+            experiment.notes.add(
+                "pods tolerate an unreachable node for over an hour, and stay on it:", get_pod_key(pod)
+            )
     # An evicted pod on a failed node stays Terminating, because no kubelet confirms that it has stopped. A ReplicaSet
     # replaces it anyway. For the controllers that wait, delete it, as an administrator would.
     for pod in pods:

@@ -62,6 +62,7 @@ CLUSTER_WIDE_KINDS = {
 """The kinds that every preview lists in all namespaces. Other kinds are listed only if the manifests need them."""
 
 CRD_KIND = "CustomResourceDefinition"
+VERTICAL_AUTOSCALER_KEY = "VerticalPodAutoscaler.autoscaling.k8s.io"
 WORKLOAD_KINDS = ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "ReplicationController")
 CLUSTER_SCOPED_KINDS = frozenset(
     (

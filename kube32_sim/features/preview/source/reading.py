@@ -54,7 +54,6 @@ _RESTRICTING_KINDS = (
     "MutatingWebhookConfiguration",
 )
 LARGE_EXPORT_BYTES = 1 << 20
-_IRRELEVANT_KINDS = frozenset(("Event", "Lease"))
 
 
 class ListRequest(NamedTuple):
@@ -158,6 +157,7 @@ async def read_cluster(
             nodes = await client.list(NODES)
             pods = await client.list(PODS, at=nodes.resource_version)
             await asyncio.gather(*(_list_if_allowed(client, builder, *entry) for entry in iter_cluster_wide_lists()))
+            await _read_hints(client, builder, manifests)
             requests = _plan_replacement_lists(pods.items, builder.objects) if displaces_pods else []
             for request in (*requests, *plan_extra_lists(manifests, builder.list_policies())):
                 await _discover_and_list(client, builder, request)
@@ -183,6 +183,21 @@ async def read_cluster(
         server_scheduler=settings.get(sim.SCHEDULER_LABEL, ""),
         server_options=options,
     )
+
+
+async def _read_hints(client: HttpClient, builder: StateBuilder, manifests: Sequence[Manifest]) -> None:
+    """Read the kinds that only add warnings. A read-only role often lacks them, so errors are not reported."""
+    lists = {
+        ListRequest("networking.k8s.io/v1", "Ingress", ""): "ingresses",
+        ListRequest("autoscaling.k8s.io/v1", "VerticalPodAutoscaler", ""): "verticalpodautoscalers",
+    }
+    for manifest in manifests:
+        if manifest.kind == "Deployment":
+            lists[ListRequest("coordination.k8s.io/v1", "Lease", manifest.namespace)] = "leases"
+    for request, plural in lists.items():
+        group, _, version = request.api_version.partition("/")
+        with suppress(ApiError):
+            builder.add_list(request, (await client.list(Resource(group, version, plural), request.namespace)).items)
 
 
 async def _list_if_allowed(client: HttpClient, builder: StateBuilder, request: ListRequest, resource: Resource) -> None:
@@ -344,7 +359,8 @@ class _FileCollector(StateBuilder):
 
     def _add(self, manifest: Manifest) -> None:
         kind = get_kind_key(manifest.api_version, manifest.kind)
-        if kind in _IRRELEVANT_KINDS:
+        # The copy's kubelets create their own Leases. The exported ones would make every node look unreachable.
+        if kind == "Event" or (kind == "Lease" and manifest.namespace == "kube-node-lease"):
             return
         obj = {**manifest.obj, "apiVersion": f"{manifest.group}/v1"} if kind in BETA_KINDS else manifest.obj
         if resource_type := RESOURCE_TYPES.get(kind):

@@ -59,6 +59,22 @@ def set_waiting(pod, reason, phase="Pending"):
     }
 
 
+def failing(name, nodes, kind="Deployment", reason="CrashLoopBackOff", **pod_spec):
+    """Build a workload and its pods like `running`, but make the last pod wait for `reason`."""
+    built = running(name, nodes, kind, **pod_spec)
+    set_waiting(built[-1], reason, "Running" if reason == "CrashLoopBackOff" else "Pending")
+    return built
+
+
+def updated(obj, section, **fields):
+    """Return an object with further fields in one `section`, such as its metadata or status."""
+    return {**obj, section: {**obj.get(section, {}), **fields}}
+
+
+def build_object(api_version, kind, name, **spec):
+    return {"apiVersion": api_version, "kind": kind, "metadata": {"name": name, "namespace": "default"}, "spec": spec}
+
+
 def service(name, app="", namespace="default", **spec):
     obj = objects.with_kind("Service", objects.service(name, {"app": app or name}, ports=[{"port": 443}], **spec))
     obj["metadata"]["namespace"] = namespace

@@ -6,16 +6,19 @@ from typing import NamedTuple
 from kube32_sim.apimachinery.types import JsonObject
 from tests.integration.features.preview.exports import (
     bound_claim,
+    build_object,
+    failing,
     mounting,
     namespace,
     node,
     restarted,
     running,
     service,
-    set_waiting,
+    updated,
     webhook,
     workload,
 )
+from tests.integration.features.preview.helpers import budget
 from tests.support import objects
 
 NODES = [node("a"), node("b")]
@@ -33,14 +36,16 @@ class Report(NamedTuple):
     text: str
 
 
-def _build_unreachable_webhook():
-    deployment, pod = running("hook", "a")
-    set_waiting(pod, "CrashLoopBackOff", "Running")
-    return [deployment, pod, service("hook"), webhook("hook")]
-
-
 _DATABASE = running("db", "a", **mounting())
 _LOCAL_IMAGE = [objects.container(image="built-here:1", imagePullPolicy="Never")]
+_UNREACHABLE = updated(
+    node("c", taints=[{"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}]),
+    "status",
+    conditions=[{"type": "Ready", "status": "Unknown"}],
+)
+_AGENT = failing("agent", "abc", "DaemonSet")
+_LEADER = running("leader", "a", containers=[objects.container(readinessProbe={"httpGet": {"port": 80}})])
+_WEB_BACKEND = {"service": {"name": "web", "port": {"number": 443}}}
 
 REPORTS = {
     # The only pod of a webhook is lost, and the webhook must admit its own replacement.
@@ -69,7 +74,7 @@ REPORTS = {
     ),
     # A DaemonSet that would repair the network cannot be rolled out, because a webhook's pods are unreachable.
     "cozystack/cozystack#3125": Report(
-        [*NODES, *_build_unreachable_webhook()],
+        [*NODES, *failing("hook", "a"), service("hook"), webhook("hook")],
         [workload("repair", kind="DaemonSet")],
         (),
         1,
@@ -106,5 +111,89 @@ REPORTS = {
     # An image that is never pulled exists only on the node of the old pod.
     "rancher/rancher#16243": Report(
         [*NODES, *running("app", "a", containers=_LOCAL_IMAGE)], [], DRAIN, 0, "imagePullPolicy Never"
+    ),
+    # The eviction API refuses a pod that two budgets select.
+    "kubernetes/kubernetes#75957": Report(
+        [
+            *NODES,
+            *running("web", "ab"),
+            budget(minAvailable=1),
+            updated(budget(maxUnavailable=1), "metadata", name="b"),
+        ],
+        [],
+        DRAIN,
+        1,
+        "more than one PodDisruptionBudget",
+    ),
+    # An unready pod on another node has used up the budget.
+    "berops/claudie#1508": Report(
+        [*NODES, *failing("web", "ab"), budget(maxUnavailable=1)], [], DRAIN, 1, "needs 1 healthy pods"
+    ),
+    # A storage system protects its pod on each node with a budget.
+    "longhorn/longhorn#1286": Report(
+        [*NODES, running("web", "a", "InstanceManager")[1], budget(minAvailable=1)],
+        [],
+        DRAIN,
+        1,
+        "PodDisruptionBudget default/web",
+    ),
+    # The old pod on an unreachable node never stops, and uses up the DaemonSet's maxUnavailable.
+    "kubernetes/kubernetes#85878": Report(
+        [*NODES, _UNREACHABLE, *_AGENT], [restarted(_AGENT[0])], (), 1, "nodes that are not Ready: c"
+    ),
+    # A StatefulSet does not update a pod that is not ready.
+    "scylladb/scylla-operator#901": Report(
+        [*NODES, *failing("db", "ab", "StatefulSet")],
+        [restarted(workload("db", 2, "StatefulSet"))],
+        (),
+        1,
+        "not ready: db-1",
+    ),
+    # A Ready node accepts pods, but cannot give them IP addresses.
+    "aws/amazon-vpc-cni-k8s#59": Report(
+        [*NODES, *running("web", "a"), *failing("other", "b", reason="ContainerCreating")],
+        [],
+        DRAIN,
+        0,
+        "default/other-0 is stuck in ContainerCreating",
+    ),
+    # The new pod is ready only as the leader, and the old one leads until the new one is ready.
+    "stolostron/submariner-addon#2744": Report(
+        [*NODES, *_LEADER, build_object("coordination.k8s.io/v1", "Lease", "lock", holderIdentity="leader-0_1")],
+        [restarted(_LEADER[0])],
+        (),
+        0,
+        "holds the Lease default/lock",
+    ),
+    # The webhook that delays evictions is evicted first, and is then skipped.
+    "foriequal0/pod-graceful-drain#31": Report(
+        [
+            *NODES,
+            *running("web", "a"),
+            *running("hook", "a"),
+            service("hook"),
+            webhook("hook", "pods/eviction", failurePolicy="Ignore"),
+        ],
+        [],
+        DRAIN,
+        0,
+        "no pod would be ready for Service default/hook",
+    ),
+    # An Ingress returns errors while the only replica behind it is being replaced.
+    "foriequal0/pod-graceful-drain#33": Report(
+        [
+            *NODES,
+            *running("web", "a"),
+            service("web"),
+            build_object("networking.k8s.io/v1", "Ingress", "shop", defaultBackend=_WEB_BACKEND),
+        ],
+        [],
+        DRAIN,
+        0,
+        "Service default/web (Ingress shop)",
+    ),
+    # A drain without the flag for local data refuses a pod with an emptyDir.
+    "rancher/rancher#31455": Report(
+        [*NODES, *running("web", "a", **mounting(emptyDir={}))], [], DRAIN, 0, "--delete-emptydir-data"
     ),
 }

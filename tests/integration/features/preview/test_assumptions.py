@@ -12,13 +12,16 @@ from tests.integration.features.preview.exports import (
     LAST_WEEK,
     NOW,
     bound_claim,
+    build_object,
     control_plane,
+    failing,
     mounting,
     namespace,
     node,
     restarted,
     running,
     set_waiting,
+    updated,
     workload,
     write_export,
 )
@@ -63,6 +66,21 @@ FUTURE_PODS = {
     "wait for another scheduler: default/later": [named_pod("later", schedulerName="volcano", **LARGE)],
     "are being removed: default/later-0": on_tainted_node("ToBeDeletedByClusterAutoscaler"),
     "under pressure may evict: default/later-0": on_tainted_node("node.kubernetes.io/disk-pressure"),
+    "wait for a volume: default/later": [named_pod("later", volumes=mounting()["volumes"], **LARGE)],
+    "already cordoned: default/later-0": [node("c", unschedulable=True), *running("later", "c", **LARGE)],
+    "wait for their turn in StatefulSet default/db": [
+        node("c"),
+        workload("db", 2, "StatefulSet", **LARGE),
+        failing("db", "c", "StatefulSet", **LARGE)[1],
+    ],
+    "with a long grace period: default/old": [
+        updated(
+            named_pod("old", nodeName="a", **LARGE),
+            "metadata",
+            deletionTimestamp="2026-03-01T13:00:00Z",
+            deletionGracePeriodSeconds=3600,
+        )
+    ],
     "CronJob default/later": [CRON_JOB],
     "suspended Job default/later": [objects.manifest("Job", "later", spec={**JOB_SPEC, "suspend": True})],
     "next pod of HorizontalPodAutoscaler default/web": [
@@ -90,6 +108,12 @@ def test_every_question_names_a_future_pod_without_room(preview_files, question)
 
 def test_future_pod_that_never_had_room_is_not_named(preview_files):
     assert "Warning" not in preview_files([node("a"), *running("app", "a", **LARGE), CRON_JOB], [named_pod("p")])[2]
+
+
+@pytest.mark.parametrize(("limit", "is_named"), [("1", True), ("2", False)])
+def test_future_pod_is_named_if_the_change_uses_up_its_quota(preview_files, limit, is_named):
+    quota = build_object("v1", "ResourceQuota", "quota", hard={"pods": limit})
+    assert ("CronJob default/later" in preview_files([*NODES, CRON_JOB, quota], [named_pod("p")])[2]) == is_named
 
 
 # The states of existing pods
@@ -140,7 +164,9 @@ def test_starting_pod_counts_for_a_budget_only_if_it_is_young(preview_files, cre
     web[2]["metadata"]["creationTimestamp"] = created
     actual, _, err = preview_files([*NODES, *web, budget(minAvailable=1)], [], *DRAIN)
     assert (actual, "have not started yet become ready: default/web-1" in err) == (code, not code)
-    assert "Warning" not in preview_files([*NODES, *web], [named_pod("p")])[2]
+    # Only a pod that has been starting for a long time casts doubt on its node.
+    err = preview_files([*NODES, *web], [named_pod("p")])[2]
+    assert (err.count("Warning"), "stuck in ContainerCreating there" in err) == (code, bool(code))
 
 
 def test_stuck_pod_starts_if_a_manifest_provides_what_it_waits_for(preview_files):
@@ -165,7 +191,8 @@ def test_failing_pod_is_named_if_its_replacement_has_the_same_image(preview_file
 def test_explain_says_that_the_real_scheduler_disagrees(preview_files, tmp_path, capsys):
     condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
     pending = {**named_pod("p"), "status": {"phase": "Pending", "conditions": [condition]}}
-    assert "scheduled first: default/p" in preview_files([*NODES, pending], [named_pod("q")])[2]
+    assert "scheduled first: default/p" in preview_files([*NODES, pending], [workload("web", 20)])[2]
+    assert "scheduled first" not in preview_files([*NODES, pending], [named_pod("q")])[2]
     assert main.run(["preview", "--nodes", str(tmp_path / "state.json"), "--explain", "p"]) == 0
     assert "scheduler found no node for pods that fit in the preview: default/p" in capsys.readouterr().err
 
@@ -378,3 +405,12 @@ def test_replacement_whose_script_fails_is_named(preview_files, question):
     warning = "a replacement may fail: Deployment/web"
     assert warning in preview_files([*existing, objects.config_map_manifest(MODE="bad")], [], *question)[2]
     assert warning not in preview_files(existing, [], *question)[2]  # The ConfigMap's content is unknown.
+
+
+@pytest.mark.parametrize(("parallelism", "is_named"), [(1, True), (2, False)])
+def test_indexes_of_a_job_that_were_not_run_are_named(preview_files, parallelism, is_named):
+    template = objects.pod_template("task", restartPolicy="Never", containers=shell("true"))
+    job = build_object(
+        "batch/v1", "Job", "task", completionMode="Indexed", completions=2, parallelism=parallelism, template=template
+    )
+    assert ("indexes that start later" in preview_files(NODES, [job])[2]) == is_named

@@ -52,6 +52,7 @@ STATES = (
     start_now,
     lambda pod: unbind(pod, schedulerName="volcano"),
     lambda pod: unbind(pod, schedulingGates=[{"name": "queue"}]),
+    lambda pod: unbind(pod, volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": "missing"}}]),
     lambda pod: set_waiting(pod, "ContainerCreating"),
     lambda pod: set_waiting(pod, "ImagePullBackOff"),
     lambda pod: set_waiting(pod, "CrashLoopBackOff", "Running"),
@@ -69,6 +70,7 @@ STATES = (
 def generate_cluster(rng):
     """Return nodes in various conditions, and workloads whose pods are in various states."""
     third = node("c", taints=rng.choice(([], [EVICTING], [{"key": "karpenter.sh/disrupted", "effect": "NoSchedule"}])))
+    third["spec"]["unschedulable"] = rng.random() < 0.3
     if rng.random() < 0.2:
         third["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
     existing = [node("a"), node("b"), third]

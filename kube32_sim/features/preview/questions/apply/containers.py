@@ -21,9 +21,9 @@ from kube32_sim.apis.core.pod.state import is_ready, list_container_statuses
 from kube32_sim.apis.sim.annotations import is_job_or_hook_pod
 from kube32_sim.client import CONTAINER_BEHAVIORS
 from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload
+from kube32_sim.features.preview.cluster_copy.gaps import MAX_RESTARTS
 from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem
 from kube32_sim.features.preview.cluster_copy.running import STARTUP_PERIOD, ClusterCopy
-from kube32_sim.features.preview.cluster_copy.scope import MAX_RESTARTS
 from kube32_sim.features.preview.source.references import iter_references
 from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.storage.objects import StoredObject

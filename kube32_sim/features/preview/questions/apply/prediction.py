@@ -15,6 +15,7 @@ from kube32_sim.features.preview.cluster_copy.change_log import Workload, list_w
 from kube32_sim.features.preview.cluster_copy.loading import remove_deadline
 from kube32_sim.features.preview.cluster_copy.notes import Notes
 from kube32_sim.features.preview.cluster_copy.running import UNSETTLED_MESSAGE, ClusterCopy
+from kube32_sim.features.preview.questions.apply.bystanders import BystanderCheck
 from kube32_sim.features.preview.questions.apply.containers import find_container_problems
 from kube32_sim.features.preview.questions.apply.manifests import (
     Applier,
@@ -31,7 +32,9 @@ from kube32_sim.features.preview.questions.apply.warnings import (
     iter_initial_warnings,
     iter_manifest_warnings,
     iter_placement_warnings,
+    iter_scheduled_first_warnings,
     iter_unready_warnings,
+    list_pods_scheduled_first,
 )
 from kube32_sim.features.preview.results import Placement, Prediction, PreviewError, WorkloadOutcome
 from kube32_sim.features.preview.source.kinds import CRD_KIND
@@ -94,7 +97,7 @@ async def predict(
     """Apply manifests to the copy, which keeps the result, and describe what happened.
 
     With `details`, each placement has the results of all nodes, or of the best `limit` nodes if that is not 0.
-    With `scripts`, the containers of the new pods are run to see whether they fail.
+    With `scripts`, the containers of the new pods are run to see whether they fail, and `BystanderCheck` runs.
     With `notes`, the assumptions are added to them instead of to the warnings, for an answer that has further steps.
 
     Raises:
@@ -126,9 +129,12 @@ class Application:
         self._notes = notes
         self._cluster = cluster
         self._initial_warnings = list(iter_initial_warnings(cluster))
+        self._scheduled_first = list_pods_scheduled_first(cluster)
+        self._has_earlier_victims = bool(cluster.experiment.log.preemptors)
         self._audit = Audit(cluster, expects_room=expects_room)
         self._manifests = manifests
         self._applier = Applier(cluster)
+        self._bystanders = BystanderCheck(cluster, self._applier, manifests)
         self._existing = _find_existing_workloads(cluster, self._applier, manifests)
         self._earlier_failed_creates = dict(cluster.experiment.log.failed_creates)
         self._earlier_errors = set(cluster.list_controller_errors())
@@ -176,13 +182,14 @@ class Application:
         self._audit.report(take_census(cluster), _list_reported_pods(placements, outcomes), cluster.experiment.notes)
         warnings = [
             *self._initial_warnings,
+            *iter_scheduled_first_warnings(self._select_competing_pods(placements, workloads)),
             *await collect_scheduler_warnings(cluster, placements),
             *applier.warnings,
             *iter_manifest_warnings(cluster, applier.applied, placements, [item.manifest for item in updated]),
             *iter_placement_warnings(cluster, placements, workloads),
             *reporter.warnings,
             *(() if self._notes else cluster.experiment.notes.list_warnings()),
-            *iter_unready_warnings(outcomes),
+            *iter_unready_warnings(cluster, outcomes),
             *quota_delays,
         ]
         failures = list(self._hook_failures)
@@ -200,6 +207,8 @@ class Application:
             await find_container_problems(cluster, _list_started_pods(cluster, placements)) if scripts else ()
         ):
             (failures if problem.is_fatal else warnings).append(str(problem))
+        if scripts:
+            warnings += await self._bystanders.list_warnings()
         return Prediction(
             placements,
             outcomes=outcomes,
@@ -208,6 +217,14 @@ class Application:
             failures=failures,
             unstarted=reporter.unstarted,
         )
+
+    def _select_competing_pods(self, placements: Sequence[Placement], workloads: Collection[Workload]) -> list[str]:
+        """Return the keys of the pods that were scheduled before the change, if they can have changed the answer."""
+        has_further_question = self._notes is not None
+        lacks_room = self.rejections or any(item.victims or not item.would_run for item in placements)
+        if has_further_question or lacks_room or self._has_earlier_victims:
+            return list(self._scheduled_first)
+        return [key for key, workload in self._scheduled_first.items() if workload in workloads]
 
 
 def _list_reported_pods(placements: Sequence[Placement], outcomes: Iterable[WorkloadOutcome]) -> set[str]:

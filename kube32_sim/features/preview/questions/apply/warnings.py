@@ -7,17 +7,18 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from kube32_controllers.common.util.pod_control import get_controller_ref
 
-from kube32_sim.apimachinery.group_resources import NODES, PODS
+from kube32_sim.apimachinery.group_resources import NODES, PODS, SERVICES
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import offload
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.boards.hints import collect_hints
-from kube32_sim.features.preview.cluster_copy.change_log import Workload
+from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload
 from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import list_autoscalers
+from kube32_sim.features.preview.questions.apply.containers import runs_script
 from kube32_sim.features.preview.questions.apply.manifests import (
     identify,
     is_workload,
@@ -26,6 +27,7 @@ from kube32_sim.features.preview.questions.board_overhead import collect_overhea
 from kube32_sim.features.preview.results import Placement, WorkloadOutcome
 from kube32_sim.features.preview.scheduling.kestrel_input import PREEMPTION_WARNING, iter_pod_limit_warnings
 from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, collect_kube32_warnings, create_dry_run
+from kube32_sim.features.preview.source.kinds import DYNAMIC_ADMISSION_KINDS
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 
 UPSTREAM_ONLY_KINDS = ("StatefulSet", "ReplicaSet", "ReplicationController", "HorizontalPodAutoscaler")
@@ -55,22 +57,27 @@ async def collect_scheduler_warnings(cluster: ClusterCopy, placements: Sequence[
     return warnings
 
 
-def iter_initial_warnings(cluster: ClusterCopy, explained_pod: str = "") -> Iterator[str]:
+def iter_initial_warnings(cluster: ClusterCopy) -> Iterator[str]:
     """Yield the warnings about the cluster as it was read. Call this before starting another experiment."""
     yield from cluster.state.warnings
     yield from cluster.loaded.warnings
-    first = [key for key in cluster.loaded.active[PODS] if _was_scheduled(cluster, key)]
-    first += [record.latest.key for record in cluster.experiment.log.created.values() if not record.is_deleted]
+    first = list_pods_scheduled_first(cluster)
     # If the real scheduler has rejected such a pod, either the cluster has changed since or the copy lacks a rule.
     if rejected := [key for key in first if key in cluster.loaded.unschedulable_pods]:
         yield f"the cluster's scheduler found no node for pods that fit in the preview: {format_names(rejected)}"
-    if first := [key for key in first if key != explained_pod]:
-        yield f"pending or missing pods of existing workloads are scheduled first: {format_names(first)}"
 
 
-def _was_scheduled(cluster: ClusterCopy, key: str) -> bool:
-    stored = cluster.store.get(PODS, key)
-    return stored is not None and stored.uid in cluster.experiment.log.decisions
+def list_pods_scheduled_first(cluster: ClusterCopy) -> dict[str, Workload]:
+    """Return the workload of each pod, by key, that was created or got a node while the copy first settled."""
+    log = cluster.experiment.log
+    scheduled = (stored for stored in cluster.scope.list_active(PODS) if stored.uid in log.decisions)
+    pods = {stored.key: find_workload(cluster.store, stored.get_object()) for stored in scheduled}
+    return pods | {record.latest.key: record.workload for record in log.created.values() if not record.is_deleted}
+
+
+def iter_scheduled_first_warnings(keys: Sequence[str]) -> Iterator[str]:
+    if keys:
+        yield f"pending or missing pods of existing workloads are scheduled first: {format_names(keys)}"
 
 
 def iter_manifest_warnings(
@@ -90,6 +97,10 @@ def iter_manifest_warnings(
             yield f"{manifest.display_name}: creates no pods{_explain_no_pods(obj)}"
         elif manifest in updated and cluster.is_upstream and (reason := find_rollout_hold(obj["spec"])):
             yield f"{manifest.display_name}: existing pods keep their template and a new one is not tried: {reason}"
+        if manifest.kind == "Job" and _has_later_indexes(cluster, obj, pod_counts[manifest.display_name]):
+            yield f"{manifest.display_name}: assuming that its scripts also work for the indexes that start later"
+        for name, service in _iter_unserved_webhooks(cluster, obj):
+            yield f'{manifest.display_name}: webhook "{name}" rejects requests until Service {service} has a ready pod'
         if manifest in updated and manifest.kind != "Pod" and (owner := get_controller_ref(obj)):
             controller = f"{owner.get('kind')}/{owner.get('name')}"
             yield f"{manifest.display_name}: its controller {controller} may undo the change"
@@ -97,6 +108,25 @@ def iter_manifest_warnings(
     workloads |= {placement.pod.workload for placement in placements}
     for workload in sorted(workloads):
         yield from _iter_autoscaler_warnings(cluster, workload)
+
+
+def _has_later_indexes(cluster: ClusterCopy, job: JsonObject, started: int) -> bool:
+    """Return whether an indexed Job has scripts, and pods that the copy never creates because no Job pod finishes."""
+    spec = job.get("spec") or {}
+    has_more = spec.get("completionMode") == "Indexed" and 0 < started < spec.get("completions", 0)
+    return has_more and runs_script(cluster, get_nested(spec, "template.spec") or {"containers": []})
+
+
+def _iter_unserved_webhooks(cluster: ClusterCopy, obj: JsonObject) -> Iterator[tuple[str, str]]:
+    """Yield the name and the Service of each webhook of a configuration that fails closed and that no pod serves."""
+    if obj["kind"] not in DYNAMIC_ADMISSION_KINDS or not cluster.state.has_listed("Service"):
+        return
+    for webhook in obj.get("webhooks") or ():
+        if (reference := get_nested(webhook, "clientConfig.service")) and webhook.get("failurePolicy") == "Fail":
+            key = f"{reference['namespace']}/{reference['name']}"
+            backend = cluster.backends.find_service(key)
+            if cluster.store.get(SERVICES, key) is None or (backend and not cluster.backends.is_available(backend)):
+                yield webhook["name"], key
 
 
 def iter_placement_warnings(
@@ -158,8 +188,11 @@ def _iter_autoscaler_warnings(cluster: ClusterCopy, workload: Workload) -> Itera
             yield f"HorizontalPodAutoscaler {stored.key} may scale {workload[1]} up to {maximum} pods under load"
 
 
-def iter_unready_warnings(outcomes: Iterable[WorkloadOutcome]) -> Iterator[str]:
+def iter_unready_warnings(cluster: ClusterCopy, outcomes: Iterable[WorkloadOutcome]) -> Iterator[str]:
     for outcome in outcomes:
+        nodes = {pod["spec"].get("nodeName") for pod in outcome.deleted} & cluster.loaded.down_nodes
+        if outcome.stuck and nodes:
+            yield f"{outcome.name} waits for pods to stop on nodes that are not Ready: {format_names(sorted(nodes))}"
         if unready := [pod["metadata"]["name"] for pod in outcome.kept if describe_startup_problem(pod)]:
             yield f"{outcome.name} keeps pods that are not ready: {format_names(unready)}"
 

@@ -15,7 +15,11 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.accounting.audit import Audit
 from kube32_sim.features.preview.accounting.census import take_census
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
-from kube32_sim.features.preview.questions.apply.warnings import iter_initial_warnings
+from kube32_sim.features.preview.questions.apply.warnings import (
+    iter_initial_warnings,
+    iter_scheduled_first_warnings,
+    list_pods_scheduled_first,
+)
 from kube32_sim.features.preview.questions.explain.node_changes import (
     propose_node_additions,
     propose_node_fixes,
@@ -114,7 +118,8 @@ def list_pending_pod_warnings(cluster: ClusterCopy, placement: Placement) -> lis
     audit.report(census, {placement.pod.key, *(victim.pod for victim in placement.victims)}, notes)
     if not placement.node:  # Any suggestion takes room that other pods may need, or that they may soon release.
         audit.report_full_cluster(census, notes)
-    return [*iter_initial_warnings(cluster, explained_pod=placement.pod.key), *notes.list_warnings()]
+    others = [key for key in list_pods_scheduled_first(cluster) if key != placement.pod.key]
+    return [*iter_initial_warnings(cluster), *iter_scheduled_first_warnings(others), *notes.list_warnings()]
 
 
 def iter_headroom(scheduler: DryRunScheduler, pod: JsonObject) -> Iterator[RequestHeadroom]:

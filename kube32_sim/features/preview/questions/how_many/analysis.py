@@ -110,6 +110,10 @@ class CapacityAnalysis:
             pod = CandidatePod(decode_existing(manifest, POD)[0], source=manifest.display_name)
         else:
             raise PreviewError("\n".join(prediction.rejections or prediction.warnings))
+        # The sample belongs to a renamed copy of the workload, so it has not been compared with the existing pods.
+        workload = (manifest.namespace, f"{manifest.kind}/{manifest.name}")
+        for text, subject in self._new_pod_checks.evidence.iter_failing_peers(workload, pod.obj):
+            self.notes.add(text, subject)
         spec = pod.obj["spec"]
         volumes = spec.get("volumes") or []
         # Remove the claims from the pod that the scheduler-only search repeats. Each real replica may get its own

@@ -1,0 +1,70 @@
+"""Test the warnings about running pods that a change leaves alone, but that could not be replaced after it."""
+
+import pytest
+
+from tests.integration.features.preview.exports import (
+    build_object,
+    namespace,
+    node,
+    running,
+    service,
+    updated,
+    webhook,
+)
+from tests.support import objects
+
+NODES = [node("a"), node("b")]
+WEB = running("web", "a")
+VARIABLE = {"name": "MODE", "valueFrom": {"configMapKeyRef": {"name": "c", "key": "MODE"}}}
+CONFIGURED = running(
+    "web", "a", containers=[objects.container(env=[VARIABLE])], nodeSelector={"kubernetes.io/hostname": "a"}
+)
+EXISTING = [*NODES, objects.config_map_manifest(MODE="old"), *CONFIGURED]
+EXACT_QUOTA = build_object("v1", "ResourceQuota", "quota", hard={"pods": "1"})
+ADMISSION = "admissionregistration.k8s.io/v1"
+POD_RULE = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}
+BREAKING_CHANGES = {
+    "must specify cpu": [build_object("v1", "ResourceQuota", "quota", hard={"cpu": "1"})],
+    "Insufficient cpu": [
+        build_object("v1", "LimitRange", "limits", limits=[{"type": "Container", "min": {"cpu": "9"}}])
+    ],
+    "violates PodSecurity": [namespace("default", labels={"pod-security.kubernetes.io/enforce": "restricted"})],
+    "untolerated taint": [node("a", taints=[{"key": "retired", "effect": "NoSchedule"}])],
+    "key MODE": [updated(objects.config_map_manifest(), "data", MODE=None)],
+    "ValidatingAdmissionPolicy": [
+        build_object(
+            ADMISSION,
+            "ValidatingAdmissionPolicy",
+            "none",
+            matchConstraints={"resourceRules": [POD_RULE]},
+            validations=[{"expression": "false"}],
+        ),
+        build_object(
+            ADMISSION, "ValidatingAdmissionPolicyBinding", "none", policyName="none", validationActions=["Deny"]
+        ),
+    ],
+}
+
+
+@pytest.mark.parametrize(("reason", "manifests"), BREAKING_CHANGES.items(), ids=BREAKING_CHANGES)
+def test_change_that_prevents_a_replacement_is_named(preview_files, reason, manifests):
+    code, _, err = preview_files(EXISTING, manifests)
+    assert (code, "Deployment/web could not be replaced" in err, reason in err) == (0, True, True), err
+
+
+def test_harmless_change_gets_no_warning(preview_files):
+    assert "Warning" not in preview_files(EXISTING, [EXACT_QUOTA, objects.config_map_manifest(MODE="new")])[2]
+
+
+def test_pod_that_could_not_be_replaced_before_the_change_is_not_named(preview_files):
+    assert "Warning" not in preview_files([*NODES, *running("web", "a", nodeSelector={"a": "b"})], [EXACT_QUOTA])[2]
+
+
+def test_workloads_beyond_the_limit_are_named(preview_files, monkeypatch):
+    monkeypatch.setattr("kube32_sim.features.preview.questions.apply.bystanders.MAX_REPLACED_PODS", 0)
+    assert "can still be replaced after the change for Deployment/web" in preview_files(EXISTING, [EXACT_QUOTA])[2]
+
+
+@pytest.mark.parametrize(("name", "is_named"), [("typo", True), ("web", False)])
+def test_new_webhook_without_a_backend_is_named(preview_files, name, is_named):
+    assert ("rejects requests until" in preview_files([*NODES, *WEB, service("web")], [webhook(name)])[2]) == is_named
