@@ -117,7 +117,7 @@ class FailureEvidence:
 
     @cached_property
     def _pods_by_unpullable_image(self) -> dict[str, JsonObject]:
-        pods = {}
+        pods: dict[str, JsonObject] = {}
         for pod in self._failing_pods:
             statuses = list_container_statuses(pod["status"])
             names = {item.get("name") for item in statuses if get_nested(item, "state.waiting.reason") in _PULL_ERRORS}

@@ -22,6 +22,7 @@ from kube32_sim.apimachinery.group_resources import (
 )
 from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.apiserver.admission.plugins.placement import list_resource_tolerations
@@ -39,6 +40,7 @@ from kube32_sim.features.preview.cluster_copy.pod_roles import list_containers, 
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.source.kinds import VERTICAL_AUTOSCALER_KEY
 from kube32_sim.features.preview.source.state import get_object_key
+from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.storage.interface import Store
 
 _UID_RANGE = "openshift.io/sa.scc.uid-range"
@@ -72,6 +74,7 @@ class NewPodChecks:
             pod = next(iter(pods_by_node.values()))
             texts = [*self._check_admission(pod), *self._check_pull_secrets(pod)]
             texts += self._check_vertical_autoscalers(workload)
+            texts += self._check_recreation(workload, pod, predecessors[workload])
             texts += self._check_leader_election(workload, pod, predecessors[workload])
             texts += self.evidence.check_workload(workload, pod)
             texts += self.evidence.check_nodes(pod, {*pods_by_node, *tied_nodes[workload]}, self._list_drivers(pod))
@@ -92,6 +95,20 @@ class NewPodChecks:
             target = f"{get_nested(autoscaler, 'spec.targetRef.kind')}/{get_nested(autoscaler, 'spec.targetRef.name')}"
             if (namespace, target) == workload and get_nested(autoscaler, "spec.updatePolicy.updateMode") != "Off":
                 yield f"VerticalPodAutoscaler {namespace}/{name} may change the requests, and so the nodes, of"
+
+    def _check_recreation(self, workload: Workload, pod: JsonObject, predecessors: list[JsonObject]) -> Iterator[str]:
+        """Yield a doubt if a `Recreate` rollout may pause after it has stopped the old pods.
+
+        The deletion of a pod wakes the real controller only if no pod remains, and a Failed pod counts as one.
+        """
+        is_rollout = any(get_controller_ref(old) != get_controller_ref(pod) for old in predecessors)
+        if self._cluster.state.server_profile or not is_rollout:
+            return
+        if get_nested(self._find_deployment(workload), "spec.strategy.type") != "Recreate":
+            return
+        failed = (other for other in self._cluster.loaded.failed_pods if find_workload(self._store, other) == workload)
+        if names := format_names(list(map(get_pod_key, failed))):
+            yield f"unless you delete them, Failed pods ({names}) can delay by many minutes the new pods of"
 
     def _check_leader_election(
         self, workload: Workload, pod: JsonObject, predecessors: list[JsonObject]

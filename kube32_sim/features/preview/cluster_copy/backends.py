@@ -137,8 +137,8 @@ class Backends:
             elif spec.get("type") == "NodePort":
                 roles[stored.key].append("node port")
             for host in (spec.get("clusterIP"), f"{stored.name}.{stored.namespace}.svc"):
-                if role := self._roles_by_host.get(host or ""):
-                    roles[stored.key].append(role)
+                if host and host in self._roles_by_host:
+                    roles[stored.key].append(self._roles_by_host[host])
             if roles.get(stored.key) and spec.get("selector") and spec.get("type") != "ExternalName":
                 yield Backend(f"Service {stored.key}", stored.namespace, spec["selector"], roles[stored.key])
         # An export may have the DNS pods but not their Service, so also recognize them by their usual label.

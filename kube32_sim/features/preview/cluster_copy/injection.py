@@ -62,7 +62,8 @@ def repeat_injection(sample: Sample, spec: JsonObject, *, is_pinned: bool) -> Js
         # The user has changed the RuntimeClass. The sample's node selector and tolerations may have come from the old
         # class rather than from a webhook, so they are not repeated.
         return result
-    # A webhook may have set the sample's RuntimeClass. If the pod names its own, admission adds the overhead.
+    # A webhook may have set the sample's RuntimeClass. Repeat it only if the new pod names none, because admission
+    # has otherwise already added the overhead of that class.
     if "runtimeClassName" not in spec:
         result |= {field: running[field] for field in ("runtimeClassName", "overhead") if field in running}
     if "resources" in running and "resources" not in template and "resources" not in spec:

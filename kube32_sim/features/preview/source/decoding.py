@@ -132,7 +132,8 @@ def decode_existing(manifest: Manifest, resource_type: ResourceType) -> tuple[Js
     field_errors = collect_field_errors(lambda: validate_metadata(identity, resource_type))
     if field_errors:
         raise _build_preview_error(manifest.display_name, map(str, field_errors))
-    # Default a pod by kube32's rules, which do not copy limits to requests. If its server does that, it already has.
+    # Apply kube32's defaults, which do not copy a pod's limits to its requests. If the pod comes from a server that
+    # does copy them, it already has those requests.
     (select_pod_strategy(lenient=True) if resource_type is POD else resource_type.strategy).set_defaults(obj)
     return obj, warnings + [
         f"{manifest.display_name}: {field_validation.format_unknown_field(field)}" for field in unknown

@@ -15,6 +15,7 @@ from tests.integration.features.preview.exports import (
     failing,
     mounting,
     node,
+    restarted,
     running,
     service,
     storage_object,
@@ -173,3 +174,22 @@ def test_ingresses_are_read_from_a_running_cluster(capsys):
         cluster.advance(30)
         assert main.run(["preview", "--server", cluster.url, *SURVIVE]) == 0
     assert "(Ingress shop)" in capsys.readouterr().err
+
+
+def test_recreate_rollout_is_stuck_behind_a_pod_on_a_failed_node(preview_files):
+    down = updated(node("a"), "status", conditions=[{**READY, "status": "Unknown"}])
+    deployment = updated(WEB[0], "spec", strategy={"type": "Recreate"})
+    code, _, err = preview_files([down, node("b"), deployment, WEB[1]], [restarted(deployment)])
+    assert (code, "waits for pods to stop on nodes that are not Ready: a" in err) == (1, True)
+
+
+def test_stateful_set_cannot_scale_up_behind_a_failing_replica(preview_files):
+    assert preview_files([*NODES, *failing("db", "a", "StatefulSet")], [workload("db", 3, "StatefulSet")])[0] == 1
+
+
+@pytest.mark.parametrize("strategy", ["Recreate", "RollingUpdate"])
+def test_failed_pod_is_named_only_in_a_recreate_rollout(preview_files, strategy):
+    deployment = updated(WEB[0], "spec", strategy={"type": strategy})
+    evicted = {**running("web", "ab")[2], "status": {"phase": "Failed", "reason": "Evicted"}}
+    err = preview_files([*NODES, deployment, WEB[1], evicted], [restarted(deployment)])[2]
+    assert ("(default/web-1) can delay by many minutes" in err) == (strategy == "Recreate")

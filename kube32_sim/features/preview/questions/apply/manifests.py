@@ -144,7 +144,7 @@ class Applier:
         for manifest in manifests:
             # In a real cluster, controllers prepare a new namespace, quota or CRD (for example, by creating the default
             # ServiceAccount) before kubectl's next request arrives. Run them only when this manifest depends on that,
-            # because they also create the pods of the workloads so far, before the later manifests exist.
+            # because they would also create the pods of earlier manifests before the later manifests are applied.
             if manifest.namespace in unprepared or (CRD_KIND in unprepared and is_custom_group(manifest.group)):
                 await self._cluster.catch_up()
                 unprepared.clear()

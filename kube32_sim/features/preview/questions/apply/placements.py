@@ -138,7 +138,8 @@ class PlacementReporter:
                 self.warnings.append(f"the scheduler {pod['spec'].get('schedulerName')} is not simulated")
             return SchedulingRecord("", None, get_skip_reason(pod, scheduler.cache.model))
         message = scheduler.algorithm.schedule(info).message or get_scheduled_condition(pod).get("message", "")
-        # Without a message, a node fits. Then the binding is rejected, or a volume or device is not provisioned.
+        # If the scheduler has no complaint, a node fits. The pod is then pending because its binding is rejected,
+        # or because a volume or device is not provisioned.
         if not message and (error := self._cluster.list_controller_errors().get(("scheduler", key))):
             # Controllers blank the first quoted name in the errors that they keep, so drop the empty quotes.
             message = "the binding would fail: " + error.replace(' ""', "", 1)

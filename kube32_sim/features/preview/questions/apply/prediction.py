@@ -320,7 +320,7 @@ def _has_run(hook: JsonObject) -> bool:
     return is_complete or get_nested(hook, "status.phase") in ("Succeeded", "Running")
 
 
-def _summarize_update(cluster: ClusterCopy, old: _ExistingWorkload, placements: Iterable[Placement]) -> WorkloadOutcome:
+def _summarize_update(cluster: ClusterCopy, old: _ExistingWorkload, placements: Sequence[Placement]) -> WorkloadOutcome:
     manifest = old.manifest
     name = f"{manifest.kind}/{manifest.name}"
     log = cluster.experiment.log
@@ -331,14 +331,24 @@ def _summarize_update(cluster: ClusterCopy, old: _ExistingWorkload, placements: 
     current = cluster.store.get_by_uid(old.owner.uid) or old.owner
     placed = {item.pod.name for item in placements if item.node and item.pod.workload == (manifest.namespace, name)}
     remaining = [pod for pod in list_workload_pods(cluster.store, current) if pod.uid in uids and not pod.deleting]
+    # Missing replicas are already explained if one of the workload's pods is reported as denied or not running.
+    has_failing_pod = any(not item.would_run and item.pod.workload == (manifest.namespace, name) for item in placements)
+    is_short = cluster.is_upstream and not has_failing_pod and _lacks_replicas(manifest.kind, current.get_object())
     return WorkloadOutcome(
         name,
         manifest.namespace,
         kept=[pod.get_object() for pod in remaining if pod.get_field_value("spec.nodeName") and pod.name not in placed],
         deleted=[pod for uid, pod in log.deleted.items() if uid in uids],
         placed=len(placed),
-        stuck=_is_stuck(manifest.kind, current.get_object(), upstream=cluster.is_upstream),
+        stuck=is_short or _is_stuck(manifest.kind, current.get_object(), upstream=cluster.is_upstream),
     )
+
+
+def _lacks_replicas(kind: str, workload: JsonObject) -> bool:
+    """Return whether a settled workload has not created all its pods, as when `Recreate` waits for an old one."""
+    if kind not in ("Deployment", "StatefulSet") or workload["spec"].get("paused"):
+        return False
+    return bool((get_nested(workload, "status.replicas") or 0) < workload["spec"].get("replicas", 1))
 
 
 def _is_stuck(kind: str, workload: JsonObject, *, upstream: bool) -> bool:

@@ -190,11 +190,21 @@ def _iter_autoscaler_warnings(cluster: ClusterCopy, workload: Workload) -> Itera
 
 def iter_unready_warnings(cluster: ClusterCopy, outcomes: Iterable[WorkloadOutcome]) -> Iterator[str]:
     for outcome in outcomes:
-        nodes = {pod["spec"].get("nodeName") for pod in outcome.deleted} & cluster.loaded.down_nodes
-        if outcome.stuck and nodes:
-            yield f"{outcome.name} waits for pods to stop on nodes that are not Ready: {format_names(sorted(nodes))}"
+        if outcome.stuck and (nodes := _list_blocking_nodes(cluster, (outcome.namespace, outcome.name))):
+            yield f"{outcome.name} waits for pods to stop on nodes that are not Ready: {format_names(nodes)}"
         if unready := [pod["metadata"]["name"] for pod in outcome.kept if describe_startup_problem(pod)]:
             yield f"{outcome.name} keeps pods that are not ready: {format_names(unready)}"
+
+
+def _list_blocking_nodes(cluster: ClusterCopy, workload: Workload) -> list[str]:
+    """Return the nodes on which a pod of a workload stays Terminating, because no kubelet can stop it."""
+    store = cluster.store
+    nodes = []
+    for node in sorted(cluster.loaded.down_nodes):
+        pods = store.list_by_field(PODS, "spec.nodeName", node)
+        if any(pod.deleting and find_workload(store, pod.get_object()) == workload for pod in pods):
+            nodes.append(node)
+    return nodes
 
 
 def _collect_board_warnings(cluster: ClusterCopy, placements: Sequence[Placement]) -> list[str]:

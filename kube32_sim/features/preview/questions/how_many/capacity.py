@@ -24,7 +24,8 @@ from kube32_sim.kestrel.models import Amounts
 from kube32_sim.scheduler.kestrel.translation.resources import get_pod_limit
 
 MAX_PODS = 50_000  # if this many pods fit, no limit is reported
-_MAX_EMPTY_ROUNDS = 2  # pods that consume nothing fit without limit, so stop early
+# The search stops after this many rounds that consume no resources, because any number of such pods would fit.
+_MAX_EMPTY_ROUNDS = 2
 
 
 @dataclass(frozen=True, slots=True)
