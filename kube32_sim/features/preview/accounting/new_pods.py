@@ -24,7 +24,7 @@ from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name, 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.node_state import reports_free_resources
-from kube32_sim.apis.core.pod.state import is_ready
+from kube32_sim.apis.core.pod.state import is_finished, is_ready
 from kube32_sim.apiserver.admission.plugins.placement import list_resource_tolerations
 from kube32_sim.apiserver.admission.plugins.pod_security import list_forbidden_reasons
 from kube32_sim.features.preview.accounting.census import Census, Fate
@@ -35,12 +35,16 @@ from kube32_sim.features.preview.cluster_copy.admission import (
     list_restricting_annotations,
     read_component_flags,
 )
-from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload, without_node
+from kube32_sim.features.preview.cluster_copy.change_log import (
+    Workload,
+    find_workload,
+    list_workload_pods,
+    without_node,
+)
 from kube32_sim.features.preview.cluster_copy.pod_roles import list_containers, list_images
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.source.kinds import VERTICAL_AUTOSCALER_KEY
 from kube32_sim.features.preview.source.state import get_object_key
-from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.storage.interface import Store
 
 _UID_RANGE = "openshift.io/sa.scc.uid-range"
@@ -99,16 +103,18 @@ class NewPodChecks:
     def _check_recreation(self, workload: Workload, pod: JsonObject, predecessors: list[JsonObject]) -> Iterator[str]:
         """Yield a doubt if a `Recreate` rollout may pause after it has stopped the old pods.
 
-        The deletion of a pod wakes the real controller only if no pod remains, and a Failed pod counts as one.
+        The deletion of a pod wakes the real controller only if no pod remains, and a finished pod counts as one.
         """
         is_rollout = any(get_controller_ref(old) != get_controller_ref(pod) for old in predecessors)
         if self._cluster.state.server_profile or not is_rollout:
             return
-        if get_nested(self._find_deployment(workload), "spec.strategy.type") != "Recreate":
+        deployment = self._find_deployment(workload)
+        if deployment is None or get_nested(deployment, "spec.strategy.type") != "Recreate":
             return
-        failed = (other for other in self._cluster.loaded.failed_pods if find_workload(self._store, other) == workload)
-        if names := format_names(list(map(get_pod_key, failed))):
-            yield f"unless you delete them, Failed pods ({names}) can delay by many minutes the new pods of"
+        replica_sets = self._store.list_by_owner(deployment["metadata"]["uid"])
+        pods = (stored for replica_set in replica_sets for stored in list_workload_pods(self._store, replica_set))
+        if names := format_names([stored.key for stored in pods if is_finished(stored.get_object())]):
+            yield f"finished pods that remain ({names}) can delay by many minutes the new pods of"
 
     def _check_leader_election(
         self, workload: Workload, pod: JsonObject, predecessors: list[JsonObject]

@@ -193,3 +193,9 @@ def test_failed_pod_is_named_only_in_a_recreate_rollout(preview_files, strategy)
     evicted = {**running("web", "ab")[2], "status": {"phase": "Failed", "reason": "Evicted"}}
     err = preview_files([*NODES, deployment, WEB[1], evicted], [restarted(deployment)])[2]
     assert ("(default/web-1) can delay by many minutes" in err) == (strategy == "Recreate")
+
+
+def test_pod_with_a_finalizer_is_named_in_a_recreate_rollout(preview_files):
+    deployment = updated(WEB[0], "spec", strategy={"type": "Recreate"})
+    pod = updated(WEB[1], "metadata", finalizers=["example.com/keep"])
+    assert "(default/web-0) can delay" in preview_files([*NODES, deployment, pod], [restarted(deployment)])[2]
