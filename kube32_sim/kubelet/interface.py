@@ -6,7 +6,7 @@ A `Platform` has no state and starts no timers. It keeps what it must remember i
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -19,8 +19,9 @@ from kube32_sim.kubelet.pods.ledger import ResourceLedger
 from kube32_sim.kubelet.pods.table import PodTable
 from kube32_sim.kubelet.pods.worker import PodWorker
 from kube32_sim.kubelet.runtime.interface import RuntimeFeatures, RuntimeView
+from kube32_sim.kubelet.runtime.program import StartFailure
 from kube32_sim.kubelet.state.kubelet import KubeletState, PodEntry
-from kube32_sim.kubelet.state.pod import AdvanceResult, PodState
+from kube32_sim.kubelet.state.pod import AdvanceResult, PodLifecycleEvent, PodState
 from kube32_sim.kubelet.state.rejection import Rejection
 from kube32_sim.options import KubeletRules
 
@@ -43,13 +44,19 @@ class StartProblems(NamedTuple):
 
     Attributes:
         pod_error: Why no container can start.
-        config_errors: One rejection for each container whose environment cannot be built.
-        start_error: Why a container's program fails as soon as it is started.
+        config_errors: One rejection for each container that cannot be configured or created.
+        start_error: Why a board's module fails as soon as it is started.
+        failures: How each attempt of a container on a Linux node fails to start, by the container's name.
+        assumptions: What each container's start assumes about the node or the image, as clauses.
+        warnings: The Events about problems that do not prevent the start.
     """
 
     pod_error: Rejection | None = None
     config_errors: tuple[Rejection, ...] = ()
     start_error: str = ""
+    failures: Mapping[str, StartFailure] = {}
+    assumptions: Mapping[str, Sequence[str]] = {}
+    warnings: tuple[PodLifecycleEvent, ...] = ()
 
 
 class Platform(ABC):
@@ -106,7 +113,7 @@ class Platform(ABC):
         """Read what the node must know about every pod, whether or not it is about to start."""
 
     @abstractmethod
-    def needs_start_check(self, entry: PodEntry, state: PodState) -> bool:
+    def needs_start_check(self, worker: PodWorker, state: PodState) -> bool:
         """Return whether an admitted pod must be checked again now, whatever its `admit_at`."""
 
     @abstractmethod

@@ -100,7 +100,7 @@ class PodSyncer:
         state = worker.entry.state
         if is_terminating(worker.pod) or is_finished(worker.pod):
             return False
-        if state is None or self._platform.needs_start_check(worker.entry, state):
+        if state is None or self._platform.needs_start_check(worker, state):
             return True
         return state.admit_at is not None and state.admit_at <= self._context.clock.now()
 

@@ -61,7 +61,7 @@ _OTHER_REASONS = {
     ("PodInitializing",): "give an init container a duration",
     ("InvalidImageName", "ErrImageNeverPull"): "it follows from the pod's image and imagePullPolicy",
     ("CreateContainerConfigError",): "it follows from a reference to a missing ConfigMap or Secret",
-    ("CreateContainerError", "RunContainerError"): "use the reason StartError with the exit code 128",
+    ("RunContainerError",): "use the reason StartError with the exit code 128",
     ("CrashLoopBackOff", "BackoffLimitExceeded"): "it follows from repeated failures, so set a non-zero exit code",
     ("DeadlineExceeded",): "set a duration that exceeds the activeDeadlineSeconds of the pod or Job",
     ("Evicted",): (
@@ -70,8 +70,15 @@ _OTHER_REASONS = {
     ),
     ("NodeLost", "NodeShutdown"): "inject the node fault stopped or shutdown",
     ("Unschedulable", "FailedScheduling"): "it follows from a request or nodeSelector that no node satisfies",
+    ("FailedMount",): "it follows from a volume whose ConfigMap, Secret or claim is missing",
     ("Unhealthy",): "to fail a probe, set spec.probes",
 }
+# The reasons of the entries of `runs` that precede an attempt, with their default messages.
+_SETUP_MESSAGES = {
+    "CreateContainerError": "context deadline exceeded",
+    "FailedCreatePodSandBox": "rpc error: code = DeadlineExceeded desc = context deadline exceeded",
+}
+_SETUP_RETRY_SECONDS = 10.0  # time until a kubelet tries again
 _USER_PATTERN = r"(\d{1,9}|[A-Za-z_][\w.-]*)(:[\w.-]+)?"
 _SECONDS_BEFORE_EXIT = 1.0  # duration of a run that sets only how it exits
 
@@ -90,6 +97,15 @@ class AttemptBehavior(NamedTuple):
     message: str | None = None
     log: str | None = None
     is_startup_crash: bool = False
+
+
+class SetupFailure(NamedTuple):
+    """An entry of `runs` that keeps a sandbox or container from being created before the attempt number `attempt`."""
+
+    attempt: int
+    reason: str
+    message: str
+    duration: float
 
 
 class ImagePull(NamedTuple):
@@ -122,6 +138,7 @@ class ContainerBehavior(NamedTuple):
     exec: tuple[ExecAnswer, ...]
     user: int | str | None
     usage: Mapping[str, str]
+    setup_failures: tuple[SetupFailure, ...] = ()
 
     @property
     def display_name(self) -> str:
@@ -164,12 +181,14 @@ def parse_container_behavior(obj: JsonObject) -> ContainerBehavior:
     """Parse a valid ContainerBehavior object."""
     spec = obj.get("spec") or {}
     pull = spec.get("imagePull")
+    runs = [run or {} for run in spec.get("runs") or ()]
     return ContainerBehavior(
         name=obj["metadata"]["name"],
         match=spec.get("match") or {},
         image_pull=ImagePull(to_seconds(pull.get("duration") or 0), pull.get("error") or "") if pull else None,
         script=spec.get("script") or None,
-        runs=tuple(_parse_run(run or {}) for run in spec.get("runs") or ()),
+        runs=tuple(_parse_run(run) for run in runs if run.get("reason") not in _SETUP_MESSAGES),
+        setup_failures=tuple(_parse_setup_failures(runs)),
         ready_after=_parse_optional_duration(spec.get("readyAfter")),
         stop_after=_parse_optional_duration(spec.get("stopAfter")),
         probes={kind: result for kind, result in (spec.get("probes") or {}).items() if result is not None},
@@ -207,6 +226,19 @@ def _parse_run(run: JsonObject) -> AttemptBehavior:
         log=run.get("log"),
         is_startup_crash=exits_at_startup and bool(exit_code),
     )
+
+
+def _parse_setup_failures(runs: Sequence[JsonObject]) -> Iterator[SetupFailure]:
+    attempt = 0
+    for position, run in enumerate(runs, 1):
+        reason = run.get("reason") or ""
+        if reason not in _SETUP_MESSAGES:
+            attempt += 1
+            continue
+        duration = _parse_optional_duration(run.get("duration"))
+        if duration is None:
+            duration = float("inf") if position == len(runs) else _SETUP_RETRY_SECONDS
+        yield SetupFailure(attempt, reason, run.get("message") or _SETUP_MESSAGES[reason], duration)
 
 
 def _parse_exec_answer(answer: JsonObject) -> ExecAnswer:
@@ -266,6 +298,13 @@ def _validate_duration(path: str, value: str | int | None, *, allow_forever: boo
 
 def _validate_reason(path: str, run: JsonObject) -> Iterator[FieldError]:
     reason = run.get("reason") or ""
+    if setup_reason := next((known for known in _SETUP_MESSAGES if known.lower() == reason.lower()), None):
+        if reason != setup_reason:
+            yield invalid_value(path, reason, f"must be spelled {setup_reason}")
+        elif run.get("exitCode") is not None or run.get("log") is not None:
+            problem = "the container does not start with this reason; move exitCode and log to the next entry of runs"
+            yield invalid_value(path, reason, problem)
+        return
     for reasons, remedy in _OTHER_REASONS.items():
         if reason.lower() in map(str.lower, reasons):
             yield invalid_value(path, reason, f"a container cannot exit with this reason; {remedy}")
@@ -302,6 +341,26 @@ COLUMNS = build_columns(
 def _describe_duration(description: str) -> JsonObject:
     syntax = "A Go duration (500ms, 15s, 1m30s) or a number of seconds."
     return describe_ref("io.k8s.apimachinery.pkg.util.intstr.IntOrString", f"{description} {syntax}")
+
+
+def _describe_run() -> JsonObject:
+    return describe_object(
+        "One attempt of a container.",
+        {
+            "duration": _describe_duration(
+                "Time until the container exits, or forever. Defaults to 1s if exitCode or reason is set. A run that "
+                "fails without a duration is a crash at startup, whose assumed startup and readiness probes fail."
+            ),
+            "exitCode": describe_integer("Exit code, from 0 to 255."),
+            "reason": describe_string(
+                "Reason of the termination. OOMKilled implies exit code 137, and Error 1. With "
+                "CreateContainerError or FailedCreatePodSandBox, the entry is no attempt: it delays the next one by "
+                "its duration, which defaults to 10s, or to forever in the last entry."
+            ),
+            "message": describe_string("Termination message, or the error with which the creation fails."),
+            "log": describe_string("Text that the container logs when it starts, instead of its command's output."),
+        },
+    )
 
 
 def build_definitions() -> dict[str, JsonObject]:
@@ -354,19 +413,6 @@ def build_definitions() -> dict[str, JsonObject]:
             "error": describe_string("If set, the pull fails with this message: ErrImagePull, then ImagePullBackOff."),
         },
     )
-    run = describe_object(
-        "One attempt of a container.",
-        {
-            "duration": _describe_duration(
-                "Time until the container exits, or forever. Defaults to 1s if exitCode or reason is set. A run that "
-                "fails without a duration is a crash at startup, whose assumed startup and readiness probes fail."
-            ),
-            "exitCode": describe_integer("Exit code, from 0 to 255."),
-            "reason": describe_string("Reason of the termination. OOMKilled implies exit code 137, and Error 1."),
-            "message": describe_string("Termination message."),
-            "log": describe_string("Text that the container logs when it starts, instead of its command's output."),
-        },
-    )
     probes = describe_object(
         "Whether each kind of probe succeeds.",
         {
@@ -396,7 +442,7 @@ def build_definitions() -> dict[str, JsonObject]:
         "ContainerBehaviorSpec": spec,
         "ContainerMatch": match,
         "ContainerImagePull": image_pull,
-        "ContainerRun": run,
+        "ContainerRun": _describe_run(),
         "ContainerProbes": probes,
         "ContainerUsage": usage,
         "ContainerExec": exec_answer,

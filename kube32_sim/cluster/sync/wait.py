@@ -48,7 +48,13 @@ if TYPE_CHECKING:
 
 
 _PHASES = ("Pending", "Running", "Succeeded", "Failed", "Bound")
-_WAITING_REASONS = ("CrashLoopBackOff", "ErrImagePull", "ImagePullBackOff", "CreateContainerConfigError")
+_WAITING_REASONS = (
+    "CrashLoopBackOff",
+    "ErrImagePull",
+    "ImagePullBackOff",
+    "CreateContainerConfigError",
+    "CreateContainerError",
+)
 
 
 class WaitCondition(Protocol):

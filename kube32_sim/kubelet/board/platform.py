@@ -27,7 +27,11 @@ class BoardPlatform(Platform):
     """A node that follows kube32's kubelet. An imported board may have no chip, and then has no firmware or modules."""
 
     runtime_features = RuntimeFeatures(
-        WASM_ID_PREFIX, runs_all_containers=False, runs_probes=False, reports_assumptions=False
+        WASM_ID_PREFIX,
+        runs_all_containers=False,
+        runs_probes=False,
+        reports_assumptions=False,
+        delays_volume_updates=False,
     )
     reports_unstarted_pods = False
     stops_finished_pods = False
@@ -63,7 +67,7 @@ class BoardPlatform(Platform):
     async def prepare_pod(self, worker: PodWorker, context: NodeContext) -> None:
         """Do nothing, because a board attaches no volumes."""
 
-    def needs_start_check(self, entry: PodEntry, state: PodState) -> bool:
+    def needs_start_check(self, worker: PodWorker, state: PodState) -> bool:
         # A board admits a pod again before every restart, so `admit_at` already covers all the checks that are needed.
         return False
 

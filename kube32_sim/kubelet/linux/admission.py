@@ -5,27 +5,34 @@ The rules are in `eviction.check_node_condition`, the node's ledger (`predicates
 
 from __future__ import annotations
 
+from kube32_sim.apimachinery.meta import get_annotations, get_labels
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.validation.annotations import MIRROR_POD_ANNOTATION
 from kube32_sim.kubelet.interface import NodeContext, StartProblems
 from kube32_sim.kubelet.linux import eviction, pod_lifecycle
 from kube32_sim.kubelet.node import addresses
 from kube32_sim.kubelet.pods.transitions import reject_pod
 from kube32_sim.kubelet.pods.worker import PodWorker
-from kube32_sim.kubelet.state.kubelet import PodEntry
+from kube32_sim.kubelet.runtime import unsimulated
 from kube32_sim.kubelet.state.pod import AdvanceResult, PodState, create_pod_state
 from kube32_sim.kubelet.state.rejection import FAILED_SANDBOX, Rejection
+
+_OS_LABEL = "kubernetes.io/os"
 
 
 def admit(worker: PodWorker, problems: StartProblems, context: NodeContext, now: float) -> AdvanceResult:
     """Admit or reject a pod, or check a waiting one again.
 
-    The first of these that fails decides: the node's conditions, its resources, the pod's volumes and devices, and its
-    address. The errors in a container's environment hold back only that container.
+    The first of these that fails decides: the node's conditions, its resources, the pod's volumes, devices and
+    sandbox, and its address. The errors in a container's configuration hold back only that container.
     """
     entry = worker.entry
     pod = worker.pod
     is_new = entry.state is None
     state = entry.state or create_pod_state(pod, now)
     if is_new and (refusal := eviction.check_node_condition(pod, context.status.fault)):
+        return reject_pod(state, refusal, now)
+    if is_new and context.rules.checks_placement and (refusal := check_os_and_taints(pod, context.status.node)):
         return reject_pod(state, refusal, now)
     if entry.grant is None:
         grant = context.pods.ledger.check(pod, context.status.node)
@@ -36,18 +43,40 @@ def admit(worker: PodWorker, problems: StartProblems, context: NodeContext, now:
         worker.runtime.warn_about_memory_limits()
     if error := problems.pod_error or assign_address(worker, context):
         return reject_pod(state, error, now)
+    worker.runtime.record.start_failures = problems.failures or None
+    for name, clauses in problems.assumptions.items():
+        # Later checks skip the volumes and the sandbox, so keep the first text, which is that of the Event.
+        if (name, unsimulated.START) not in worker.runtime.record.notices:
+            worker.runtime.add_notice(name, unsimulated.START, unsimulated.format_start_notice(clauses))
     if is_new or state.blocked is not None:
-        return pod_lifecycle.create_sandbox(state, problems.config_errors, context.rules.pod_start_latency, now)
+        result = pod_lifecycle.create_sandbox(state, problems.config_errors, context.rules.pod_start_latency, now)
+        return result._replace(events=problems.warnings)
     return AdvanceResult(pod_lifecycle.admit_pod(state, problems.config_errors, now))
 
 
-def needs_another_check(entry: PodEntry, state: PodState) -> bool:
-    """Return whether a new spec or a pending restart requires another check of an admitted pod's environment."""
+def check_os_and_taints(pod: JsonObject, node: JsonObject | None) -> Rejection | None:
+    """Return a rejection if a pod's own OS label contradicts its node, or it does not tolerate a NoExecute taint."""
+    if node is None:
+        return None
+    if get_labels(pod).get(_OS_LABEL) not in (None, get_labels(node).get(_OS_LABEL, "linux")):
+        message = f"Pod was rejected: Failed to admit pod as the `{_OS_LABEL}` label doesn't match node label"
+        return Rejection("PodOSSelectorNodeLabelDoesNotMatch", message)
+    for taint in (node.get("spec") or {}).get("taints") or ():
+        is_exempt = taint.get("effect") != "NoExecute" or MIRROR_POD_ANNOTATION in get_annotations(pod)
+        if not is_exempt and not eviction.tolerates(pod, taint):
+            problem = "Predicate TaintToleration failed: node(s) had taints that the pod didn't tolerate"
+            return Rejection("TaintToleration", f"Pod was rejected: {problem}")
+    return None
+
+
+def needs_another_check(worker: PodWorker, state: PodState) -> bool:
+    """Return whether a new spec or a pending start requires another check of an admitted pod's containers."""
     if state.is_terminal or state.blocked is not None or state.stopping_since is not None:
         return False
-    return entry.needs_resize or (
-        state.admit_at is None and any(container.waiting for container in state.all_containers)
-    )
+    # The cause of a failure may have been corrected while the container was waiting for its turn.
+    if worker.entry.needs_resize or worker.runtime.record.start_failures:
+        return True
+    return state.admit_at is None and any(container.waiting for container in state.all_containers)
 
 
 def assign_address(worker: PodWorker, context: NodeContext) -> Rejection | None:

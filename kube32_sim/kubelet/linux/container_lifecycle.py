@@ -37,7 +37,7 @@ from kube32_sim.kubelet.state.pod import (
     create_probe_states,
     format_pod,
 )
-from kube32_sim.kubelet.state.rejection import CONFIG_ERROR
+from kube32_sim.kubelet.state.rejection import CONFIG_ERROR, CREATE_ERROR, Rejection
 
 DEFAULT_GRACE_SECONDS = 30
 MIN_GRACE_SECONDS = 2.0  # time from SIGTERM to SIGKILL if nothing is left of the grace period
@@ -64,7 +64,7 @@ class ContainerLifecycle:
     """The transitions of one container. Each method returns the same state object if nothing changes.
 
     Attributes:
-        config_error: Why the container's environment cannot be built, or "".
+        config_error: Why the container's configuration or creation fails, if it does.
     """
 
     pod: JsonObject
@@ -72,7 +72,7 @@ class ContainerLifecycle:
     kind: ContainerKind
     runtime: RuntimeView
     effects: Effects
-    config_error: str = ""
+    config_error: Rejection | None = None
     _plans: dict[Attempt, AttemptPlan] = field(default_factory=dict, init=False)
 
     def get_next_time(self, container: ContainerState, now: float, *, may_start: bool) -> float:
@@ -110,21 +110,34 @@ class ContainerLifecycle:
         # If the spec has a new image, end the wait at once: the back-off belongs to the old image.
         if waiting is not None and waiting.image != image:
             return container._replace(waiting=None, backoff=None)
-        pull = self.runtime.get_image_pull(container.name)
-        if waiting is not None and now < get_wait_end(waiting, pull) < inf:
-            return container
-        if waiting is None or waiting.reason != CONFIG_ERROR:
+        reasons_after_pull = (CONFIG_ERROR, CREATE_ERROR, self.config_error and self.config_error.reason)
+        if waiting is None or waiting.reason not in reasons_after_pull:
+            pull = self.runtime.get_image_pull(container.name)
+            if waiting is not None and now < get_wait_end(waiting, pull) < inf:
+                return container
             image_wait = ensure_image(self.spec, container, pull, now, self.record)
             if image_wait is not None:
                 return container if image_wait is waiting else container._replace(waiting=image_wait)
-        config_error = self.config_error or check_non_root(self.pod, self.spec, self.runtime)
-        if not config_error:
+        error = self._find_creation_error(container, now)
+        if error is None:
             return self._start(container, now)
-        config_wait = Waiting(CONFIG_ERROR, config_error, image)
-        if config_wait == waiting:
+        if error == waiting:
             return container
-        self.record("Warning", "Failed", f"Error: {config_error}")
-        return container._replace(waiting=config_wait)
+        self.record("Warning", "Failed", f"Error: {error.message}")
+        return container._replace(waiting=error)
+
+    def _find_creation_error(self, container: ContainerState, now: float) -> Waiting | None:
+        """Return the wait of a container whose image is present, if it cannot be configured or created."""
+        image = self.spec.get("image", "")
+        if self.config_error is not None:
+            return Waiting(self.config_error.reason, self.config_error.message, image)
+        if problem := check_non_root(self.pod, self.spec, self.runtime):
+            return Waiting(CONFIG_ERROR, problem, image)
+        waiting = container.waiting
+        since = now if waiting is None or waiting.failing_since is None else waiting.failing_since
+        restarts = container.restarts + (container.last_terminated is not None)
+        fault = self.runtime.find_setup_fault(container.name, CREATE_ERROR, restarts, since, now)
+        return None if fault is None else Waiting(CREATE_ERROR, fault.message, image, fault.until, failing_since=since)
 
     def _start(self, container: ContainerState, now: float) -> ContainerState:
         restarts = container.restarts + (container.last_terminated is not None)

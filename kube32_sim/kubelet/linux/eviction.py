@@ -37,17 +37,19 @@ def check_node_condition(pod: JsonObject, fault: NodeFault) -> Rejection | None:
         return None
     if fault.kind == "disk-pressure":
         return Rejection(EVICTED, "Pod was rejected: The node had condition: [DiskPressure]. ")
-    tolerations = pod["spec"].get("tolerations") or ()
-    if compute_qos_class(pod["spec"]) != "BestEffort" or any(map(_tolerates_memory_pressure, tolerations)):
+    taint = {"key": "node.kubernetes.io/memory-pressure", "effect": "NoSchedule"}
+    if compute_qos_class(pod["spec"]) != "BestEffort" or tolerates(pod, taint):
         return None
     return Rejection(EVICTED, "Pod was rejected: The node had condition: [MemoryPressure]. ")
 
 
-def _tolerates_memory_pressure(toleration: JsonObject) -> bool:
-    return (
-        toleration.get("key", "") in ("", "node.kubernetes.io/memory-pressure")
-        and toleration.get("effect", "") in ("", "NoSchedule")
-        and not toleration.get("value")
+def tolerates(pod: JsonObject, taint: JsonObject) -> bool:
+    """Return whether a pod tolerates a taint, at least for a while."""
+    return any(
+        toleration.get("key", "") in ("", taint.get("key"))
+        and toleration.get("effect", "") in ("", taint["effect"])
+        and (toleration.get("operator") == "Exists" or toleration.get("value", "") == taint.get("value", ""))
+        for toleration in pod["spec"].get("tolerations") or ()
     )
 
 

@@ -11,6 +11,8 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.sim.container_behaviors import ImagePull
 from kube32_sim.kubelet.pods.restarts import double_backoff
+from kube32_sim.kubelet.pods.status import format_image_id
+from kube32_sim.kubelet.runtime.container_ids import compute_digest
 from kube32_sim.kubelet.state.pod import (
     IMAGE_PULL_BACK_OFF,
     INVALID_IMAGE_NAME,
@@ -41,10 +43,7 @@ def check_image_name(image: str) -> str:
     """Return why an image reference is invalid, or "" if it is valid. kube32's `wasm://` references are valid."""
     if image.startswith("wasm://"):
         return ""
-    registry, slash, repository = image.partition("/")
-    if not slash or not (registry == "localhost" or re.search("[.:A-Z]", registry)):
-        registry = "docker.io"
-        repository = image if slash else f"library/{image}"
+    registry, repository = _split_registry(image)
     path = re.split("[:@]", repository, maxsplit=1)[0]
     if path != path.lower():
         return f"invalid reference format: repository name ({path}) must be lowercase"
@@ -52,6 +51,31 @@ def check_image_name(image: str) -> str:
         return f"repository name must not be more than {MAX_NAME_LENGTH} characters"
     is_registry_valid = len(registry) <= MAX_NAME_LENGTH and re.fullmatch(_REGISTRY, registry)
     return "" if is_registry_valid and re.fullmatch(_REPOSITORY, repository, re.ASCII) else "invalid reference format"
+
+
+def _split_registry(image: str) -> tuple[str, str]:
+    """Return the registry of an image reference and the rest of it, with Docker Hub's defaults."""
+    registry, slash, repository = image.partition("/")
+    if not slash or not (registry == "localhost" or re.search("[.:A-Z]", registry)):
+        registry, repository = "docker.io", image
+    if registry not in ("docker.io", "index.docker.io"):
+        return registry, repository
+    return "docker.io", repository if "/" in repository else f"library/{repository}"
+
+
+def complete_image_name(image: str) -> str:
+    """Return a reference with its registry and a tag or digest, as in `docker.io/library/nginx:latest`."""
+    registry, repository = _split_registry(image)
+    return f"{registry}/{repository}" if ":" in repository else f"{registry}/{repository}:latest"
+
+
+@lru_cache(maxsize=256)
+def build_image_status(image: str) -> JsonObject:
+    """Return the `image` and `imageID` that containerd reports for a container. The result must not be modified."""
+    name = image if image.startswith(("wasm://", "sha256:")) else complete_image_name(image)
+    # containerd records no tag for an image that was pulled by its digest, and reports the image's own ID instead.
+    digest = name.partition("@")[2]
+    return {"image": f"sha256:{compute_digest(digest)}" if digest else name, "imageID": format_image_id(name)}
 
 
 def get_wait_end(waiting: Waiting, pull: ImagePull | None) -> float:

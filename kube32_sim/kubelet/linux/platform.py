@@ -66,6 +66,10 @@ class LinuxPlatform(Platform):
         entry = worker.entry
         if old["spec"] != worker.pod["spec"]:
             entry.needs_resize = True
+        # As upstream, a change of the status alone causes no sync.
+        fields = ("generation", "labels", "annotations", "deletionTimestamp")
+        if any(old["metadata"].get(field) != worker.pod["metadata"].get(field) for field in fields):
+            worker.runtime.record.sync_volumes(worker.runtime.clock.now())
         if entry.state is not None and not entry.needs_resume and get_annotations(old) != get_annotations(worker.pod):
             worker.runtime.warn_about_memory_limits()
 
@@ -73,8 +77,8 @@ class LinuxPlatform(Platform):
         if self._rules.waits_for_volumes and worker.entry.volumes is None:
             worker.entry.volumes = await list_attachable_volumes(context.client, worker.pod)
 
-    def needs_start_check(self, entry: PodEntry, state: PodState) -> bool:
-        return admission.needs_another_check(entry, state)
+    def needs_start_check(self, worker: PodWorker, state: PodState) -> bool:
+        return admission.needs_another_check(worker, state)
 
     async def check_start(self, worker: PodWorker, context: NodeContext) -> StartProblems:
         return await check_start(worker, context)

@@ -124,9 +124,9 @@ class _PodLifecycle:
         self.state = state
         self.effects = Effects()
         self.containers = list(state.all_containers)
-        config_errors = {error.container: error.message for error in state.config_errors}
+        config_errors = {error.container: error for error in state.config_errors}
         self.lifecycles = [
-            ContainerLifecycle(pod, spec, kind, runtime, self.effects, config_errors.get(spec["name"], ""))
+            ContainerLifecycle(pod, spec, kind, runtime, self.effects, config_errors.get(spec["name"]))
             for spec, kind in iter_containers(pod)
         ]
         self._checkpoints: list[PodState] = []

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished
+from kube32_sim.kubelet.linux.images import build_image_status
 from kube32_sim.kubelet.pods.restarts import compute_nth_backoff, should_restart
 from kube32_sim.kubelet.restore.pods import StatusDialect, has_had_turn, restore_containers, restore_progress
 from kube32_sim.kubelet.runtime.interface import iter_containers
@@ -11,7 +12,7 @@ from kube32_sim.kubelet.state.pod import CRASH_LOOP_BACK_OFF, ContainerState, Po
 from kube32_sim.kubelet.state.rejection import FAILED_MOUNT, Rejection
 from kube32_sim.version import PROVIDER
 
-_DIALECT = StatusDialect(PROVIDER, compute_nth_backoff)
+_DIALECT = StatusDialect(PROVIDER, compute_nth_backoff, lambda image: build_image_status(image)["image"])
 
 
 def restore_pod_state(pod: JsonObject, now: float) -> PodState | None:

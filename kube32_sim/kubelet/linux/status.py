@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.kubelet.linux.images import build_image_status
 from kube32_sim.kubelet.pods.status import build_addresses, build_base_status, build_conditions, build_container_lists
 from kube32_sim.kubelet.runtime.allocated_resources import get_allocated_resources, get_resizable_resources
+from kube32_sim.kubelet.runtime.interface import START_ERROR
 from kube32_sim.kubelet.state.pod import PodState
 
 
@@ -15,10 +17,23 @@ def generate_pod_status(pod: JsonObject, state: PodState, host_ip: str, pod_ip: 
         # As upstream, a pod that was rejected at admission gets no addresses, container statuses or conditions.
         return status
     status |= build_addresses(host_ip, pod_ip if pod_ip == host_ip or _has_seen_sandbox(state) else "")
-    status |= build_container_lists(pod, state)
+    for field, entries in build_container_lists(pod, state).items():
+        status[field] = entries
+        for entry in entries:
+            _add_runtime_details(entry)
     _add_resources(status, pod, state)
     status["conditions"] = build_conditions(pod, state)
     return status
+
+
+def _add_runtime_details(entry: JsonObject) -> None:
+    """Change the status of a container that has been created to what containerd reports about it."""
+    if "containerID" not in entry:
+        return
+    entry.update(build_image_status(entry["image"]))
+    for state in (entry["state"], entry["lastState"]):
+        if "terminated" in state and state["terminated"]["reason"] == START_ERROR:
+            state["terminated"]["startedAt"] = "1970-01-01T00:00:00Z"  # containerd has recorded no start time.
 
 
 def _add_resources(status: JsonObject, pod: JsonObject, state: PodState) -> None:

@@ -33,7 +33,7 @@ class AdmissionRetries:
         if state is None or state.admit_at is None or now < state.started + MIN_WAIT:
             return
         is_waiting = state.config_errors or (state.blocked is not None and state.blocked.reason in RETRY_SECONDS)
-        if not is_waiting:
+        if not is_waiting or (state.blocked is not None and state.blocked.until is not None):
             return
         # The first failed attempt may have missed a write that had not reached the kubelet yet. So only begin to listen
         # for writes now, and pause if the next attempt fails with no write in between.

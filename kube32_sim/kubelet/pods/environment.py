@@ -47,9 +47,11 @@ async def check_environment(runtime: PodRuntime, pod: JsonObject) -> tuple[Rejec
 async def _check_references(
     client: Client, pod: JsonObject, container: JsonObject, sources: dict[tuple[str, str], JsonObject]
 ) -> str:
-    for kind, reference in _iter_required_references(container):
+    for kind, reference in _iter_references(container):
         problem = await _check_reference(client, pod["metadata"]["namespace"], kind, reference, sources)
-        if problem and not (kind == "Secret" and await is_assumed_secret(client, pod, reference.get("name", ""))):
+        if not problem or reference.get("optional"):
+            continue
+        if not (kind == "Secret" and await is_assumed_secret(client, pod, reference.get("name", ""))):
             return problem
     return ""
 
@@ -93,9 +95,9 @@ async def is_assumed_secret(client: Client, pod: JsonObject, name: str) -> bool:
         return False
 
 
-def _iter_required_references(container: JsonObject) -> Iterator[tuple[str, JsonObject]]:
+def _iter_references(container: JsonObject) -> Iterator[tuple[str, JsonObject]]:
     values = [variable.get("valueFrom") or {} for variable in container.get("env") or ()]
     for source in (*(container.get("envFrom") or ()), *values):
         for field, reference in source.items():
-            if field in _KINDS and reference and not reference.get("optional"):
+            if field in _KINDS and reference:
                 yield _KINDS[field], reference

@@ -122,7 +122,7 @@ def build_container_status(pod: JsonObject, spec: JsonObject, container: Contain
     status: JsonObject = {
         "name": container.name,
         "image": image,
-        "imageID": _format_image_id(image) if container_id else "",
+        "imageID": format_image_id(image) if container_id else "",
         "ready": container.ready,
         "restartCount": container.restarts,
         "started": container.started,
@@ -135,7 +135,7 @@ def build_container_status(pod: JsonObject, spec: JsonObject, container: Contain
 
 
 @lru_cache(maxsize=256)
-def _format_image_id(image: str) -> str:
+def format_image_id(image: str) -> str:
     """Return an image's repository and digest. The digest is made up, unless the reference has one."""
     name, _, digest = image.partition("@")
     repository, colon, tag = name.rpartition(":")

@@ -33,7 +33,8 @@ def reject_pod(state: PodState, rejection: Rejection, now: float) -> AdvanceResu
     delay = RETRY_SECONDS[reason]
     if reason == FAILED_MOUNT:  # Retry sooner at first, because a claim is often bound just after its pod arrives.
         delay = min(delay, max(0.1, now - state.started))
-    return AdvanceResult(state._replace(blocked=rejection, admit_at=now + delay), () if repeated else (event,))
+    admit_at = now + delay if rejection.until is None else min(now + delay, rejection.until)
+    return AdvanceResult(state._replace(blocked=rejection, admit_at=admit_at), () if repeated else (event,))
 
 
 def kill_container(state: PodState, name: str, code: int, reason: str) -> PodState:

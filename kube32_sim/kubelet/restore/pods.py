@@ -25,6 +25,7 @@ from kube32_sim.kubelet.state.pod import (
 )
 from kube32_sim.kubelet.state.rejection import (
     CONFIG_ERROR,
+    CREATE_ERROR,
     IMAGE_ERROR,
 )
 
@@ -35,10 +36,12 @@ class StatusDialect(NamedTuple):
     Attributes:
         id_prefix: The scheme of the ID for a container whose status has none.
         compute_backoff: Returns the seconds before a container's nth restart.
+        format_image: Returns the name that a status has for an image in the spec.
     """
 
     id_prefix: str
     compute_backoff: Callable[[int], float]
+    format_image: Callable[[str], str] = str
 
 
 def restore_containers(pod: JsonObject, now: float, dialect: StatusDialect) -> PodState | None:
@@ -91,8 +94,10 @@ def _restore_container(
     current = status.get("state") or {}
     restarts = int(status.get("restartCount") or 0)
     container_id = status.get("containerID") or format_imported_id(pod["metadata"]["uid"], name, dialect.id_prefix)
-    # A real runtime reports a normalized image name, which must not be mistaken for a change of the image.
-    image = spec.get("image", "") if is_imported(container_id) else status.get("image", "")
+    # The runtime reports a normalized image name, which must not be mistaken for a change of the image.
+    image = spec.get("image", "")
+    if not is_imported(container_id) and status.get("image") != dialect.format_image(image):
+        image = status.get("image", "")
     container = ContainerState(
         name,
         last_terminated=_parse_terminated((status.get("lastState") or {}).get("terminated"), now),
@@ -125,7 +130,7 @@ def _restore_waiting(
         return container._replace(waiting=wait._replace(until=now + PULL_ERROR_SECONDS))
     if wait.reason == IMAGE_PULL_BACK_OFF:
         return container._replace(waiting=wait._replace(until=now + INITIAL_BACKOFF, pull_backoff=INITIAL_BACKOFF))
-    if wait.reason in (CONFIG_ERROR, INVALID_IMAGE_NAME, NEVER_PULL):
+    if wait.reason in (CONFIG_ERROR, CREATE_ERROR, INVALID_IMAGE_NAME, NEVER_PULL):
         return container._replace(waiting=wait)
     if last is None:
         return container

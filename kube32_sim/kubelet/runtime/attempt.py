@@ -221,6 +221,8 @@ class AttemptRuntime:
         if "sleep" in hook:
             ends_at = self.record.hook_starts[kind] + (hook["sleep"].get("seconds") or 0)
             await self._owner.clock.sleep(ends_at - self._owner.clock.now())
+        elif "tcpSocket" in hook:
+            success = False  # The API accepts this handler, but no kubelet implements it.
         elif "exec" not in hook:
             self._owner.add_notice(self.name, f"{kind} hook", unsimulated.format_network_hook_notice(kind))
         elif command := hook["exec"].get("command"):

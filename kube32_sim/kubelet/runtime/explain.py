@@ -111,6 +111,8 @@ def _explain(pod: JsonObject, status: JsonObject, runtime: ContainerRuntime) -> 
     known = runtime.find_record(pod) or PodRecord()
     container_id = status.get("containerID") or ""
     record = known.attempts.get(name)
+    if record is not None and record.start_failure is not None:
+        return ContainerExplanation(name, "Default", "its program cannot be started, here or on a real node")
     if record is not None and record.attempt.container_id == container_id:
         behavior = record.behavior
         obstacle = record.obstacle

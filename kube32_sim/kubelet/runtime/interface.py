@@ -31,12 +31,14 @@ class RuntimeFeatures(NamedTuple):
         runs_all_containers: Init containers and all regular containers run, and not only the first regular one.
         runs_probes: The kubelet executes probes, so the user must be told when their results are assumed.
         reports_assumptions: An assumption causes a NotSimulated Event, and can fail a task (`--on-unsimulated`).
+        delays_volume_updates: A mounted ConfigMap or Secret changes at the pod's next sync instead of at once.
     """
 
     id_prefix: str = PROVIDER
     runs_all_containers: bool = True
     runs_probes: bool = True
     reports_assumptions: bool = True
+    delays_volume_updates: bool = True
 
 
 class Attempt(NamedTuple):
@@ -110,6 +112,13 @@ class HookResult(NamedTuple):
     time: float
 
 
+class SetupFault(NamedTuple):
+    """The error with which the runtime fails to create something, until a Unix time or, if that is None, forever."""
+
+    message: str
+    until: float | None
+
+
 class DiskUsage(NamedTuple):
     """The bytes in a pod's `emptyDir` volumes and in its containers' writable layers and logs, by name.
 
@@ -128,6 +137,11 @@ class RuntimeView(Protocol):
 
     def get_image_user(self, name: str) -> int | str | None:
         """Return the ID or name of the user that a container's image runs as, or None if it is unknown."""
+
+    def find_setup_fault(
+        self, name: str, reason: str, restart_count: int, since: float, now: float
+    ) -> SetupFault | None:
+        """Return the fault with `reason` that holds up an attempt at `now`, if its setup was first tried at `since`."""
 
     def derive_container_id(self, name: str, restart_count: int) -> str:
         """Return the ID for an attempt that starts now."""

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
+from math import inf
 from typing import TYPE_CHECKING
 
-from kube32_sim.apimachinery.group_resources import EVENTS
+from kube32_sim.apimachinery.group_resources import CONFIG_MAPS, EVENTS, SECRETS, SERVICES
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, VirtualClock
 from kube32_sim.apimachinery.util.timers import Callback, do_nothing
@@ -15,6 +16,7 @@ from kube32_sim.apis.sim import GROUP
 from kube32_sim.apis.sim.container_behaviors import PLURAL, ContainerBehavior
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
 from kube32_sim.kubelet.runtime.interface import ContainerKind
+from kube32_sim.kubelet.runtime.mounted_sources import SourceKey, SourceUsers, compute_next_sync
 from kube32_sim.kubelet.runtime.pod_runtime import PodRuntime
 from kube32_sim.kubelet.runtime.records import PodRecord
 from kube32_sim.kubelet.runtime.sources import is_ended_by_annotation
@@ -32,6 +34,7 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 MAX_LOGGED_WARNINGS = 100
+MAX_FAULTLESS_SPECS = 4096
 
 
 @dataclass(slots=True)
@@ -41,11 +44,13 @@ class RuntimeState:
     Attributes:
         pods: By UID and node, because kube32 rebinds an evicted pod under its UID.
         budget: What the scripts have used of the cluster's limits, or None until the first script.
+        source_users: Inherited, because a client may change a fork's ConfigMap before its kubelets have started.
     """
 
     pods: dict[tuple[str, str], PodRecord] = field(default_factory=dict)
     volumes: PersistentVolumes = field(default_factory=PersistentVolumes)
     budget: Budget | None = None
+    source_users: SourceUsers = field(default_factory=dict)
 
     def copy(self) -> RuntimeState:
         fork = None
@@ -54,7 +59,8 @@ class RuntimeState:
 
             fork = Fork(Budget())
         pods = {key: record.copy(fork) for key, record in self.pods.items()}
-        return RuntimeState(pods, self.volumes.copy(fork), None if fork is None else fork.budget)
+        users = {source: users.copy() for source, users in self.source_users.items()}
+        return RuntimeState(pods, self.volumes.copy(fork), None if fork is None else fork.budget, users)
 
 
 class ContainerRuntime:
@@ -65,6 +71,7 @@ class ContainerRuntime:
         fails_unsimulated: `--on-unsimulated` is `fail`.
         local_programs: Set once the cluster has a rule for them.
         pods: The pods that the kubelets track, by UID.
+        faultless_specs: A cache of the hashes of the inputs for which the start checks have found nothing.
         on_warning: Receives the subject and text of each warning, instead of the log.
     """
 
@@ -87,6 +94,8 @@ class ContainerRuntime:
         self.behaviors = BehaviorSet(self._on_behaviors_changed)
         self.local_programs: LocalPrograms | None = None
         self.pods: dict[str, PodRuntime] = {}
+        self.source_users = self.state.source_users
+        self.faultless_specs: set[int] = set()
         self.on_warning: Callable[[str, str], None] | None = None
         self._logged_warnings: set[str] = set()
         self._script_runner: ScriptRunner | None = None
@@ -101,6 +110,29 @@ class ContainerRuntime:
         self.behaviors.replace_all(stored.get_object() for stored in store.list(resource))
         store.subscribe(lambda event: self.behaviors.apply_event(event.type, event.stored.get_object()), [resource])
         self.volumes.follow_store(store)
+        store.subscribe(self._on_source_changed, [CONFIG_MAPS, SECRETS])
+
+    def _on_source_changed(self, event: Event) -> None:
+        stored = event.stored
+        key: SourceKey = ("secrets" if stored.group_resource == SECRETS else "configmaps", stored.name)
+        now = self.clock.now()
+        for (uid, node), is_required in self.source_users.get((stored.namespace, key), {}).items():
+            record = self.records.get((uid, node))
+            if record is None or not record.attempts:
+                continue
+            # While a required object is missing, each sync fails and leaves the files as they are.
+            is_lost = is_required and event.type == "DELETED"
+            until = inf if is_lost else compute_next_sync(uid, record.synced_at, now)
+            record.hold_source(key, None if event.previous is None else event.previous.get_object(), now, until)
+
+    def count_services(self) -> int:
+        """Return the number of Services in the cluster, or 0 if its store is in another process."""
+        return 0 if self._store is None else self._store.count(SERVICES)
+
+    def add_faultless_specs(self, keys: Iterable[int]) -> None:
+        if len(self.faultless_specs) >= MAX_FAULTLESS_SPECS:
+            self.faultless_specs.clear()
+        self.faultless_specs.update(keys)
 
     async def stop(self) -> None:
         """Wait until no script or local program is running. Stop the kubelets first."""
@@ -163,8 +195,8 @@ class ContainerRuntime:
         return self._script_runner
 
     def _on_behaviors_changed(self, changed: list[ContainerBehavior]) -> None:
-        # A running attempt keeps the behavior with which it started, except for probe answers and image pulls. Only a
-        # change to those needs a sync of the existing pods.
-        if any(behavior.probes or behavior.exec or behavior.image_pull for behavior in changed):
+        # A running attempt keeps the behavior with which it started, except for probe answers. Only a change to those,
+        # or to what precedes an attempt, needs a sync of the existing pods.
+        if any(each.probes or each.exec or each.image_pull or each.setup_failures for each in changed):
             for pod in self.pods.values():
                 pod.wake()

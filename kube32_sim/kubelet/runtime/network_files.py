@@ -2,11 +2,22 @@
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
 
 CLUSTER_DNS = "10.96.0.10"  # as in kubeadm and kind
 MAX_NAMESERVERS = 3
+MAX_SEARCH_PATHS = 32
+
+
+class Resolver(NamedTuple):
+    """A pod's DNS settings, before the kubelet cuts them to the limits of resolv.conf."""
+
+    servers: list[str]
+    searches: list[str]
+    options: dict[str, str | None]
 
 
 def list_hostnames(pod: JsonObject) -> list[str]:
@@ -45,8 +56,8 @@ def format_hosts_file(pod: JsonObject, pod_ip: str) -> str | None:
     return "\n".join(lines) + "\n"
 
 
-def format_resolver_file(pod: JsonObject) -> str | None:
-    """Return the `/etc/resolv.conf` that a kubelet writes for a pod, or None if it copies the node's file."""
+def build_resolver(pod: JsonObject) -> Resolver | None:
+    """Return a pod's DNS settings, or None if they are based on those of the node."""
     spec = pod["spec"]
     policy = spec.get("dnsPolicy") or "ClusterFirst"
     if policy == "Default" or (policy == "ClusterFirst" and spec.get("hostNetwork")):
@@ -60,8 +71,17 @@ def format_resolver_file(pod: JsonObject) -> str | None:
         searches = [f"{namespace}.svc.cluster.local", "svc.cluster.local", "cluster.local", *searches]
         servers = [CLUSTER_DNS, *servers]
         options = {"ndots": "5", **options}
-    lines = [f"search {' '.join(dict.fromkeys(searches))}"] if searches else []
-    lines += [f"nameserver {server}" for server in dict.fromkeys(servers)][:MAX_NAMESERVERS]
+    return Resolver(list(dict.fromkeys(servers)), list(dict.fromkeys(searches)), options)
+
+
+def format_resolver_file(pod: JsonObject) -> str | None:
+    """Return the `/etc/resolv.conf` that a kubelet writes for a pod, or None if it copies the node's file."""
+    resolver = build_resolver(pod)
+    if resolver is None:
+        return None
+    servers, searches, options = resolver
+    lines = [f"search {' '.join(searches[:MAX_SEARCH_PATHS])}"] if searches else []
+    lines += [f"nameserver {server}" for server in servers[:MAX_NAMESERVERS]]
     if options:
         lines.append("options " + " ".join(f"{name}:{value}" if value else name for name, value in options.items()))
     return "\n".join(lines) + "\n"

@@ -7,7 +7,6 @@ import json
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
-from typing import Literal
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.errors import ApiError
@@ -17,14 +16,13 @@ from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.client import NODES, SERVICE_ACCOUNTS, SERVICES, Resource
 from kube32_sim.kubelet.runtime.allocated_resources import build_allocated_pod, is_resize_pending
 from kube32_sim.kubelet.runtime.interface import Environment
+from kube32_sim.kubelet.runtime.mounted_sources import DataResource
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
 from kube32_sim.kubelet.runtime.records import AttemptRecord
 
 _REFERENCE = re.compile(r"\$\$|\$\(([^)]*)\)")
 _SUBSCRIPT = re.compile(r"metadata\.(labels|annotations)\['(.*)'\]")
 _TOKEN_RENEWAL_FRACTION = 0.8  # of a token's lifetime, as in the upstream kubelet
-
-DataResource = Literal["configmaps", "secrets"]
 
 
 def expand_references(text: str, variables: Mapping[str, str | None]) -> str:
@@ -83,10 +81,7 @@ class PodData:
     async def read_keys(self, resource: DataResource, name: str) -> dict[str, bytes] | None:
         """Return the decoded entries of a ConfigMap or Secret, or None if it cannot be read."""
         obj = await self._read_object(resource, name)
-        if obj is None:
-            return None
-        binary = {key: base64.b64decode(value or "") for key, value in (obj.get("binaryData") or {}).items()}
-        return _decode_data(resource, obj.get("data") or {}) | binary
+        return None if obj is None else decode_keys(resource, obj)
 
     async def _read_object(self, resource: DataResource, name: str) -> JsonObject | None:
         try:
@@ -228,6 +223,12 @@ class PodData:
 def _may_have_changed(obj: JsonObject, since: float) -> bool:
     times = [entry.get("time") or "" for entry in obj["metadata"].get("managedFields") or ()]
     return not times or max(times) > format_rfc3339(since)
+
+
+def decode_keys(resource: DataResource, obj: JsonObject) -> dict[str, bytes]:
+    """Return the entries of a ConfigMap or Secret as the contents of files."""
+    binary = {key: base64.b64decode(value or "") for key, value in (obj.get("binaryData") or {}).items()}
+    return _decode_data(resource, obj.get("data") or {}) | binary
 
 
 def _decode_data(resource: DataResource, data: JsonObject) -> dict[str, bytes]:

@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis.sim.annotations import MEMORY_USAGE
 from kube32_sim.apis.sim.container_behaviors import AttemptBehavior, ContainerBehavior, ImagePull
 from kube32_sim.client import Client
-from kube32_sim.kubelet.runtime import sources, unsimulated
+from kube32_sim.kubelet.runtime import network_files, sources, unsimulated
 from kube32_sim.kubelet.runtime.attempt import AttemptRuntime
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
 from kube32_sim.kubelet.runtime.cached_pod import CachedPod
@@ -30,16 +30,24 @@ from kube32_sim.kubelet.runtime.interface import (
     ProbeRequest,
     ProbeResult,
     RuntimeFeatures,
+    SetupFault,
     find_volume,
     is_sidecar,
     is_wasm_container,
     iter_containers,
 )
 from kube32_sim.kubelet.runtime.job_attempts import count_earlier_failures, find_job
+from kube32_sim.kubelet.runtime.mounted_sources import SourceUsers, list_mounted_sources
 from kube32_sim.kubelet.runtime.program import RUNC_ERROR_PREFIX, START_ERROR_EXIT_CODE, ProgramExit
 from kube32_sim.kubelet.runtime.records import AttemptRecord, PodRecord
 from kube32_sim.kubelet.runtime.stock_images import find_stock_image
-from kube32_sim.kubelet.runtime.volumes import SHARED_MEMORY, PersistentVolumes, VolumeLocation, locate_volume
+from kube32_sim.kubelet.runtime.volumes import (
+    SANDBOX_FILES,
+    SHARED_MEMORY,
+    PersistentVolumes,
+    VolumeLocation,
+    locate_volume,
+)
 from kube32_sim.kubelet.usage import PodUsage, simulate_pod_usage
 from kube32_sim.storage.logs import LogStore, Stream
 
@@ -50,8 +58,6 @@ if TYPE_CHECKING:
 
 MAX_TERMINATION_MESSAGE_LENGTH = 4096
 MAX_POD_TERMINATION_MESSAGES_LENGTH = 12 << 10  # Upstream divides this evenly between all of a pod's containers.
-# In bytes. With a lower limit, runc itself would be killed while it sets the container up.
-MIN_MEMORY_LIMIT = 1 << 20
 
 LOG_CHECK_BYTES = 64 << 10  # how much a log grows between two checks of the pod's disk usage
 # A log counts toward ephemeral storage only up to this size, at which upstream rotates and compresses it.
@@ -72,6 +78,12 @@ class SharedRuntime(Protocol):
     volumes: PersistentVolumes
     records: dict[tuple[str, str], PodRecord]
     pods: dict[str, PodRuntime]
+    source_users: SourceUsers
+    faultless_specs: set[int]
+
+    def add_faultless_specs(self, keys: Iterable[int]) -> None: ...
+
+    def count_services(self) -> int: ...
 
     def is_frozen(self, pod: JsonObject) -> bool: ...
 
@@ -126,6 +138,12 @@ class PodRuntime:
         self._limits_disk_usage: bool | None = None
         self.record = node.runtime.records.setdefault((self.uid, self._node_name), PodRecord())
         node.runtime.pods[self.uid] = self
+        for source, is_required in list_mounted_sources(pod).items() if node.features.delays_volume_updates else ():
+            node.runtime.source_users.setdefault((self.key[0], source), {})[self.uid, self._node_name] = is_required
+
+    @property
+    def shared(self) -> SharedRuntime:
+        return self._node.runtime
 
     @property
     def pod(self) -> JsonObject:
@@ -163,6 +181,20 @@ class PodRuntime:
         stock = find_stock_image(self.get_container_spec(name).get("image", ""))
         return None if stock is None else stock.user
 
+    def get_description(self, name: str) -> sources.Description:
+        spec, kind = self.cached.find_container(name)
+        behavior = self._find_behavior(name)
+        if sources.has_script(behavior) or self._node.runtime.find_local_rule(self.pod, spec, kind):
+            return "program"
+        return "outcome" if behavior is not None or sources.is_ended_by_annotation(self.pod, kind) else "none"
+
+    def find_setup_fault(
+        self, name: str, reason: str, restart_count: int, since: float, now: float
+    ) -> SetupFault | None:
+        behavior = self._find_behavior(name)
+        attempt = restart_count + (self.record.earlier_failures or 0)
+        return None if behavior is None else sources.find_setup_fault(behavior, reason, attempt, since, now)
+
     def derive_container_id(self, name: str, restart_count: int) -> str:
         behavior = self._find_behavior(name)
         behavior_name = "" if behavior is None else behavior.name
@@ -189,7 +221,7 @@ class PodRuntime:
         if not message:
             return ""
         share = MAX_POD_TERMINATION_MESSAGES_LENGTH // len([*iter_containers(self.pod)])
-        return message[-MAX_TERMINATION_MESSAGE_LENGTH:][:share]
+        return message.encode(errors="replace")[-MAX_TERMINATION_MESSAGE_LENGTH:][:share].decode(errors="replace")
 
     def get_probe_result(self, attempt: Attempt, kind: ProbeKind, due: float | None) -> ProbeResult | None:
         name = attempt.name
@@ -243,6 +275,10 @@ class PodRuntime:
         spec, kind = self.cached.find_container(attempt.name)
         record = AttemptRecord(attempt, runtime.behaviors.find_by_container_id(attempt.container_id))
         record.lacks_history = record.has_unknown_files = lacks_history
+        if not lacks_history and (failure := (self.record.start_failures or {}).get(attempt.name)):
+            record.start_failure = failure
+            record.exit = ProgramExit(failure.code, attempt.started_at, failure.reason, failure.message)
+            return record
         # A container imported from a real cluster keeps running until an annotation ends it. Annotations do not apply
         # to init containers, which would then block their pod forever, so those run like any other.
         if lacks_history and kind != "init" and is_imported(attempt.container_id):
@@ -267,6 +303,8 @@ class PodRuntime:
         return record
 
     def _get_run(self, record: AttemptRecord) -> AttemptBehavior:
+        if record.start_failure is not None:
+            return AttemptBehavior(log=record.start_failure.log)
         if record.behavior is None:
             return _NO_RUN
         return record.behavior.get_run(record.attempt.restart_count + (self.record.earlier_failures or 0))
@@ -286,7 +324,9 @@ class PodRuntime:
         if self.record.earlier_failures is None and runtime.behaviors:
             pod = self.pod
             behaviors = (runtime.behaviors.find(pod, spec) for spec, _ in iter_containers(pod))
-            if any(behavior is not None and len(behavior.runs) > 1 for behavior in behaviors):
+            if any(
+                behavior is not None and (len(behavior.runs) > 1 or behavior.setup_failures) for behavior in behaviors
+            ):
                 self.record.earlier_failures = await count_earlier_failures(self.client, pod)
 
     def adopt_records(self) -> list[AttemptRuntime]:
@@ -330,6 +370,8 @@ class PodRuntime:
 
     def _add_attempt(self, attempt: Attempt, *, resumed: bool) -> AttemptRuntime:
         self._stop(attempt.name)
+        self.record.sync_volumes(attempt.started_at)
+        self._rewrite_hosts_file()
         record = self.record.attempts[attempt.name] = self._create_record(attempt, lacks_history=resumed)
         # The kubelet checks the variables just before a container's first attempt, but not before every restart.
         if not attempt.restart_count and not resumed:
@@ -341,6 +383,13 @@ class PodRuntime:
             self._set_unknown_writer(record, is_running=True)
         self.running[attempt.name] = AttemptRuntime(self, record)
         return self.running[attempt.name]
+
+    def _rewrite_hosts_file(self) -> None:
+        """Undo the containers' changes to the pod's /etc/hosts, as the kubelet does before it starts any of them."""
+        sandbox = self.record.volumes.get(SANDBOX_FILES)
+        if sandbox is not None and sandbox.files is not None:
+            text = network_files.format_hosts_file(self.pod, self.pod_ip)
+            sandbox.files.overwrite_file("hosts", None if text is None else text.encode(errors="replace"))
 
     def send_sigterm(self, name: str, time: float) -> None:
         """Signal a running container's program at a Unix time. Repeated calls send one signal."""
@@ -365,6 +414,7 @@ class PodRuntime:
     def _stop(self, name: str) -> None:
         if (attempt := self.running.pop(name, None)) is not None:
             attempt.stop()
+            self.record.sync_volumes(self.clock.now())
             if attempt.record.obstacle or attempt.record.local_rule is not None:
                 self._set_unknown_writer(attempt.record, is_running=False)
 
@@ -388,11 +438,6 @@ class PodRuntime:
                     self.warn(
                         f'container "{spec["name"]}" uses {behavior.usage["memory"]} of memory, but its limit of '
                         f"{text} is not enforced; to end it, give the behavior the reason OOMKilled"
-                    )
-                if limit < MIN_MEMORY_LIMIT:
-                    self.warn(
-                        f'container "{spec["name"]}" has a memory limit of {text}, with which it could not start on '
-                        "a real node; check the unit"
                     )
         usage = get_annotations(pod).get(MEMORY_USAGE) if len(limits) == len(specs) else None
         if usage and is_quantity(usage) and parse_value(usage) > sum(limits):
@@ -418,6 +463,11 @@ class PodRuntime:
         self.release()
         runtime = self._node.runtime
         runtime.records.pop((self.uid, self._node_name), None)
+        for source in list_mounted_sources(self.pod) if runtime.source_users else ():
+            users = runtime.source_users.get((self.key[0], source), {})
+            users.pop((self.uid, self._node_name), None)
+            if not users:
+                runtime.source_users.pop((self.key[0], source), None)
         # kube32 can rebind a pod to another node, whose kubelet may have seen it already.
         if runtime.pods.get(self.uid) is self:
             del runtime.pods[self.uid]

@@ -29,6 +29,15 @@ class ProgramExit(NamedTuple):
     message: str = ""
 
 
+class StartFailure(NamedTuple):
+    """How an attempt ends whose program cannot be started. `reason` and `message` are as in `ProgramExit`."""
+
+    code: int
+    reason: str = ""
+    message: str = ""
+    log: str = ""
+
+
 class Program(Protocol):
     """Process 1 of one attempt of a container. Its results go to the program's `ProgramListener`."""
 

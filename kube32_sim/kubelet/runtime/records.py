@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from math import inf
 from typing import TYPE_CHECKING, Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.container_behaviors import ContainerBehavior
 from kube32_sim.kubelet.runtime.interface import Attempt, HookKind, HookResult, ProbeKind, ProbeResult
-from kube32_sim.kubelet.runtime.program import ProgramExit
+from kube32_sim.kubelet.runtime.mounted_sources import HeldSource, SourceKey, SourceVersions
+from kube32_sim.kubelet.runtime.program import ProgramExit, StartFailure
 from kube32_sim.kubelet.runtime.volumes import WritableVolume
 
 if TYPE_CHECKING:
@@ -48,6 +50,7 @@ class AttemptRecord:
         behavior: The ContainerBehavior that matched when the attempt started, as it was then.
         local_rule: The rule by which the attempt runs as a process on the host, if any.
         obstacle: Why the command is not run, as a clause that can follow "because", or "" if it is simulated.
+        start_failure: Why the program could not be started. It overrides all sources of behavior.
         given_up_at: The Unix time at which the obstacle arose, if the program had started.
         is_startup_crash: Its behavior makes it fail at startup, so its assumed startup and readiness probes fail too.
         is_script_starting: It has probes, and its script has not yet had its first turn, in which it might exit.
@@ -62,6 +65,7 @@ class AttemptRecord:
         hook_starts: The Unix time at which each lifecycle hook started.
         hooks: The results of the lifecycle hooks that have ended.
         environment_sources: The data that the variables refer to, as it was before the attempt started, if known.
+        original_sources: The mounted objects that have changed since the attempt started, as they were then.
         shell_inputs: What `shell` is created from, once that has been read.
         shell: The files and processes, from the first command that the shell runs until the attempt ends.
     """
@@ -70,6 +74,7 @@ class AttemptRecord:
     behavior: ContainerBehavior | None
     local_rule: LocalRule | None = None
     obstacle: str = ""
+    start_failure: StartFailure | None = None
     given_up_at: float | None = None
     is_startup_crash: bool = False
     is_script_starting: bool = False
@@ -85,6 +90,7 @@ class AttemptRecord:
     hook_starts: Mapping[HookKind, float] = field(default_factory=lambda: _EMPTY)
     hooks: Mapping[HookKind, HookResult] = field(default_factory=lambda: _EMPTY)
     environment_sources: EnvironmentSources | None = None
+    original_sources: SourceVersions = field(default_factory=lambda: _EMPTY)
     shell_inputs: ShellInputs | None = None
     shell: ShellState | None = None
 
@@ -110,6 +116,9 @@ class PodRecord:
         has_lost_state: A restart, a snapshot load or a fork has lost files or scripts. That must not fail the pod.
         pod_ip: The pod's address, or "" until the kubelet has assigned one.
         environment_sources: The data that the kubelet read when it last checked the containers' variables.
+        start_failures: The containers that could not start when the kubelet last checked, by name.
+        synced_at: The Unix time of the latest sync of the volumes that was not a periodic one.
+        held_sources: The mounted objects whose changes the volumes may not show yet.
         earlier_failures: How many pods of the pod's Job had failed before it, or None until that matters.
         is_release_hook: The pod belongs to a Helm hook other than a test, or None until that matters.
     """
@@ -121,8 +130,29 @@ class PodRecord:
     has_lost_state: bool = False
     pod_ip: str = ""
     environment_sources: EnvironmentSources | None = None
+    start_failures: Mapping[str, StartFailure] | None = None
+    synced_at: float = 0.0
+    held_sources: Mapping[SourceKey, HeldSource] = field(default_factory=lambda: _EMPTY)
     earlier_failures: int | None = None
     is_release_hook: bool | None = None
+
+    def list_held_versions(self, now: float) -> SourceVersions:
+        """Return the outdated versions of ConfigMaps and Secrets that the pod's volumes show at `now`."""
+        return {key: held.version for key, held in self.held_sources.items() if now < held.until}
+
+    def hold_source(self, key: SourceKey, previous: JsonObject | None, now: float, until: float) -> None:
+        """Record that a mounted object has changed from `previous`, and that the volumes show that at `until`."""
+        version = self.list_held_versions(now).get(key, previous)
+        self.held_sources = {**self.held_sources, key: HeldSource(version, until)}
+        for attempt in self.attempts.values():
+            if attempt.is_running:
+                attempt.original_sources = {key: version, **attempt.original_sources}
+
+    def sync_volumes(self, now: float) -> None:
+        """Show the current ConfigMaps and Secrets in the volumes, except for required ones that have been deleted."""
+        self.synced_at = now
+        if self.held_sources:
+            self.held_sources = {key: held for key, held in self.held_sources.items() if held.until == inf}
 
     def copy(self, fork: Fork | None) -> PodRecord:
         """Return an independent copy. `fork` is None only if the cluster has never used the shell."""

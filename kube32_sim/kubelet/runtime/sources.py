@@ -7,7 +7,7 @@ that order (see docs/reference/containers.md).
 from __future__ import annotations
 
 from math import inf
-from typing import NamedTuple, TypeVar
+from typing import Literal, NamedTuple, TypeVar
 
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
@@ -22,10 +22,13 @@ from kube32_sim.apis.sim.annotations import (
 )
 from kube32_sim.apis.sim.container_behaviors import AttemptBehavior, ContainerBehavior
 from kube32_sim.kubelet.runtime import commands, unsimulated
-from kube32_sim.kubelet.runtime.interface import AttemptPlan, ContainerKind, is_wasm_container
+from kube32_sim.kubelet.runtime.interface import AttemptPlan, ContainerKind, SetupFault, is_wasm_container
 from kube32_sim.kubelet.runtime.records import AttemptRecord
 
 T = TypeVar("T")
+
+Description = Literal["none", "outcome", "program"]
+"""What a test says about a container: nothing, only what it does, or which program stands in for its own."""
 
 IMPORTED = "it was already running when it was imported"
 
@@ -57,6 +60,8 @@ def resolve_plan(
     pod: JsonObject, spec: JsonObject, kind: ContainerKind, record: AttemptRecord, run: AttemptBehavior
 ) -> AttemptPlan:
     """Combine the sources of an attempt. `run` is the entry of its behavior that applies to it."""
+    if record.start_failure is not None:
+        return AttemptPlan(0.0, record.start_failure.code, record.start_failure.reason, ready_after=inf)
     annotated = parse_annotations(pod) if kind == "container" else NOT_ANNOTATED
     behavior = record.behavior
     own = _get_own_plan(pod, spec, kind, record)
@@ -108,6 +113,19 @@ def find_start_error(spec: JsonObject, record: AttemptRecord) -> str:
     """Return runc's error if an attempt runs the container's own command, and its program cannot exist, or ""."""
     has_stand_in = record.local_rule is not None or has_script(record.behavior)
     return "" if has_stand_in or commands.is_pause_container(spec) else commands.find_start_error(spec)
+
+
+def find_setup_fault(
+    behavior: ContainerBehavior, reason: str, attempt: int, since: float, now: float
+) -> SetupFault | None:
+    """Return the fault at `now`. Those with one reason before one attempt follow each other from `since`."""
+    until = since
+    for failure in behavior.setup_failures:
+        if (failure.reason, failure.attempt) == (reason, attempt):
+            until += failure.duration
+            if now < until:
+                return SetupFault(failure.message, until if until < inf else None)
+    return None
 
 
 def is_ended_by_annotation(pod: JsonObject, kind: ContainerKind) -> bool:

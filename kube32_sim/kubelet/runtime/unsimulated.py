@@ -19,6 +19,7 @@ from kube32_sim.kubelet.runtime.records import AttemptRecord
 REASON = "NotSimulated"  # of the Event, and of a container that fails
 EXIT_CODE = 127
 COMMAND = "command"  # the subject of a notice about a container's own command
+START = "start"  # the subject of a notice about what the start checks have assumed
 TASK_SECONDS = 1.0  # assumed lifetime of the containers of Job and Helm hook pods
 STDIN_ONCE_SECONDS = 2.0  # assumed lifetime of a stdinOnce container; long enough for a client to attach
 FAILURE = "so the container fails"
@@ -26,6 +27,8 @@ CRASHED = ProbeResult(success=False, output="the container crashes at startup, b
 
 _SUCCESS = ProbeResult(success=True)
 _MAX_COMMAND_LENGTH = 80
+_START_PREFIX = "its start assumes that "
+_START_SUFFIX = "; the simulator cannot check that, and otherwise it would not start on a real node"
 _SERVER_ALTERNATIVE = 'duration="forever" to keep it running'
 _ASSUMPTION_ADVICE = {
     "variable": "the image might set any variable that the manifest does not; to be certain, set it in env",
@@ -119,6 +122,15 @@ def format_exec_notice(subject: str, command: Sequence[str], obstacle: str) -> s
 def format_assumption_notice(subject: str, kind: str, clauses: Sequence[str]) -> str:
     """Say what a `subject` such as "command" has assumed in order to continue. `kind` is one of the shell's."""
     return f"its {subject} assumes that {', and that '.join(clauses)}; {_ASSUMPTION_ADVICE[kind]}"
+
+
+def format_start_notice(clauses: Sequence[str]) -> str:
+    return f"{_START_PREFIX}{', and that '.join(dict.fromkeys(clauses))}{_START_SUFFIX}"
+
+
+def parse_start_notice(message: str) -> str:
+    """Return the clauses in the message of an Event that `format_start_notice` has worded, or "" for any other."""
+    return message.partition(_START_PREFIX)[2].removesuffix(_START_SUFFIX)
 
 
 def format_network_probe_notice(kind: str) -> str:

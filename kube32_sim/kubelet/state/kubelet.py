@@ -131,6 +131,7 @@ class KubeletState:
         volumes_retry_at: When a failed report of the volumes in use is repeated.
         pods: In order of arrival.
         pod_addresses: The pod that holds each address in the node's subnet.
+        host_paths: The `hostPath` type of each path that the node has created for a pod.
         missed_events: During a partition, the latest watch event of each pod, by UID.
     """
 
@@ -154,6 +155,7 @@ class KubeletState:
 
     pods: dict[PodKey, PodEntry] = field(default_factory=dict)
     pod_addresses: dict[str, PodKey] = field(default_factory=dict)
+    host_paths: dict[str, str] = field(default_factory=dict)
     missed_events: dict[str, WatchEvent] = field(default_factory=dict)
 
     @property
@@ -186,5 +188,6 @@ class KubeletState:
             events=self.events.copy(),
             pods={key: entry.copy() for key, entry in self.pods.items()},
             pod_addresses=self.pod_addresses.copy(),
+            host_paths=self.host_paths.copy(),
             missed_events=self.missed_events.copy(),
         )

@@ -50,6 +50,7 @@ class Waiting(NamedTuple):
         until: The end of the wait, or None if it ends when its cause does.
         pulling_since: The start of the image pull that is in progress, if any.
         pull_backoff: The delay after the latest failed pull, in seconds.
+        failing_since: When a ContainerBehavior began to keep the container from being created.
     """
 
     reason: str
@@ -58,6 +59,7 @@ class Waiting(NamedTuple):
     until: float | None = None
     pulling_since: float | None = None
     pull_backoff: float = 0.0
+    failing_since: float | None = None
 
 
 class Stop(NamedTuple):
@@ -196,7 +198,7 @@ class PodState(NamedTuple):
         admit_at: Time of the next admission attempt, if the pod or one of its containers waits for one. It is
             infinite while the attempts are paused.
         blocked: The rejection that keeps all containers from starting, if admission will be retried.
-        config_errors: On a Linux node, the containers whose environment refers to something that is missing.
+        config_errors: On a Linux node, the containers that cannot be configured or created.
         pending_resize: Why the resources in the spec have not been allocated, if they have not.
     """
 

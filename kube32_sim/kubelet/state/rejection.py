@@ -7,6 +7,7 @@ from dataclasses import dataclass
 CAPABILITY_FAILURE = "CapabilityAdmissionFailed"
 FIREWALL_PREFIX = "Capability Admission Rejected: "
 CONFIG_ERROR = "CreateContainerConfigError"
+CREATE_ERROR = "CreateContainerError"
 IMAGE_ERROR = "ErrImagePull"
 INSUFFICIENT_MEMORY = "InsufficientMemory"
 FAILED_MOUNT = "FailedMount"
@@ -33,12 +34,14 @@ class Rejection:
     """The reason and message for a pod that cannot run. `container` is set if one container is the cause.
 
     A pod that `awaits_attachment` gets no Event, and is admitted again as soon as its volumes are attached.
+    `until` is the Unix time at which the cause ends by itself, if it does.
     """
 
     reason: str
     message: str
     container: str = ""
     awaits_attachment: bool = False
+    until: float | None = None
 
     @property
     def summary(self) -> str:

@@ -103,6 +103,14 @@ class Volume:
         """Add or replace a file. If `data` is None, its contents are unknown."""
         self._add(path, Node("file", mode, uid, gid, data=data))
 
+    def overwrite_file(self, name: str, data: bytes | None) -> None:
+        """Replace the contents of a file in the root directory in place, so that its mounts see the change."""
+        if node := self.root.children.get(name):
+            self.resize(node, 0, 0)
+            node.data = data
+            node.zeros = 0
+            self.notify()
+
     def add_directory(self, path: str, *, is_known: bool = True, mode: int | None = 0o755, owner: int = 0) -> None:
         """Add or replace a directory, which is empty if `is_known` and otherwise has unknown files."""
         self._add(path, Node("directory", mode, owner, owner, is_complete=is_known))

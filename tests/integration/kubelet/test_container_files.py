@@ -84,10 +84,10 @@ async def test_sidecar_follows_a_file_in_a_sub_path(pods: PodCluster) -> None:
 async def test_mounted_config_map_follows_updates_except_with_sub_path(pods: PodCluster) -> None:
     await pods.client.create(CONFIG_MAPS, "default", {"metadata": {"name": "app"}, "data": {"mode": "fast\n"}})
     mounts = [*SHARED["volumeMounts"], {"name": "shared", "mountPath": "/etc/mode", "subPath": "mode"}]
-    main = script("while true; do cat /shared/mode /etc/mode; sleep 5; done", volumeMounts=mounts)
+    main = script("while true; do cat /shared/mode /etc/mode; sleep 90; done", volumeMounts=mounts)
     await pods.create(main, volumes=[{"name": "shared", "configMap": {"name": "app"}}])
     await pods.client.patch(CONFIG_MAPS, "default", "app", {"data": {"mode": "slow\n"}})
-    await pods.advance(5)
+    await pods.advance(90)
     assert (await pods.read_log()).split() == ["fast", "fast", "slow", "fast"]
 
 

@@ -316,13 +316,11 @@ async def test_behavior_script_that_is_not_simulated_is_named(pods: PodCluster) 
 async def test_memory_limits_that_a_real_node_would_enforce_cause_warnings(pods: PodCluster) -> None:
     requests = pods.cluster.log_requests()
     await pods.create(container(resources={"limits": {"memory": "64Mi"}}))
-    await pods.create(container(resources={"limits": {"memory": "128"}}), name="tiny")
     for usage in ("60Mi", "2Gi"):
         annotations = {"sim.kube32.io/memory-usage": usage}
         await pods.client.patch(PODS, "default", "p", {"metadata": {"annotations": annotations}})
         await pods.cluster.settle()
-    too_small, exceeded = requests.pop_warnings()
-    assert "memory limit of 128," in too_small
+    (exceeded,) = requests.pop_warnings()
     assert "memory usage of 2Gi exceeds" in exceeded
 
 
@@ -352,7 +350,15 @@ async def test_shared_memory_holds_64_mib(pods: PodCluster) -> None:
     assert "No space left on device" in await pods.read_log()
 
 
-async def test_shared_memory_and_resolver_file_belong_to_the_pod_and_hosts_file_to_the_attempt(
+async def test_running_containers_share_the_hosts_file(pods: PodCluster) -> None:
+    await pods.create(
+        script("sleep 2; tail -n 1 /etc/hosts; sleep 9"), script("echo a >>/etc/hosts; sleep 9", "writer")
+    )
+    await pods.advance(2)
+    assert await pods.read_log() == "a\n"
+
+
+async def test_shared_memory_and_resolver_file_keep_changes_but_each_start_rewrites_the_hosts_file(
     pods: PodCluster,
 ) -> None:
     init = script("for f in /dev/shm/f /etc/resolv.conf /etc/hosts; do echo edited >>$f; done", "init")

@@ -74,7 +74,7 @@ async def fail_a_probe(pods: PodCluster) -> None:
 
 
 async def change_the_path(pods: PodCluster) -> None:
-    await pods.create(sleeper(env=[{"name": "PATH", "value": "/missing"}]))
+    await pods.create(sleeper(env=[{"name": "PATH", "value": "/usr/bin"}]))
     (notice,) = await list_notices(pods)
     assert 'the program "sleep" is not simulated' in notice
 

@@ -86,6 +86,10 @@ async def test_fork_orders_simultaneous_scripts_and_probes_like_its_parent(pod: 
     await compare_with_fork("kubernetes", "linux", [Action(pod, 6)], [])
 
 
+async def test_fork_delays_a_volume_update_that_precedes_the_start_of_its_kubelets() -> None:
+    await compare_with_fork("kubernetes", "linux", [Action("optional-mount", 6)], [Action("config-map", 3)])
+
+
 @pytest.mark.parametrize("seconds", [3, 6, 20])  # during the download, the reboot and the verification
 async def test_fork_continues_a_firmware_update(seconds: int) -> None:
     async with running_pod_cluster("kube32", board="esp32-s3") as parent:
@@ -180,6 +184,12 @@ POD_SPECS: dict[str, JsonObject] = {
         "containers": [container(**SHARED)],
         "volumes": [{"name": "shared", "configMap": {"name": "app"}}],
     },
+    "optional-mount": {
+        "containers": [script("while true; do ls /shared; sleep 9; done", **SHARED)],
+        "volumes": [{"name": "shared", "configMap": {"name": "app", "optional": True}}],
+    },
+    "failing-start": {"containers": [container(workingDir="relative")]},
+    "busy-runtime": {"containers": [container(image="busy:1")]},
     "full-volume": {
         "containers": [script("sleep 3; seq 1000 > /shared/a; sleep 900", **SHARED)],
         "volumes": [{"name": "shared", "emptyDir": {"sizeLimit": "1Ki"}}],
@@ -260,6 +270,8 @@ async def compare_with_fork(profile: str, board: str, before: Sequence[Action], 
     async with running_pod_cluster(profile, board=board, pod_start_latency=0.5, pod_stop_latency=0.5, seed=1) as parent:
         await parent.set_behavior("slow", match={"image": "slow:*"}, imagePull={"duration": "12s"})
         await parent.set_behavior("missing", match={"image": "missing:*"}, imagePull={"error": "not found"})
+        failures = [{"reason": reason, "duration": 13} for reason in ("FailedCreatePodSandBox", "CreateContainerError")]
+        await parent.set_behavior("busy", match={"image": "busy:*"}, runs=failures)
         for action in before:
             await perform(parent, action)
         async with parent.cluster.fork() as cluster:

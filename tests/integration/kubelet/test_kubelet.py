@@ -23,6 +23,7 @@ class KubeletHarness:
 
     def __init__(self, cluster: Cluster, node_type: str) -> None:
         self.node_type = get_builtin_node_types()[node_type]
+        self.pod_memory = "32Mi" if node_type == "linux" else "32Ki"
         assert isinstance(cluster.clock, VirtualClock)
         self.clock = cluster.clock
         self.client = cluster.client
@@ -34,7 +35,7 @@ class KubeletHarness:
 
     async def run_pod(self, name: str, annotations: dict[str, str] | None = None, **spec: Any) -> None:
         """Create a pod on the node and let the cluster settle. Annotation keys omit their prefix."""
-        requests = spec.pop("requests", {"memory": "32Ki"})
+        requests = spec.pop("requests", {"memory": self.pod_memory})
         container = {"name": "app", "image": "app:1", "resources": {"requests": requests, "limits": requests}}
         prefixed = {f"sim.kube32.io/{key}": value for key, value in (annotations or {}).items()}
         metadata = {"name": name, "annotations": prefixed, **spec.pop("metadata", {})}

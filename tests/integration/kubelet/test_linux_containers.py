@@ -285,7 +285,7 @@ async def test_changed_image_restarts_the_container_regardless_of_the_policy(pod
     await pods.create(container(), container("other"), restartPolicy="Never")
     await pods.patch({"containers": [{"name": "main", "image": "main:2"}]})
     status = await pods.get_container()
-    assert (status["image"], status["restartCount"], status["ready"]) == ("main:2", 1, True)
+    assert (status["image"], status["restartCount"], status["ready"]) == ("docker.io/library/main:2", 1, True)
     assert (await pods.get_container("other"))["restartCount"] == 0
     assert "Killing: Container main definition changed, will be restarted" in await pods.count_events()
 

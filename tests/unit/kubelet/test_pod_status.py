@@ -8,6 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.util.clock import format_rfc3339
+from kube32_sim.kubelet.linux.images import build_image_status
 from kube32_sim.kubelet.linux.restore import restore_pod_state
 from kube32_sim.kubelet.linux.status import generate_pod_status
 from kube32_sim.kubelet.pods.status import build_status_patch
@@ -35,10 +36,10 @@ def test_running_pod_has_complete_status() -> None:
     status = status_of(obj, simulate(obj, 1).state)
     (container,) = status.pop("containerStatuses")
     assert re.fullmatch("kube32-sim://[0-9a-f]{64}", container.pop("containerID"))
-    assert container.pop("imageID").startswith("app@sha256:")
+    assert container.pop("imageID").startswith("docker.io/library/app@sha256:")
     assert container == {
         "name": "app",
-        "image": "app:1",
+        "image": "docker.io/library/app:1",
         "ready": True,
         "restartCount": 0,
         "started": True,
@@ -240,3 +241,19 @@ def test_restored_pull_counts_from_the_start_of_the_pod() -> None:
     pulling, running = state.containers
     assert pulling.waiting is not None
     assert (pulling.waiting.pulling_since, running.waiting) == (T0, None)
+
+
+@pytest.mark.parametrize(
+    ("image", "reported", "repository"),
+    [
+        ("nginx", "docker.io/library/nginx:latest", "docker.io/library/nginx"),
+        ("index.docker.io/nginx:1", "docker.io/library/nginx:1", "docker.io/library/nginx"),
+        ("team/app:1", "docker.io/team/app:1", "docker.io/team/app"),
+        ("localhost:5000/app", "localhost:5000/app:latest", "localhost:5000/app"),
+        (f"example.com/app:1@sha256:{'a' * 64}", "sha256:[0-9a-f]{64}", "example.com/app"),
+    ],
+)
+def test_image_is_reported_as_by_containerd(image: str, reported: str, repository: str) -> None:
+    status = build_image_status(image)
+    assert re.fullmatch(reported, status["image"])
+    assert status["imageID"].startswith(f"{repository}@sha256:")

@@ -88,6 +88,10 @@ class NewPodChecks:
                     texts += self._check_volumes(pod, workload, predecessors[workload])
                 else:
                     texts += self._check_resource_taints(pod)
+            # A workload with a pod that gets no node fails anyway, whatever its other pods assume.
+            for placed in () if "" in pods_by_node else pods_by_node.values():
+                assumptions = self._cluster.experiment.log.start_assumptions.get(placed["metadata"]["uid"], ())
+                texts += (f"assuming that {assumption}, for" for assumption in assumptions)
             yield from ((text, workload[1]) for text in texts)
             yield from self.evidence.iter_failing_peers(workload, pod, predecessors[workload])
 
@@ -201,10 +205,6 @@ class NewPodChecks:
             return
         for container in list_containers(pod["spec"]):
             image = container.get("image", "")
-            if container.get("imagePullPolicy") == "Never" and not self._cluster.state.server_profile:
-                names = (name for item in get_nested(node, "status.images") or () for name in item.get("names") or ())
-                if not any(name.endswith((image, f"{image}:latest")) for name in names):
-                    yield f"the image {image} has imagePullPolicy Never, and is not listed on the node chosen for"
             if self._is_unproven_platform(pod, image, platform := _get_platform(node)):
                 yield f"assuming that the images support {platform}, the platform of a node chosen for"
 

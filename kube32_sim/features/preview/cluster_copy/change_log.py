@@ -18,6 +18,7 @@ from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Emit, Lister, ReconcileResult
 from kube32_sim.features.preview.results import NodeResult
 from kube32_sim.features.preview.scheduling.node_results import NodeEvaluator, PluginEvaluator
+from kube32_sim.kubelet.runtime.unsimulated import parse_start_notice
 from kube32_sim.scheduler.cache import PodInfo
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.storage.interface import Store
@@ -136,6 +137,7 @@ class ChangeLog:
         denied_by_quota: The workloads to which a quota denied a pod.
         delayed_by_quota: The workloads that created a pod after a quota had denied one.
         pod_warnings: The latest Warning event about each pod from its kubelet or from the attach/detach controller.
+        start_assumptions: What the kubelet has assumed in order to start each pod.
     """
 
     store: Store
@@ -153,6 +155,7 @@ class ChangeLog:
     denied_by_quota: set[Workload] = field(default_factory=set)
     delayed_by_quota: dict[Workload, None] = field(default_factory=dict)
     pod_warnings: dict[str, str] = field(default_factory=dict)
+    start_assumptions: dict[str, list[str]] = field(default_factory=dict)
     _attempted: set[str] = field(default_factory=set)
     _unreplaced: dict[Workload, deque[str]] = field(default_factory=lambda: defaultdict(deque))
     _evaluator: NodeEvaluator | None = None
@@ -167,6 +170,14 @@ class ChangeLog:
         self.failed_creates[owner.get("uid", "")] = emit.message
         if "exceeded quota" in emit.message:
             self.denied_by_quota.add(find_owner_workload(self.store, owner["namespace"], owner))
+
+    def observe_warning(self, event: JsonObject) -> None:
+        """Handle a Warning event of a kubelet."""
+        uid = event["involvedObject"].get("uid", "")
+        if assumption := parse_start_notice(event.get("message") or ""):
+            self.start_assumptions.setdefault(uid, []).append(assumption)
+        else:
+            self.pod_warnings[uid] = f"{event.get('reason')}: {event.get('message')}"
 
     def observe_pod(self, event: Event) -> None:
         stored = event.stored

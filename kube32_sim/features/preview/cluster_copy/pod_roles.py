@@ -44,6 +44,10 @@ def describe_startup_problem(pod: JsonObject, warning: str = "") -> str:
     if status.get("reason"):
         return f"{status['reason']}: {status.get('message', '')}"
     for container in list_container_statuses(status):
+        ended = get_nested(container, "state.terminated") or get_nested(container, "lastState.terminated") or {}
+        # These are the messages of containerd and runc about a program that could not be started.
+        if ended.get("message", "").startswith(("failed to create containerd", "exec ")) and not container.get("ready"):
+            return f"{ended.get('reason')}: {ended['message']}"
         waiting = get_nested(container, "state.waiting") or {}
         if waiting.get("message"):
             return f"{waiting.get('reason')}: {waiting['message']}"

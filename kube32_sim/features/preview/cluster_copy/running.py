@@ -406,8 +406,7 @@ class ClusterCopy:
         if group_resource == EVENTS:
             obj = stored.get_object()
             if obj.get("type") == "Warning":
-                uid = obj["involvedObject"].get("uid", "")
-                self.experiment.log.pod_warnings[uid] = f"{obj.get('reason')}: {obj.get('message')}"
+                self.experiment.log.observe_warning(obj)
             return
         if group_resource == NODES:
             spec = stored.get_object().get("spec")

@@ -14,6 +14,7 @@ _KINDS_BY_FIELD = {
     "configMapRef": "ConfigMap",
     "configMapKeyRef": "ConfigMap",
     "secret": "Secret",
+    "nodePublishSecretRef": "Secret",
     "secretRef": "Secret",
     "secretKeyRef": "Secret",
     "persistentVolumeClaim": "PersistentVolumeClaim",
@@ -58,6 +59,7 @@ def iter_references(spec: JsonObject) -> Iterator[Reference]:
                 yield Reference(kind, name, "resource.k8s.io/v1")
     for volume in _list(spec.get("volumes")):
         yield from _iter_sources(volume)
+        yield from _iter_sources(get_nested(volume, "csi"))
         for source in _list(get_nested(volume, "projected.sources")):
             yield from _iter_sources(source)
     for container in (*_list(spec.get("initContainers")), *_list(spec.get("containers"))):

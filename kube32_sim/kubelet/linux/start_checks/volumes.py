@@ -7,8 +7,11 @@ from kube32_sim.apimachinery.meta import get_name, get_nested, has_controller
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.token_volume import TOKEN_VOLUME_PREFIX
 from kube32_sim.apis.csi import find_csi_volume, requires_attachment
-from kube32_sim.client import CLAIMS, CSI_DRIVERS, VOLUMES, Client, Resource
+from kube32_sim.client import CLAIMS, CSI_DRIVERS, SERVICE_ACCOUNTS, Client, Resource
+from kube32_sim.kubelet.linux.start_checks.findings import build_mount_rejection
+from kube32_sim.kubelet.linux.start_checks.inputs import find_bound_volume, find_object
 from kube32_sim.kubelet.pods.environment import is_assumed_secret
+from kube32_sim.kubelet.runtime.mounted_sources import iter_projection_sources
 from kube32_sim.kubelet.runtime.volumes import get_claim_name
 from kube32_sim.kubelet.state.rejection import FAILED_MOUNT, Rejection
 from kube32_sim.scheduler.kubernetes.volume_matching import is_accessible
@@ -39,14 +42,34 @@ async def check_volumes(client: Client, pod: JsonObject) -> Rejection | None:
         if claim and (problem := await _check_claim(client, pod, claim, ephemeral=ephemeral)):
             message = f"Unable to attach or mount volumes: error processing PVC {namespace}/{claim}"
             return Rejection(FAILED_MOUNT, f"{message}: {problem}")
-        for source in (volume, *((volume.get("projected") or {}).get("sources") or ())):
-            for kind in ("configMap", "secret"):
-                if source.get(kind) and (
-                    problem := await _check_volume_source(client, pod, kind.lower(), source[kind])
-                ):
-                    return Rejection(
-                        FAILED_MOUNT, f'MountVolume.SetUp failed for volume "{volume["name"]}" : {problem}'
-                    )
+        sources = list(iter_projection_sources(volume))
+        if "csi" in volume and (reference := volume["csi"].get("nodePublishSecretRef")):
+            sources.append(("secret", reference))
+        for kind, source in sources:
+            if kind in ("configMap", "secret") and (
+                problem := await _check_volume_source(client, pod, kind.lower(), source)
+            ):
+                return build_mount_rejection(volume["name"], problem)
+    return None
+
+
+async def check_service_account(client: Client, pod: JsonObject) -> Rejection | None:
+    """Return a rejection if a pod's ServiceAccount has been deleted, so that its token volume cannot be filled.
+
+    Pods do not wait for the default account, because `--controllers` can disable the controller that creates it.
+    """
+    name = pod["spec"].get("serviceAccountName") or "default"
+    if name == "default":
+        return None
+    volume = next(
+        (each for each in pod["spec"].get("volumes") or () if each["name"].startswith(TOKEN_VOLUME_PREFIX)), None
+    )
+    try:
+        await client.get(SERVICE_ACCOUNTS, pod["metadata"]["namespace"], name)
+    except ApiError as error:
+        # Ignore other errors: a node's credentials may allow it to request a token, but not to read the account.
+        if volume is not None and error.code == 404:
+            return build_mount_rejection(volume["name"], f"failed to fetch token: {error.message}")
     return None
 
 
@@ -89,9 +112,9 @@ async def list_attachable_volumes(client: Client, pod: JsonObject) -> tuple[str,
     """Return the unique names of the volumes that must be attached for a pod. Unbound claims are skipped."""
     names = []
     for volume in list_used_volumes(pod["spec"]):
-        bound = await _find_bound_volume(client, pod, volume)
+        bound = await find_bound_volume(client, pod, volume)
         source = find_csi_volume(bound["spec"]) if bound else None
-        if source and requires_attachment(await _find(client, CSI_DRIVERS, "", source.driver)):
+        if source and requires_attachment(await find_object(client, CSI_DRIVERS, "", source.driver)):
             names.append(source.unique_name)
     return tuple(names)
 
@@ -109,7 +132,7 @@ def check_attached(names: tuple[str, ...], node: JsonObject | None) -> Rejection
 async def check_mounts(client: Client, pod: JsonObject, node: JsonObject | None) -> Rejection | None:
     """Return a rejection if a PersistentVolume has the wrong volumeMode for a pod, or the node cannot access it."""
     for volume in list_used_volumes(pod["spec"]):
-        bound = await _find_bound_volume(client, pod, volume)
+        bound = await find_bound_volume(client, pod, volume)
         if bound is None:
             continue
         mode = bound["spec"].get("volumeMode", "Filesystem")
@@ -127,18 +150,3 @@ async def check_mounts(client: Client, pod: JsonObject, node: JsonObject | None)
 def _is_listed_in(spec: JsonObject, field: str, name: str) -> bool:
     containers = (*(spec.get("initContainers") or ()), *spec["containers"])
     return any(entry["name"] == name for container in containers for entry in container.get(field) or ())
-
-
-async def _find_bound_volume(client: Client, pod: JsonObject, volume: JsonObject) -> JsonObject | None:
-    claim = await _find(client, CLAIMS, pod["metadata"]["namespace"], get_claim_name(pod, volume))
-    return await _find(client, VOLUMES, "", get_nested(claim, "spec.volumeName"))
-
-
-async def _find(client: Client, resource: Resource, namespace: str, name: str | None) -> JsonObject | None:
-    """Return an object, or None if it does not exist or `name` is empty."""
-    try:
-        return await client.get(resource, namespace, name) if name else None
-    except ApiError as error:
-        if error.code != 404:
-            raise
-        return None

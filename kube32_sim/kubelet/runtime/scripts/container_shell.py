@@ -73,7 +73,8 @@ class ContainerShell:
                 name = mount["name"]
                 if (mount.get("subPath") or mount.get("subPathExpr")) and not self._owner.find_writable_volume(name):
                     pod = self._owner.pod
-                    projections[name] = await read_projection(self._data, pod, find_volume(pod, name))
+                    held = {**self._owner.record.list_held_versions(self._owner.clock.now()), **record.original_sources}
+                    projections[name] = await read_projection(self._data, pod, find_volume(pod, name), held)
             # Another command may have stored its inputs while this one waited for the API. Keep those, so that all
             # commands see the same values.
             record.shell_inputs = record.shell_inputs or ShellInputs(environment, projections)
@@ -222,7 +223,8 @@ class ContainerShell:
             session.give_up(NotSimulated(f'it needs the host path of the volume "{lazy.name}", which is unknown'))
             return
         pod = self._owner.pod
-        projection = await read_projection(self._data, pod, find_volume(pod, lazy.name))
+        held = self._owner.record.list_held_versions(self._owner.clock.now())
+        projection = await read_projection(self._data, pod, find_volume(pod, lazy.name), held)
         if hash(projection) != lazy.digest:
             state.lazy_volumes[volume] = lazy._replace(digest=hash(projection))
             volume.created = self._owner.clock.now()

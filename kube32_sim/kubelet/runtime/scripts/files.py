@@ -47,7 +47,6 @@ def create_shell_state(owner: PodHandle, record: AttemptRecord, budget: Budget, 
     root.root.modified = record.attempt.started_at
     kubelet_files = Volume(budget, created=record.attempt.started_at)
     kubelet_files.add_file(TERMINATION_LOG, b"", mode=0o666)
-    kubelet_files.add_file("hosts", _encode(network_files.format_hosts_file(pod, owner.pod_ip)))
     sandbox_files = _open_sandbox_files(owner, budget, record.attempt.started_at)
     is_read_only = bool(get_nested(spec, "securityContext.readOnlyRootFilesystem"))
     mounts = [
@@ -55,7 +54,7 @@ def create_shell_state(owner: PodHandle, record: AttemptRecord, budget: Budget, 
         Mount("/dev/shm", _open_shared_memory(owner, budget, record.attempt.started_at)),
         Mount("/etc/hostname", sandbox_files, "hostname", is_read_only),
         Mount("/etc/resolv.conf", sandbox_files, "resolv.conf", is_read_only),
-        Mount("/etc/hosts", kubelet_files, "hosts"),
+        Mount("/etc/hosts", sandbox_files, "hosts"),
         Mount(spec.get("terminationMessagePath") or "/dev/termination-log", kubelet_files, TERMINATION_LOG),
     ]
     lazy_volumes: dict[Volume, LazyVolume] = {}
@@ -125,11 +124,12 @@ def _create_root(budget: Budget, stock: StockImage | None) -> Volume:
 
 
 def _open_sandbox_files(owner: PodHandle, budget: Budget, now: float) -> Volume:
-    """Return the volume with `hostname` and `resolv.conf`, which containerd writes once for the whole pod."""
+    """Return the volume with `hostname`, `hosts` and `resolv.conf`, which all containers of a pod share."""
     writable = owner.record.volumes.setdefault(SANDBOX_FILES, WritableVolume(is_known=True))
     if writable.files is None:
         writable.files = Volume(budget, created=now)
         writable.files.add_file("hostname", _encode(f"{network_files.get_hostname(owner.pod)}\n"))
+        writable.files.add_file("hosts", _encode(network_files.format_hosts_file(owner.pod, owner.pod_ip)))
         writable.files.add_file("resolv.conf", _encode(network_files.format_resolver_file(owner.pod)))
     return writable.files
 

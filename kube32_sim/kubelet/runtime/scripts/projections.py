@@ -5,12 +5,15 @@ from __future__ import annotations
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kubelet.runtime.interface import PROJECTED_VOLUME_TYPES, get_security_setting, iter_containers
-from kube32_sim.kubelet.runtime.pod_data import DataResource, PodData
+from kube32_sim.kubelet.runtime.mounted_sources import DataResource, SourceVersions
+from kube32_sim.kubelet.runtime.pod_data import PodData, decode_keys
 from kube32_sim.kubelet.runtime.scripts.inputs import ProjectedFile, Projection
 
 
-async def read_projection(data: PodData, pod: JsonObject, spec: JsonObject) -> Projection:
-    """Return the current files of the pod's volume `spec`."""
+async def read_projection(
+    data: PodData, pod: JsonObject, spec: JsonObject, held: SourceVersions | None = None
+) -> Projection:
+    """Return the files of the pod's volume `spec`. The objects in `held` replace their current versions."""
     settings = next(spec[kind] for kind in PROJECTED_VOLUME_TYPES if spec.get(kind) is not None)
     mode = settings.get("defaultMode", 0o644)
     files: list[ProjectedFile] = []
@@ -23,7 +26,7 @@ async def read_projection(data: PodData, pod: JsonObject, spec: JsonObject) -> P
         elif source.get("serviceAccountToken"):
             files.append(await _read_token(data, pod, source["serviceAccountToken"], mode))
         elif source.get("configMap") or source.get("secret"):
-            is_complete &= await _read_keys(data, source, mode, files)
+            is_complete &= await _read_keys(data, source, held or {}, mode, files)
         else:
             # The source is a trust bundle or a pod certificate, whose files are not simulated.
             is_complete = False
@@ -39,11 +42,18 @@ async def _read_token(data: PodData, pod: JsonObject, source: JsonObject, mode: 
     return ProjectedFile(source["path"], token.encode() if token else None, 0o600 if is_private else mode, owner or 0)
 
 
-async def _read_keys(data: PodData, source: JsonObject, mode: int, files: list[ProjectedFile]) -> bool:
+async def _read_keys(
+    data: PodData, source: JsonObject, held: SourceVersions, mode: int, files: list[ProjectedFile]
+) -> bool:
     """Add the files of a ConfigMap or Secret to `files`, and return whether it has all that the pod requires."""
     resource: DataResource = "configmaps" if source.get("configMap") else "secrets"
     reference = source.get("configMap") or source["secret"]
-    keys = await data.read_keys(resource, reference.get("secretName") or reference.get("name", ""))
+    name = reference.get("secretName") or reference.get("name", "")
+    if (resource, name) in held:
+        version = held[resource, name]
+        keys = None if version is None else decode_keys(resource, version)
+    else:
+        keys = await data.read_keys(resource, name)
     if keys is None:
         return bool(reference.get("optional"))
     items = reference.get("items") or [{"key": key, "path": key} for key in keys]

@@ -35,7 +35,7 @@ class ShellState:
     Attributes:
         variables: The manifest's variables, to which `$(VAR)` can refer. None is an unknown value.
         root: The image's files and the writable layer.
-        kubelet_files: The files that the kubelet writes anew for each attempt: `TERMINATION_LOG` and /etc/hosts.
+        kubelet_files: The volume with `TERMINATION_LOG`, which the kubelet creates anew for each attempt.
         main: The container's own command, if the shell runs it.
         hooks: The lifecycle hooks that have started.
         sessions: All sessions that have processes, in the order of their start. The values are unused.
