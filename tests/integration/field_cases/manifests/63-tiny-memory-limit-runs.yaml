@@ -1,0 +1,8 @@
+apiVersion: v1
+kind: Pod
+metadata: {name: web}
+spec:
+  containers:
+  - name: main
+    image: nginx:1.27
+    resources: {limits: {memory: 512m}}

@@ -1,0 +1,195 @@
+"""Starts that depend on the cluster's state or on a ContainerBehavior, and what happens when those change."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+
+import pytest
+
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.client import (
+    CLAIMS,
+    CONFIG_MAPS,
+    CONTAINER_BEHAVIORS,
+    NODES,
+    SECRETS,
+    SERVICE_ACCOUNTS,
+    VOLUMES,
+    Resource,
+)
+from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
+from tests.support.pod_starts import (
+    CONFIG,
+    RUNTIME_CLASSES,
+    SCRIPTS,
+    STARTS,
+    build_pod,
+    create_sources,
+    describe_start,
+    from_secret,
+    host_path,
+    mount,
+)
+
+NODE = "linux-0"
+SETUP_FAILURES = [
+    ("CreateContainerError", "CreateContainerError Failed: Error: busy"),
+    ("FailedCreatePodSandBox", "ContainerCreating FailedCreatePodSandBox: Failed to create pod sandbox: busy"),
+]
+
+
+@pytest.fixture
+async def pods() -> AsyncIterator[PodCluster]:
+    async with running_pod_cluster() as cluster:
+        await create_sources(cluster)
+        yield cluster
+
+
+async def start(pods: PodCluster, pod: JsonObject, name: str = "p") -> str:
+    await pods.create(name=name, **pod["spec"])
+    return await describe_start(pods, name)
+
+
+async def test_failed_start_backs_off_until_its_cause_is_corrected(pods: PodCluster) -> None:
+    await start(pods, build_pod(mount("/app", SCRIPTS), command=["/app/new.sh"]))
+    await pods.advance(5)
+    assert await pods.get_state() == "CrashLoopBackOff"
+    assert (await pods.get_container())["lastState"]["terminated"]["startedAt"] == "1970-01-01T00:00:00Z"
+    assert not any(status.endswith("Ready") for status in pods.list_statuses())
+    await pods.client.patch(CONFIG_MAPS, "default", "app", {"data": {"new.sh": "#!/bin/sh\nsleep 600"}})
+    await pods.advance(5)
+    assert await pods.get_state() == "Running"
+
+
+@pytest.mark.parametrize("optional", [False, True])
+async def test_equal_pod_is_checked_again_after_its_secret_has_changed(pods: PodCluster, optional: bool) -> None:
+    pod = build_pod(env=from_secret("password", optional=optional))
+    assert await start(pods, pod, "first") == STARTS
+    await pods.client.patch(SECRETS, "default", "app", {"stringData": {"password": "\0"}})
+    assert "nul byte" in await start(pods, pod)
+
+
+async def test_equal_pod_is_checked_again_after_its_volume_has_changed(pods: PodCluster) -> None:
+    pod = build_pod(mount("/app", SCRIPTS), command=["/app/run.sh"])
+    assert await start(pods, pod, "first") == STARTS
+    await pods.client.patch(CONFIG_MAPS, "default", "app", {"data": {"run.sh": "true"}})
+    assert "exec format error" in await start(pods, pod)
+
+
+async def test_behavior_replaces_the_program_but_not_the_mounts(pods: PodCluster) -> None:
+    await pods.set_behavior(script="sleep 600", runs=[{"duration": "forever", "message": "fine"}])
+    assert (
+        await start(pods, build_pod(mount("/app", CONFIG), command=["/app/a"], imagePullPolicy="Never"), "a") == STARTS
+    )
+    assert (await start(pods, build_pod(mount("/etc", CONFIG)))).endswith("read-only file system")
+
+
+async def test_node_has_the_host_paths_that_it_created(pods: PodCluster) -> None:
+    await start(pods, build_pod(mount("/a", host_path("/data/a", "DirectoryOrCreate"))), "first")
+    async with pods.cluster.fork() as fork:
+        assert await start(PodCluster(fork), build_pod(mount("/a", host_path("/data", "Directory")))) == STARTS
+
+
+@pytest.mark.parametrize(
+    ("resource", "namespace", "name"), [(SERVICE_ACCOUNTS, "default", "app"), (RUNTIME_CLASSES, "", "runc")]
+)
+async def test_pod_waits_for_what_was_deleted_after_its_creation(
+    pods: PodCluster, resource: Resource, namespace: str, name: str
+) -> None:
+    await pods.client.create(SERVICE_ACCOUNTS, "default", {"metadata": {"name": "app"}})
+    spec = {"serviceAccountName": "app", "runtimeClassName": "runc"}
+    assert await start(pods, build_pod(spec=spec), "first") == STARTS
+    await pods.create(schedulingGates=[{"name": "wait"}], **spec)
+    await pods.client.delete(resource, namespace, name)
+    await pods.patch({"schedulingGates": None})
+    assert await pods.get_state() == "ContainerCreating"
+    assert (await describe_start(pods)).endswith(f'"{name}" not found')
+
+
+async def test_node_rejects_a_pod_that_does_not_tolerate_its_no_execute_taint() -> None:
+    async with running_pod_cluster(controllers="*,-taint-eviction") as pods:
+        taints = [{"key": "a", "value": "b", "effect": "NoExecute"}, {"key": "c", "effect": "NoSchedule"}]
+        await pods.client.patch(NODES, "", NODE, {"spec": {"taints": taints}})
+        for value, outcome in (("b", STARTS), ("other", "TaintToleration")):
+            pod = build_pod(spec={"nodeName": NODE, "tolerations": [{"key": "a", "value": value}]})
+            assert await start(pods, pod, value) == outcome
+
+
+async def create_claim(pods: PodCluster, name: str, path: str, mode: str = "Filesystem") -> JsonObject:
+    """Bind a claim to a new local volume, and return a pod's source for it."""
+    common = {"accessModes": ["ReadWriteOnce"], "storageClassName": "", "volumeMode": mode}
+    term = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "Exists"}]}
+    volume = {
+        "capacity": {"storage": "1Gi"},
+        "local": {"path": path},
+        "nodeAffinity": {"required": {"nodeSelectorTerms": [term]}},
+    }
+    claim = {"resources": {"requests": {"storage": "1Gi"}}, "volumeName": name}
+    await pods.client.create(VOLUMES, "", {"metadata": {"name": name}, "spec": common | volume})
+    await pods.client.create(CLAIMS, "default", {"metadata": {"name": name}, "spec": common | claim})
+    await pods.advance(1)
+    return {"persistentVolumeClaim": {"claimName": name}}
+
+
+async def test_assumptions_about_a_persistent_volume_are_named(pods: PodCluster) -> None:
+    assert "the path /mnt/ssd" in await start(pods, build_pod(mount("/a", await create_claim(pods, "ssd", "/mnt/ssd"))))
+    source = await create_claim(pods, "mnt", "/mnt")
+    assert await start(pods, build_pod(mount("/a", source, subPath="b", readOnly=True)), "good") == STARTS
+    source["persistentVolumeClaim"]["readOnly"] = True
+    assert "already has the subPath b" in await start(pods, build_pod(mount("/a", source, subPath="b")), "doubtful")
+
+
+async def test_device_path_must_be_absolute(pods: PodCluster) -> None:
+    volumes = [{"name": "disk", **await create_claim(pods, "disk", "/dev/sdb", "Block")}]
+    for name, path, state in (("good", "/dev/a", "Running"), ("bad", "dev/a", "CreateContainerConfigError")):
+        await pods.create(container(volumeDevices=[{"name": "disk", "devicePath": path}]), name=name, volumes=volumes)
+        assert await pods.get_state(name=name) == state
+
+
+async def test_ephemeral_container_needs_a_running_target(pods: PodCluster) -> None:
+    await pods.create(container(), container("broken", image="A"), initContainers=[container("init")])
+    states = {"main": "Running", "broken": "CreateContainerConfigError", "init": "CreateContainerError"}
+    debuggers = [container(f"debug-{target}", targetContainerName=target) for target in states]
+    await pods.patch({"ephemeralContainers": debuggers}, "ephemeralcontainers")
+    assert {target: await pods.get_state(f"debug-{target}") for target in states} == states
+
+
+@pytest.mark.parametrize(("reason", "outcome"), SETUP_FAILURES)
+async def test_setup_failure_ends_on_time_in_an_idle_cluster_and_its_fork(
+    pods: PodCluster, reason: str, outcome: str
+) -> None:
+    await pods.set_behavior(runs=[{"reason": reason, "message": "busy", "duration": 305}])
+    await pods.create()
+    await pods.advance(200)
+    async with pods.cluster.fork() as fork:
+        for side in (pods, PodCluster(fork)):
+            await side.advance(104)
+            assert await describe_start(side) == outcome
+            await side.advance(1)
+            assert side.list_statuses()[-1] == "Running Running Ready"
+
+
+@pytest.mark.parametrize(("reason", "outcome"), SETUP_FAILURES)
+async def test_final_setup_failure_lasts_until_the_behavior_is_deleted(
+    pods: PodCluster, reason: str, outcome: str
+) -> None:
+    await pods.set_behavior(runs=[{"reason": reason, "message": "busy"}])
+    await pods.create()
+    await pods.advance(600)
+    assert await describe_start(pods) == outcome
+    await pods.client.delete(CONTAINER_BEHAVIORS, "", "b")
+    await pods.advance(10)
+    assert await pods.get_state() == "Running"
+
+
+async def test_setup_failure_can_delay_a_restart(pods: PodCluster) -> None:
+    await pods.set_behavior(runs=[{"exitCode": 1}, {"reason": "CreateContainerError"}, {"duration": "forever"}])
+    await pods.create()
+    await pods.advance(11)
+    assert pods.list_statuses()[-2:] == ["Running CreateContainerError", "Running Running(1) Ready"]
+
+
+async def test_setup_failure_cannot_have_an_exit_code(pods: PodCluster) -> None:
+    with pytest.raises(ApiError, match="move exitCode and log to the next entry"):
+        await pods.set_behavior(runs=[{"reason": "FailedCreatePodSandBox", "exitCode": 1}])

@@ -1,0 +1,78 @@
+"""A mounted ConfigMap or Secret changes at its pod's next sync."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+
+import pytest
+
+from kube32_sim.client import CONFIG_MAPS, PODS, SECRETS
+from tests.support.pod_cluster import PodCluster, running_pod_cluster
+from tests.support.pod_starts import SECRET, build_pod, create_sources, mount
+from tests.support.scripts import execute
+
+
+@pytest.fixture
+async def pods() -> AsyncIterator[PodCluster]:
+    async with running_pod_cluster() as cluster:
+        await create_sources(cluster)
+        optional = mount("/optional", {"configMap": {"name": "later", "optional": True}})
+        pod = build_pod(mount("/secret", SECRET), mount("/fixed", SECRET, subPath="password"), optional)
+        await cluster.create(**pod["spec"])
+        yield cluster
+
+
+async def set_password(pods: PodCluster, value: str) -> None:
+    await pods.client.patch(SECRETS, "default", "app", {"stringData": {"password": value}})
+
+
+async def read(pods: PodCluster, path: str = "/secret/password") -> str:
+    return (await execute(pods, f"cat {path}")).output
+
+
+async def test_volume_has_the_version_of_the_latest_sync_even_if_nothing_read_it(pods: PodCluster) -> None:
+    await set_password(pods, "first")
+    await set_password(pods, "second")
+    await pods.advance(90)
+    await set_password(pods, "third")
+    async with pods.cluster.fork() as fork:
+        for side in (pods, PodCluster(fork)):
+            assert await read(side) == "second"
+            await side.advance(90)
+            assert await read(side) == "third"
+            await set_password(side, "fourth")
+            assert (await read(side), await read(side, "/fixed")) == ("third", "example")
+
+
+async def test_change_of_the_pod_causes_a_sync_unless_it_is_in_the_status(pods: PodCluster) -> None:
+    await set_password(pods, "new")
+    await pods.client.patch(PODS, "default", "p", {"status": {"message": "a"}}, subresource="status")
+    await pods.advance(1)
+    assert await read(pods) == "example"
+    await pods.client.patch(PODS, "default", "p", {"metadata": {"annotations": {"a": "b"}}})
+    await pods.cluster.settle()
+    assert await read(pods) == "new"
+
+
+async def test_restarted_container_has_the_current_files(pods: PodCluster) -> None:
+    await set_password(pods, "new")
+    await pods.fault("pod/p", "crash")
+    assert (await read(pods), await read(pods, "/fixed")) == ("new", "new")
+
+
+async def test_files_outlive_a_required_source_but_not_an_optional_one(pods: PodCluster) -> None:
+    await pods.client.create(CONFIG_MAPS, "default", {"metadata": {"name": "later"}, "data": {"a": "b"}})
+    assert "No such file" in await read(pods, "/optional/a")
+    await pods.advance(90)
+    await pods.client.delete(CONFIG_MAPS, "default", "later")
+    await pods.client.delete(SECRETS, "default", "app")
+    assert await read(pods, "/optional/a") == "b"
+    await pods.advance(90)
+    assert "No such file" in await read(pods, "/optional/a")
+    assert await read(pods) == "example"
+
+
+async def test_pending_update_needs_no_timer(pods: PodCluster) -> None:
+    await set_password(pods, "new")
+    await pods.cluster.settle()
+    assert [state.get_next_deadline() for state in pods.cluster._kubelet_states.values()] == [float("inf")]
