@@ -35,14 +35,19 @@ def create_container(
     user: User | None = None,
     environment: Mapping[str, str] = ENVIRONMENT,
     budget: Budget | None = None,
+    directories: Sequence[str] = ("etc",),
 ) -> Container:
-    """Return a container whose working directory is the empty volume /work."""
+    """Return a container whose working directory is the empty volume /work.
+
+    The root of a known image has an empty /tmp, and `directories`, whose contents are unknown.
+    """
     budget = budget or Budget()
     is_known = image != "unknown"
     root = Volume(budget, is_known=is_known, mode=0o755 if is_known else None)
     if is_known:
         root.add_directory("tmp", mode=0o1777)
-        root.add_directory("etc", is_known=False)
+        for name in directories:
+            root.add_directory(name, is_known=False)
     return Container(
         budget,
         image=IMAGES[image],

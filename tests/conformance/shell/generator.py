@@ -62,7 +62,8 @@ _RULES = {
     " ¦ dirname <path> ¦ ls <listing> <path> ¦ find <path> <finding> | sort ¦ readlink <path> ¦ readlink -f <path>"
     " ¦ date -d @86400 '+%F %T %a %b %e %j %s' ¦ printf '' ¦ stat -c '%a %n %u' <path> ¦ tar cf - d | tar tf - | sort"
     " ¦ echo $s ¦ ls <path> <path>",
-    "filter": "<reader> ¦ tr <translation> ¦ xargs ¦ xargs -n2 echo ¦ xargs -I{} echo [{}] ¦ tee o"
+    # The commands of a pipeline run concurrently, so `tee` must not create its file where `ls` or `find` could see it.
+    "filter": "<reader> ¦ tr <translation> ¦ xargs ¦ xargs -n2 echo ¦ xargs -I{} echo [{}] ¦ tee /tmp/o"
     " ¦ base64 | base64 -d",
     "reader": "cat ¦ head -n <count> ¦ head -c <count> ¦ tail -n <count> ¦ tail -n +<count> ¦ tail -c <count>"
     " ¦ wc <counting> ¦ sort <sorting> ¦ uniq <merging> ¦ cut <cutting> ¦ base64 ¦ md5sum ¦ grep <matching> '<basic>'"

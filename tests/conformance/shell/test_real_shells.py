@@ -13,7 +13,7 @@ from kube32_sim.shell.language.dialects import Dialects
 from tests.conformance.shell.generator import generate_script
 from tests.conformance.shell.real_shells import create_root, run_scripts
 from tests.support.seeds import choose_size
-from tests.support.shell import run
+from tests.support.shell import create_container, run
 
 pytestmark = [pytest.mark.slow, pytest.mark.parametrize("dialect", ["ash", "dash", "bash"])]
 
@@ -32,15 +32,17 @@ def _presume_no_extensions_of_dash(monkeypatch: pytest.MonkeyPatch, dialect: str
 
 def compare(root: Path, dialect: str, scripts: Sequence[str]) -> float:
     """Assert that no result is wrong, also for an unknown image, and return the share of scripts that are simulated."""
+    create_root(root, dialect)
+    # A pattern such as `/*` must match the same names in both roots. The names of library directories vary by host.
+    directories = sorted({path.name for path in root.iterdir()} - {"dev", "proc", "sys", "tmp", "work"})
     claims = [
         (script, image, (result.status, result.stdout))
         for script in scripts
         for image in (dialect, "unknown")
-        if not isinstance((result := run(script, image)).status, NotSimulated)
+        if not isinstance((result := run(script, create_container(image, directories=directories))).status, NotSimulated)
     ]
     simulated = list(dict.fromkeys(script for script, _, _ in claims))
-    create_root(root, dialect)
-    real = dict(zip(simulated, run_scripts(root, simulated), strict=True))
+    real = dict(zip(simulated, run_scripts(root, dialect, simulated), strict=True))
     differences = [
         f"{script}\n  simulated ({image}): {result}\n  real: {real[script]}"
         for script, image, result in claims
