@@ -40,6 +40,8 @@ _OPERATIONS: dict[str, Callable[[int, int], int]] = {
     "<=": operator.le,
     ">": operator.gt,
     ">=": operator.ge,
+    "&&": lambda left, right: bool(left and right),
+    "||": lambda left, right: bool(left or right),
     ",": lambda left, right: right,
 }
 
@@ -93,12 +95,32 @@ def _evaluate(shell: Shell, expression: _Expression) -> int:
     symbol, operands = expression.symbol, expression.operands
     left = _evaluate(shell, operands[0])
     if symbol == "?":
+        _check_skipped(shell, operands[2 if left else 1])
         return _evaluate(shell, operands[1 if left else 2])
-    if symbol == "&&":
-        return int(bool(left and _evaluate(shell, operands[1])))
-    if symbol == "||":
-        return int(bool(left or _evaluate(shell, operands[1])))
+    if (symbol == "&&" and not left) or (symbol == "||" and left):
+        _check_skipped(shell, operands[1])
+        return int(bool(left))
     return _apply(shell, symbol, left, _evaluate(shell, operands[1]))
+
+
+def _check_skipped(shell: Shell, expression: _Expression) -> None:
+    """Raise NotSimulated if a real shell might fail on an operand that `?:`, `&&` or `||` skips.
+
+    Some versions of BusyBox evaluate such an operand, and Bash rejects a negative exponent in it.
+    """
+    if isinstance(expression, _Update):
+        _check_skipped(shell, expression.value)
+    elif isinstance(expression, _Operation):
+        for operand in expression.operands:
+            _check_skipped(shell, operand)
+        right = expression.operands[1]
+        if expression.symbol == "**" and not isinstance(right, int):
+            raise unsupported("a computed exponent in a skipped operand")
+        # Evaluating the divisor changes no variable, because the parser rejects conditional assignments for ash.
+        if expression.symbol in ("/", "%") and "ash" in shell.dialects.possible:
+            shell.meter.charge(1)  # Nested divisors are evaluated repeatedly, so the work needs a limit.
+            if _evaluate(shell, right) == 0:
+                shell.dialects.require("division by zero in a skipped operand", "dash", "bash")
 
 
 def _evaluate_subscript(shell: Shell, variable: _Variable) -> int | None:

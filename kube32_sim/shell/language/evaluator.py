@@ -273,8 +273,9 @@ class Interpreter(Shell):
             return await self._run_assigned(command, arguments, tail, None)
         with Redirections(self, self._start_reader) as redirections:
             name = arguments[0] if arguments else None
-            if not await redirections.apply(command.redirects):
-                status = self._get_redirection_status()
+            called = next((argument for argument in arguments if argument != "command"), None)
+            is_program = called is not None and not called.startswith("-") and self._is_program(called)
+            if status := await redirections.apply(command.redirects, "program" if is_program else "internal"):
                 if name in SPECIAL_BUILTINS and self.dialects.choose(
                     "a failed redirection", ash=True, dash=True, bash=False
                 ):
@@ -284,8 +285,8 @@ class Interpreter(Shell):
                 return status
             return await self._run_assigned(command, arguments, tail, redirections)
 
-    def _get_redirection_status(self) -> int:
-        return self.dialects.choose_failure(ash=1, dash=2, bash=1)
+    def _is_program(self, name: str) -> bool:
+        return name not in BUILTINS and name not in DECLARATIONS and name not in self.functions
 
     async def _run_assigned(
         self, command: syntax.Simple, arguments: list[str], tail: Tail, redirections: Redirections | None
@@ -333,10 +334,8 @@ class Interpreter(Shell):
 
     async def _call(self, arguments: list[str], tail: Tail, redirections: Redirections | None) -> int:
         name = arguments[0]
-        if redirections is not None:
-            is_program = name not in BUILTINS and name not in self.functions
-            if name == "exec" or (is_program and self._is_ending(tail)):
-                redirections.keep()
+        if redirections is not None and (name == "exec" or (self._is_program(name) and self._is_ending(tail))):
+            redirections.keep()
         if name in self.functions:
             return await self._call_function(self.functions[name], arguments[1:])
         if name in BUILTINS:
@@ -416,14 +415,20 @@ class Interpreter(Shell):
         return await self._wait_in_foreground(self._fork(subshell.body, {}, unset_status=1).process)
 
     async def _run_redirected(self, redirected: syntax.Redirected, tail: Tail) -> int:
+        body = _strip_braces(redirected.command)
+        if isinstance(body, syntax.Redirected) and isinstance(_strip_braces(body.command), syntax.Subshell):
+            # In `{ (command) >a; } 2>b`, ash and dash drop the inner redirection. An image's version may not have that
+            # bug.
+            self.dialects.require("a redirected group that has only a redirected subshell", "bash")
         with Redirections(self, self._start_reader) as redirections:
-            if await redirections.apply(redirected.redirects):
+            is_subshell = isinstance(redirected.command, syntax.Subshell)
+            status = await redirections.apply(redirected.redirects, "subshell" if is_subshell else "internal")
+            if status == 0:
                 if self._is_ending(tail) and self.process.is_background:
                     redirections.keep()
                 return await self.execute(redirected.command, tail)
-        if "e" in self.options or isinstance(redirected.command, syntax.Subshell):
+        if "e" in self.options or isinstance(body, syntax.Subshell):
             self.dialects.require("a failed redirection of a compound command", "dash", "bash")
-        status = self._get_redirection_status()
         if "e" in self.options:
             self._exit_on_error(status, tail)
         return status
@@ -519,6 +524,13 @@ class Interpreter(Shell):
 
     async def _run_conditional(self, command: syntax.Conditional, tail: Tail) -> int:
         return await run_conditional(self, command.expression)
+
+
+def _strip_braces(command: Command) -> Command:
+    """Return the only command of a group, or any other command as it is. ash and dash do not tell the two apart."""
+    while isinstance(command, syntax.Block) and len(command.commands) == 1:
+        command = command.commands[0]
+    return command
 
 
 _CHECKED_COMMANDS = (syntax.Simple, syntax.Pipeline, syntax.Subshell, syntax.ArithmeticCommand, syntax.Conditional)

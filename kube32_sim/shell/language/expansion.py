@@ -104,6 +104,9 @@ async def _expand_fields(shell: Shell, word: Word) -> list[str]:
             if any(kind == "expanded" and "\\" in text for text, kind in field):
                 raise unsupported("pathname expansion of a value with a backslash")
             paths = await fields.expand_pathname(shell, field)
+            if paths and count > 1 and field[0].kind == "quoted" and _BOUNDARY in pieces:
+                # In a word such as `"./$@"/*`, BusyBox 1.35 does not match the last field against files.
+                shell.dialects.require('a pattern after "$@"', "dash", "bash")
         result += paths or ["".join(piece.text for piece in field)]
         if count % 256 == 0:
             fields.check_count(len(result))

@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import nullcontext
+from typing import Literal
 
 from kube32_sim.shell.errors import quote, unsupported
 from kube32_sim.shell.language.expansion import expand_text, expand_words
-from kube32_sim.shell.language.state import Shell
+from kube32_sim.shell.language.state import Exit, Shell
 from kube32_sim.shell.language.syntax import Command, Redirect, Text, Word
 from kube32_sim.shell.system.files import OpenMode
 from kube32_sim.shell.system.streams import PipeReader, Stream
 from kube32_sim.shell.text import is_digits
 
 _MODES: dict[str, OpenMode] = {"<": "read", ">": "write", ">|": "write", ">>": "append"}
+
+CommandKind = Literal["program", "subshell", "internal"]
+"""What is redirected. An `internal` command, such as a function or a loop, runs in the shell's own process."""
 
 
 class Redirections:
@@ -41,21 +46,45 @@ class Redirections:
                 stream.release()
         self._saved = {}
 
-    async def apply(self, redirects: Sequence[Redirect]) -> bool:
-        """Apply redirections in order. If one fails, report it and return False."""
+    async def apply(self, redirects: Sequence[Redirect], kind: CommandKind) -> int:
+        """Apply redirections in order, and return 0. If one fails, report it and return the command's exit code.
+
+        Bash expands the redirections of a program or a subshell in the child process, and other shells do so for a
+        subshell's here-documents. There, an error such as `${name:?}` ends only the child, and an assignment such as
+        `${name:=value}` does not reach the shell. A variable that is assigned in that way becomes unknown.
+        """
         shell = self._shell
-        for redirect in redirects:
-            await shell.meter.step()
-            if redirect.source is not None:
-                self._replace(redirect.descriptor, self._start_reader(redirect.source))
-            elif redirect.operator in ("<<", "<<<"):
-                reader = PipeReader(shell.meter)
-                if text := await expand_text(shell, redirect.target) + "\n" * (redirect.operator == "<<<"):
-                    reader.append(text)
-                reader.end()
-                self._replace(redirect.descriptor, reader)
-            elif not await self._redirect(redirect, await self._expand_target(redirect.target)):
-                return False
+        may_be_in_child = kind == "subshell" or (kind == "program" and "bash" in shell.dialects.possible)
+        with shell.variables.make_writes_unknown() if may_be_in_child else nullcontext():
+            for redirect in redirects:
+                await shell.meter.step()
+                try:
+                    is_applied = await self._apply_one(redirect)
+                except Exit as error:
+                    # ash and dash treat an error in a here-document like a file that cannot be opened.
+                    is_document = redirect.operator == "<<"
+                    if not error.is_error or not shell.dialects.choose(
+                        "an error in a redirection", ash=is_document, dash=is_document, bash=kind != "internal"
+                    ):
+                        raise
+                    await shell.process.report(error.message)
+                    return shell.dialects.choose_failure(ash=1, dash=2, bash=error.status)
+                if not is_applied:
+                    return shell.dialects.choose_failure(ash=1, dash=2, bash=1)
+        return 0
+
+    async def _apply_one(self, redirect: Redirect) -> bool:
+        shell = self._shell
+        if redirect.source is not None:
+            self._replace(redirect.descriptor, self._start_reader(redirect.source))
+        elif redirect.operator in ("<<", "<<<"):
+            reader = PipeReader(shell.meter)
+            if text := await expand_text(shell, redirect.target) + "\n" * (redirect.operator == "<<<"):
+                reader.append(text)
+            reader.end()
+            self._replace(redirect.descriptor, reader)
+        else:
+            return await self._redirect(redirect, await self._expand_target(redirect.target))
         return True
 
     async def _expand_target(self, word: Word) -> str:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass
 
 from kube32_sim.shell.errors import NotSimulated, quote, unsupported
@@ -45,6 +46,7 @@ class Variables:
         self._scopes: list[dict[str, Variable | None]] = []
         self._size = 0
         self._environment: Mapping[str, str | None] | None = environment
+        self._written_names: list[str] | None = None
         self.exports_all = False
 
     def copy(self, process: Process) -> Variables:
@@ -119,6 +121,17 @@ class Variables:
         self.assign_array(name, None)
         self._own(name).is_unknown = True
 
+    @contextmanager
+    def make_writes_unknown(self) -> Iterator[None]:
+        """Make the variables that are written in this context unknown when it ends."""
+        names = self._written_names = []
+        try:
+            yield
+        finally:
+            self._written_names = None
+            for name in names:
+                self.make_unknown(name)
+
     def make_read_only(self, name: str) -> None:
         self._own(name).is_read_only = True
 
@@ -178,6 +191,8 @@ class Variables:
         variable = self._own(name)
         if variable.is_read_only:
             raise unsupported(f"changing the read-only variable {quote(name)}")
+        if self._written_names is not None:
+            self._written_names.append(name)
         variable.is_unknown = False
         variable.is_exported |= self.exports_all
         if variable.is_exported:

@@ -54,6 +54,9 @@ async def mkdir(process: Process, arguments: list[str]) -> int:
         _parse_octal(options["m"])  # `mkdir` applies a symbolic mode differently from `chmod`, so reject one.
 
     async def create(path: str) -> None:
+        # BusyBox reports success for exactly these two paths, although they exist.
+        if path in (".", "/") and "p" not in options and choose(process, f"mkdir {path}", busybox=True, gnu=False):
+            return
         is_new = "m" in options and await process.files.find(path, skip_unknown=True) is None
         await (make_directories(process, path) if "p" in options else process.files.make_directory(path))
         if is_new:
@@ -207,6 +210,9 @@ async def ln(process: Process, arguments: list[str]) -> int:
         if existing and "f" in options:
             if existing.kind == "directory" or existing == await process.files.find(source, skip_unknown=True):
                 raise reject(process, arguments)
+            # A link to an empty path cannot be created. BusyBox has removed the old file by then, and GNU keeps it.
+            if not source and choose(process, "a link to an empty path", busybox=False, gnu=True):
+                raise create_error(errno.ENOENT)
             await process.files.remove(target)
         await process.files.make_link(source, target)
 

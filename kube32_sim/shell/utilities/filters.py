@@ -46,6 +46,9 @@ async def cut(process: Process, arguments: list[str]) -> int:
                 await output.write(delimiter.join(selected) + "\n")
             elif "s" not in options:
                 await output.write(line + "\n")
+            elif not line:
+                # BusyBox 1.35 prints an empty line despite `-s`. An image's version may not have that bug.
+                require(process, "-s with an empty line", "gnu")
 
     status = await read_inputs(process, paths, select)
     await output.flush()

@@ -186,3 +186,15 @@ def test_background_job_with_redirected_output_does_not_delay_substitution(job: 
 
 def test_kill_reaches_redirected_background_subshell() -> None:
     assert run("(sleep 2; echo late) >f & sleep 1; kill $!; sleep 2; cat f").stdout == b""
+
+
+@pytest.mark.parametrize(
+    ("script", "image"),
+    [
+        ("cat <<E\n${u:=3}\nE\necho $u", "bash"),
+        ("(cat) <<E\n${u:=3}\nE\necho $u", "dash"),
+        ("echo $((1 ? 2 : 2 ** -1))", "bash"),
+    ],
+)
+def test_expansion_with_an_uncertain_effect_is_not_simulated(script: str, image: str) -> None:
+    assert isinstance(run(script, image).status, NotSimulated)
