@@ -120,7 +120,7 @@ class Platform(ABC):
     async def check_start(self, worker: PodWorker, context: NodeContext) -> StartProblems:
         """Read the objects that a pod refers to, and return what keeps it from starting."""
 
-    # Deciding.
+    # Deciding a pod's next state.
 
     @abstractmethod
     def admit(self, worker: PodWorker, problems: StartProblems, context: NodeContext, now: float) -> AdvanceResult:

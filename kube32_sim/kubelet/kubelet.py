@@ -44,8 +44,8 @@ YIELD_EVERY = 8  # pods synced before yielding to the event loop; thousands may 
 
 BOOT_SECONDS = 3.0  # time from reset to first request: ESP-IDF startup, Wi-Fi, DHCP and TLS
 
-# A step can insert further steps after itself. The status comes last, so that a report only counts pods whose own
-# statuses are already stored.
+# The steps of one iteration of the kubelet's loop. A step can insert further steps after itself. The node's status
+# comes last, so that it only counts pods whose own statuses are already stored.
 _ROUND = (
     Step("apply-fault"),
     Step("check-power"),
@@ -178,7 +178,9 @@ class Kubelet:
     async def _reattach(self) -> None:
         """Continue in a fork. The timers follow from the state, so only the containers and the Node need attention."""
         for worker in self._pods:
-            self._retries.resume(worker.entry)  # The write that they were waiting for may be what started this fork.
+            # Paused admission retries wait for a write. A fork's kubelets start only after its first write, so they may
+            # have missed the one that the pod needs.
+            self._retries.resume(worker.entry)
         self._pods.reattach_containers()
         await try_call(self._node.reattach, f"reading node {self.name}")
 
@@ -367,7 +369,8 @@ class Kubelet:
         else:
             entry.requeue(self._clock.now() + entry.backoff)
             entry.backoff = min(MAX_RETRY_DELAY, entry.backoff * 2)
-        # After a write, leave this to the watch event, which lets the entry share the store's copy of the pod.
+        # Free the decoded pod to save memory. If this sync wrote the pod, wait for the watch event instead, which lets
+        # the entry share the store's encoded copy.
         if not entry.outbox.unseen_writes:
             entry.cached.compact()
 

@@ -25,7 +25,7 @@ class PodManager:
         self._clock = context.clock
         self._pods = context.pods
 
-    # Taking a step.
+    # Advancing a pod's state.
 
     def advance(self, worker: PodWorker, now: float) -> AdvanceResult:
         """Apply all transitions of an admitted pod that are due by `now`, and return the last result."""

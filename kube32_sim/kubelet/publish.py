@@ -112,7 +112,7 @@ class PodPublisher:
         preconditions = {"uid": meta["uid"], "resourceVersion": meta["resourceVersion"]}
         patch = {**changes, "metadata": {**changes.get("metadata", {}), **preconditions}}
         written = await self._client.patch(PODS, meta["namespace"], meta["name"], patch, subresource="status")
-        # If the watch has delivered a revision during the request, that may be newer than the response.
+        # Do not cache the response if the watch has updated the pod during the request, as that revision may be newer.
         if entry.cached is cached and written["metadata"]["resourceVersion"] != cached.resource_version:
             worker.set_pod(CachedPod(written))
             entry.outbox.unseen_writes += (entry.cached.resource_version,)

@@ -64,7 +64,8 @@ class PodSyncer:
         can_write = not self._context.status.is_write_blocked
         await self._restore(worker)
         inputs = await self._read(worker, can_write=can_write)
-        # During the requests, a client may have removed the pod. Or it may have finished it, which made it due again.
+        # During the requests above, a client may have removed the pod or set a final phase. The latter has already
+        # queued another sync, which handles it.
         if worker not in self._context.pods or (entry.due is not None and is_finished(worker.pod)):
             return
         result = self._decide(worker, inputs, can_write=can_write)
@@ -113,7 +114,8 @@ class PodSyncer:
         now = self._context.clock.now()
         if inputs.problems is not None:
             self._manager.apply(worker, self._platform.admit(worker, inputs.problems, self._context, now))
-            # Retries may pause only while every change causes a write. In a partition, a pod can end without one.
+            # Paused admission retries resume at the next API write. In a network partition, another pod can end and
+            # free its resources without any write, so the retries must continue.
             if can_write:
                 self._retries.pause_if_futile(entry, now)
         if entry.state is None:

@@ -15,7 +15,8 @@ from kube32_sim.shell.text import is_digits
 _MAX_PATTERN_BYTES = 1024
 _MAX_PROGRAM_MEMORY = 256 << 10
 _MAX_REPEAT = 255
-# In the worst case, RE2 runs each instruction of an expression for each byte of the text. A step pays for this many.
+# In the worst case, RE2 runs each instruction of an expression for each byte of the text. This many executed
+# instructions count as one step toward a script's limits.
 _WORK_PER_STEP = 2048
 # RE2 also copies the positions of all groups for each instruction. This many groups cost as much as the instruction.
 _GROUPS_PER_WORK = 8

@@ -178,8 +178,8 @@ class UnitAllocator:
             self._reject_unless_running(f"the pod claims {label} twice")
         elif unit in self._owners:
             self._reject_unless_running(f"Hardware Collision: {label} already claimed by {self._owners[unit]}")
-            # Only a pod that is already running gets here. Give it a free unit instead, so that the node's count of
-            # used units stays correct.
+            # The call above has rejected any pod that is not running yet. Give a running pod a free unit instead of the
+            # one that is taken, so that the node's count of used units stays correct.
             self._claim_lowest(resource, 1)
         else:
             self.units.append(unit)

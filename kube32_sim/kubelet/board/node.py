@@ -69,7 +69,8 @@ class BoardNodeBuilder(NodeBuilder):
     def get_reported_amounts(self, free: Mapping[str, int], node: JsonObject | None) -> Mapping[str, int]:
         if node is None or not (constant := list_constant_resources(node)):
             return free
-        # A kubelet that takes over a board with newer firmware must report as it does, or its pods would count twice.
+        # Newer firmware reports the total of some resources instead of the free amount, and the scheduler subtracts the
+        # pods' requests itself. Keep reporting totals on such a Node, or its pods would count twice.
         totals = self.node_type.compute_allocatable()
         return {name: totals.get(name, amount) if name in constant else amount for name, amount in free.items()}
 

@@ -120,7 +120,7 @@ async def _power_off_if_due(context: NodeContext) -> None:
     """At the end of a shutdown, replace the fault with `stopped`, so that the node stays off after a server restart."""
     now = context.clock.now()
     if context.status.fault.kind == "shutdown" and now >= context.state.fault_since + SHUTDOWN_SECONDS:
-        # This deadline repeats the request if it fails. Otherwise, the change of the fault clears it.
+        # Schedule a retry in case the patch fails. If it succeeds, applying the new fault clears this deadline.
         context.state.disruption_at = now + MAX_RETRY_DELAY
         await context.status.patch({"metadata": {"annotations": {FAULT: "stopped"}}})
 

@@ -69,8 +69,8 @@ class LinuxNodeBuilder(NodeBuilder):
         return format_amounts(values)
 
     def keeps_unknown_resources(self, before: JsonObject, status: JsonObject) -> bool:
-        # If the Node was a board before, such resources are left over from that. If it already ran Linux, a client has
-        # added them as extended resources, and they must stay.
+        # An unchanged OS image means that the Node already ran Linux. Resources that its type lacks were then added by
+        # a client, as extended resources, and must stay. Otherwise they are left over from a board.
         return bool((before.get("nodeInfo") or {}).get("osImage") == status["nodeInfo"]["osImage"])
 
     def find_capacity_changes(self, old: JsonObject, new: JsonObject) -> Mapping[str, str | None]:

@@ -128,7 +128,8 @@ class LinuxPlatform(Platform):
 
     def restore_allocations(self, worker: PodWorker, state: PodState, context: NodeContext) -> None:
         pod = worker.pod
-        # A pod that has not reported an address gets one when it is admitted again, after the others have theirs.
+        # A pod without an IP address in its status gets one later, at admission. Assigning it now could take the
+        # address of a pod that has not been restored yet.
         if state.blocked is None and (state.admit_at is None or "podIP" in pod["status"]):
             admission.assign_address(worker, context)
         worker.entry.needs_resize = resize.is_resize_requested(pod)

@@ -133,7 +133,8 @@ class _PodLifecycle:
         self._must_stop = False
 
     def advance(self, now: float) -> AdvanceResult:
-        unreported: PodState | None = None  # the state at the previous time, if no checkpoint has it yet
+        # The state after the previous iteration, unless it is already among the intermediate statuses to publish.
+        unreported: PodState | None = None
         while True:
             # Step through the time of each transition that is due. The last step is always at `now`, and is the only
             # one that sees a deletion or a new ephemeral container, because we do not know when those happened.

@@ -96,8 +96,8 @@ class LeaseRenewer:
 
     def _can_skip(self) -> bool:
         if self._node.is_silent:
-            # The node controller does not poll a healthy Lease, and relies on the callback for the first missed
-            # renewal. That occurrence must therefore fire on time. The later ones change nothing.
+            # The node controller does not poll a healthy Lease, and learns of the first missed renewal through
+            # `call_when_irregular`. The clock must not skip that renewal, but can skip the later missed ones.
             return not self._state.was_routine
         return self.is_routine
 

@@ -90,7 +90,8 @@ def parse_runs_as_annotation(text: str, node: JsonObject) -> NodeType | None:
     if is_board and not allocatable:
         allocatable = total
     chip = own_type.chip if own_type else None
-    # A board with one pool reports the same amount for memory and PSRAM. Early firmware has two pools on any chip.
+    # If memory and PSRAM share a pool, a board reports the same amount for both. Different amounts come from early
+    # firmware, which keeps them separate on every chip.
     if chip and allocatable.get("memory") != allocatable.get(PSRAM):
         chip = replace(chip, shared_pool=False)
     return ImportedNodeType(

@@ -143,7 +143,7 @@ class AttemptRuntime:
         if self._shell is not None or self.record.shell is not None:
             self.get_shell().close()
 
-    # The program's reports.
+    # The methods through which the attempt's program reports what it does.
 
     def write_log(self, data: bytes, stream: Stream, time: float) -> None:
         if self.record.is_running:
@@ -193,7 +193,9 @@ class AttemptRuntime:
     async def _run_probe(self, kind: ProbeKind, probe: ExecProbe) -> None:
         settings = self._owner.get_container_spec(self.name)[f"{kind}Probe"]
         if "exec" not in settings:
-            return  # An assumed network probe only waits for the script's first turn, whose end wakes the kubelet.
+            # Network probes are not run. Their result is assumed once the container's script first blocks or exits,
+            # which wakes the kubelet without this task.
+            return
         command = settings["exec"]["command"]
         result: ProbeResult | str = self._find_obstacle(command)
         if not result:

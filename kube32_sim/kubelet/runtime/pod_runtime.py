@@ -168,7 +168,7 @@ class PodRuntime:
     def get_container_spec(self, name: str) -> JsonObject:
         return self.cached.find_container(name)[0]
 
-    # The lifecycle's questions.
+    # The `Runtime` interface, through which the pod lifecycle asks what containers do.
 
     def get_image_pull(self, name: str) -> ImagePull | None:
         behavior = self._find_behavior(name)
@@ -290,7 +290,8 @@ class PodRuntime:
             record.obstacle = sources.find_command_obstacle(
                 self.pod, spec, kind, record.behavior, strict=runtime.strict
             )
-        if self._get_run(record).is_startup_crash:  # The pod's annotations override the end of a regular container.
+        # An annotation that ends a regular container takes precedence over a behavior's crash at startup.
+        if self._get_run(record).is_startup_crash:
             record.is_startup_crash = kind != "container" or not sources.is_ended_by_annotation(self.pod, kind)
         if lacks_history:
             return record
@@ -309,7 +310,7 @@ class PodRuntime:
             return _NO_RUN
         return record.behavior.get_run(record.attempt.restart_count + (self.record.earlier_failures or 0))
 
-    # The kubelet's commands.
+    # The methods that the kubelet calls to prepare, start and stop containers.
 
     async def prepare(self) -> None:
         """Read what the next transitions depend on from the pod's Job, once it matters."""
@@ -373,7 +374,8 @@ class PodRuntime:
         self.record.sync_volumes(attempt.started_at)
         self._rewrite_hosts_file()
         record = self.record.attempts[attempt.name] = self._create_record(attempt, lacks_history=resumed)
-        # The kubelet checks the variables just before a container's first attempt, but not before every restart.
+        # Just before a container's first attempt, the kubelet has read the ConfigMaps and Secrets of its environment
+        # variables, so reuse that data. At a restart, the data may be outdated and must be read again.
         if not attempt.restart_count and not resumed:
             record.environment_sources = self.record.environment_sources
         if log := self._get_run(record).log:
@@ -472,7 +474,7 @@ class PodRuntime:
         if runtime.pods.get(self.uid) is self:
             del runtime.pods[self.uid]
 
-    # Commands that are not run.
+    # Handling container commands that are not simulated.
 
     def handle_given_up(self, record: AttemptRecord) -> None:
         assert record.given_up_at is not None
@@ -539,7 +541,7 @@ class PodRuntime:
         for location in self.list_written_volumes(record.attempt.name):
             location.volume.set_unknown_writer(record.attempt.container_id, is_running=is_running)
 
-    # What the attempts need.
+    # The methods through which an attempt reaches its pod's volumes and logs.
 
     def get_script_runner(self) -> ScriptRunner:
         return self._node.runtime.get_script_runner()

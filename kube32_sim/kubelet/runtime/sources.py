@@ -94,7 +94,8 @@ def _get_own_plan(pod: JsonObject, spec: JsonObject, kind: ContainerKind, record
     duration = unsimulated.get_assumed_duration(pod, spec, kind)
     if record.given_up_at is None:
         return AttemptPlan(duration)
-    # The script was running until it was given up, so neither an assumed exit nor a stop can be dated earlier.
+    # The script ran until it reached something that is not simulated, at `given_up_at`. The container cannot have
+    # exited or stopped before that time.
     stop_after = _get_time_since_sigterm(record, record.given_up_at)
     return AttemptPlan(max(duration, record.given_up_at - started_at), stop_after=stop_after)
 

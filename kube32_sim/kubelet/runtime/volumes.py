@@ -64,7 +64,9 @@ class WritableVolume:
     def set_unknown_writer(self, container_id: str, *, is_running: bool) -> None:
         """Record that a container which is not simulated has started or stopped."""
         if is_running and container_id in self.unknown_writers:
-            return  # A fork has given up a local program, and must keep what `exec` wrote to the volume since.
+            # A fork cannot continue a local program, so it registers the container a second time, as not simulated.
+            # Forgetting the files again would lose what exec commands have written since the container started.
+            return
         others = self.unknown_writers - {container_id}
         self.unknown_writers = others | {container_id} if is_running else others
         self.forget()

@@ -17,7 +17,8 @@ CONTAINER_CREATING = "ContainerCreating"
 RESIZE_DEFERRED = "Deferred"
 RESIZE_INFEASIBLE = "Infeasible"
 SANDBOX_REASONS = (FAILED_MOUNT, FAILED_DEVICES, FAILED_SANDBOX)  # shown in an Event, but not in the status
-# A pod is woken when its volumes are attached. This slow retry covers a volume that no longer needs to be attached.
+# A pod that waits for its volumes is synced as soon as they are attached. Nothing triggers a sync if a volume stops
+# requiring attachment, so the kubelet also checks again at this interval.
 ATTACHMENT_RETRY_SECONDS = 120.0
 RETRY_SECONDS = {
     FAILED_MOUNT: 2.0,

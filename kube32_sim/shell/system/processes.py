@@ -393,8 +393,8 @@ class Kernel:
     def list_pids(self, text: str) -> list[int]:
         """Return this session's part of `find_processes` for another session."""
         pids = [process.pid for process in self._match_processes(text)]
-        # Assigning an ID is part of this session's history, so it cannot be done for another session. The list is also
-        # unknown while this session has processes that are about to run.
+        # A process gets its ID on first use, which its own session records so that a fork can replay it. Another
+        # session therefore cannot assign one. The list is also unknown while processes here are about to run.
         if self.ready or not all(pids):
             raise NotSimulated("it lists the processes of another command, which are unknown")
         return pids

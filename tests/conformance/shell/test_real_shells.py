@@ -39,7 +39,9 @@ def compare(root: Path, dialect: str, scripts: Sequence[str]) -> float:
         (script, image, (result.status, result.stdout))
         for script in scripts
         for image in (dialect, "unknown")
-        if not isinstance((result := run(script, create_container(image, directories=directories))).status, NotSimulated)
+        if not isinstance(
+            (result := run(script, create_container(image, directories=directories))).status, NotSimulated
+        )
     ]
     simulated = list(dict.fromkeys(script for script, _, _ in claims))
     real = dict(zip(simulated, run_scripts(root, dialect, simulated), strict=True))

@@ -94,7 +94,9 @@ class Workspace:
         with open(descriptor, "wb") as file:
             file.write(data)
             file.truncate(size)
-        os.chmod(temporary, mode & 0o777 | 0o400)  # The program's user owns the file, whoever would in a container.
+        # The program runs as the file's owner, even if it would read the file through its group in a real container. So
+        # the owner always needs read permission.
+        os.chmod(temporary, mode & 0o777 | 0o400)
         os.replace(temporary, path)
 
     def _check(self, path: Path) -> Path:

@@ -251,7 +251,8 @@ class ContainerShell:
         """Give the pod one Event for each kind of assumption that a command has made about the image."""
         session = scheduled.session
         if not session.assumptions or isinstance(session.result, NotSimulated):
-            return  # If the command is not run, the user is told that instead.
+            # A command that is not simulated gets an Event that says so, which makes its assumptions irrelevant.
+            return
         # Wait until a probe or hook has ended. If it turned out not to be simulated, it would get two Events.
         if session.result is None and not (session.is_main or scheduled.has_client):
             return

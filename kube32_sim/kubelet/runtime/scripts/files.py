@@ -143,7 +143,8 @@ def _open_shared_memory(owner: PodHandle, budget: Budget, now: float) -> Volume:
     writable = owner.record.volumes.get(SHARED_MEMORY)
     if writable is not None and writable.files is not None:
         return writable.files
-    # To save memory in pods without scripts, nothing has tracked the containers that could write here until now.
+    # To save memory, /dev/shm is created only when a script first needs it. Containers that are not simulated may have
+    # written to it before then, in which case its contents are unknown.
     writers = [each for each in owner.record.attempts.values() if each.has_unknown_files]
     running = [each for each in writers if each.is_running and (each.obstacle or each.local_rule is not None)]
     is_host = bool(owner.pod["spec"].get("hostIPC"))
