@@ -7,6 +7,7 @@ from collections.abc import Sequence
 
 from kube32_sim.shell.errors import quote, unsupported
 from kube32_sim.shell.language.expansion import expand_number, expand_text, expand_words
+from kube32_sim.shell.language.fields import expand_braces
 from kube32_sim.shell.language.state import Shell, measure_words
 from kube32_sim.shell.language.syntax import Assignment
 from kube32_sim.shell.system.limits import BYTES_PER_STEP, check_size
@@ -36,6 +37,9 @@ async def declare(shell: Shell, command: str, words: list[str], assignments: Seq
         values.append((Assignment(name), text if equals else None))
     size = 0
     for assignment in assignments:
+        # Bash turns `export a={1,2}$b` into two ordinary words, and then also splits them into fields.
+        if "bash" in shell.dialects.possible and expand_braces(assignment.value, shell.meter) is not None:
+            raise unsupported(f"brace expansion in a value for {command}")
         expanded = await _expand(shell, assignment)
         size += len(expanded) if isinstance(expanded, str) else measure_words(expanded)
         check_size(size)

@@ -104,6 +104,10 @@ async def expand_pathname(shell: Shell, pieces: Sequence[Piece]) -> list[str]:
         paths = matches
     if patterns[-1].literal is not None:
         paths = [path for path in paths if await process.files.find(path, follow=False)]
+    first_wildcard = next(position for position, compiled in enumerate(patterns) if compiled.literal is None)
+    if paths and "" in components[first_wildcard:-1]:
+        # Bash merges repeated slashes that follow a wildcard, as in `*//`, and other shells keep them.
+        shell.dialects.require("a repeated slash after a wildcard", "ash", "dash")
     return sorted(paths)
 
 

@@ -194,6 +194,8 @@ def test_kill_reaches_redirected_background_subshell() -> None:
         ("cat <<E\n${u:=3}\nE\necho $u", "bash"),
         ("(cat) <<E\n${u:=3}\nE\necho $u", "dash"),
         ("echo $((1 ? 2 : 2 ** -1))", "bash"),
+        ("export a={1,2}", "bash"),
+        ("mkdir d; echo *//", "bash"),
     ],
 )
 def test_expansion_with_an_uncertain_effect_is_not_simulated(script: str, image: str) -> None:
