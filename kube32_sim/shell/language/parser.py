@@ -23,7 +23,7 @@ from kube32_sim.shell.language.syntax import (
 )
 from kube32_sim.shell.language.words import CONTINUATION, METACHARACTERS, WordParser
 from kube32_sim.shell.system.meter import Meter
-from kube32_sim.shell.text import NAME_CHARACTERS, is_name, skip
+from kube32_sim.shell.text import NAME_CHARACTERS, from_unicode, is_name, skip
 
 DECLARATIONS = frozenset({"export", "readonly", "local", "declare", "typeset"})
 _CLOSING_KEYWORDS = frozenset({"then", "elif", "else", "fi", "do", "done", "esac", "}"})
@@ -148,7 +148,8 @@ class Parser(WordParser):
             # This may be process substitution, `|&` or `;&`, which some shells accept, so it is not certain to be a
             # syntax error.
             return self.reject()
-        return ScriptSyntaxError(f"unexpected {quote(self._peek_keyword() or self.peek())}")
+        # `quote` returns Unicode, but the shell writes this message to standard error, which takes bytes.
+        return ScriptSyntaxError(from_unicode(f"unexpected {quote(self._peek_keyword() or self.peek())}"))
 
     # Lists
 

@@ -200,3 +200,9 @@ def test_kill_reaches_redirected_background_subshell() -> None:
 )
 def test_expansion_with_an_uncertain_effect_is_not_simulated(script: str, image: str) -> None:
     assert isinstance(run(script, image).status, NotSimulated)
+
+
+def test_syntax_error_at_a_non_ascii_character_is_reported() -> None:
+    result = run("(true) é")
+    assert result.status == 2
+    assert "syntax error" in result.stderr.decode()
