@@ -51,7 +51,7 @@ def compare(root: Path, dialect: str, scripts: Sequence[str]) -> float:
         if result != real[script]
     ]
     assert not differences, "\n\n".join(differences)
-    return len(simulated) / len(scripts)
+    return len(simulated) / len(set(scripts))
 
 
 def test_written_scripts_match_real_shell(tmp_path: Path, dialect: str) -> None:
