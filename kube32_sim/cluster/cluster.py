@@ -367,7 +367,7 @@ class Cluster:
                 "replica, could run programs as you; use --store memory or sqlite:PATH"
             )
         # Even read access could reveal a token with which to create a pod.
-        self._components.handler.anonymous_denial = "a cluster with local programs serves no anonymous requests"
+        self._credentials.restrictions.anonymous_denial = "a cluster with local programs serves no anonymous requests"
         if self.runtime.local_programs is None:
             self.runtime.local_programs = LocalPrograms(self.clock, self.store, self.access.server, self.access.ca)
         self.runtime.local_programs.add_rules(rules)

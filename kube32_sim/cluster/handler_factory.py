@@ -93,6 +93,7 @@ def build_handlers(
         request_metrics=request_metrics,
         inflight=inflight,
         commands=commands,
+        restrictions=deps.credentials.restrictions,
         middleware=_list_middleware(profile, registry, faults),
         inner_middleware=_list_inner_middleware(profile, deps.store, external_kubelets, record_event),
         request_filter=_build_strict_filter(registry, non_resource_handler) if profile.api.strict else None,

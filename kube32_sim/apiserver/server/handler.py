@@ -27,6 +27,7 @@ from kube32_sim.apimachinery.util.metrics import stopwatch
 from kube32_sim.apimachinery.util.offload import offload
 from kube32_sim.apiserver.authentication import impersonation, openid
 from kube32_sim.apiserver.authentication.authenticator import Authenticator
+from kube32_sim.apiserver.authentication.credentials import AccessRestrictions
 from kube32_sim.apiserver.authorization import (
     POD_CONNECT_SUBRESOURCES,
     authorize,
@@ -145,6 +146,7 @@ class ApiHandler:
         inflight: InflightLimiter | None = None,
         *,
         commands: RemoteCommands,
+        restrictions: AccessRestrictions,
         middleware: Sequence[Middleware] = (),
         inner_middleware: Sequence[Middleware] = (),
         request_filter: RequestFilter | None = None,
@@ -164,7 +166,7 @@ class ApiHandler:
         self._idle_waiter = IdleWaiter(registry.clock, limits.request_timeout)
         self.observer: RequestObserver | None = None
         self.last_request_time = -inf  # on the monotonic real clock
-        self.anonymous_denial = ""  # if set, why requests without credentials are forbidden, whatever RBAC grants
+        self._restrictions = restrictions
         self._max_body_bytes = limits.max_request_body_bytes
         self._filter = request_filter
         self._middleware = [*middleware, self.inflight.wrap, *inner_middleware]
@@ -233,8 +235,9 @@ class ApiHandler:
         user = self._authenticator.authenticate(request)
         if self._filter is not None:
             self._filter.check(request, info, user)
-        if self.anonymous_denial and user.is_anonymous and info.kind not in ("health", "version"):
-            raise errors.forbidden(attributes.group, attributes.resource, attributes.name, self.anonymous_denial)
+        denial = self._restrictions.anonymous_denial
+        if denial and user.is_anonymous and info.kind not in ("health", "version"):
+            raise errors.forbidden(attributes.group, attributes.resource, attributes.name, denial)
         authorizer = self._registry.authorizer
         if impersonation.is_impersonation_requested(request.headers):
             user = impersonation.impersonate(user, request.headers, authorizer, attributes)
