@@ -127,14 +127,14 @@ def _find_pod_ip(pod: JsonObject, family: str) -> str | None:
 def _resolve_ports(service: JsonObject, pod: JsonObject) -> Ports:
     resolved = []
     for port in service["spec"].get("ports", ()):
-        number = _resolve_target_port(port, pod)
+        number = resolve_target_port(port, pod)
         if number is not None:
             protocol = port.get("protocol", "TCP")
             resolved.append((port.get("name", ""), number, protocol, port.get("appProtocol", "")))
     return tuple(resolved)
 
 
-def _resolve_target_port(port: JsonObject, pod: JsonObject) -> int | None:
+def resolve_target_port(port: JsonObject, pod: JsonObject) -> int | None:
     """Return the port number on a pod that a Service port forwards to.
 
     A named `targetPort` resolves to the first container port with that name and the same protocol, or to None if there

@@ -10,7 +10,12 @@ from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import ALPHABET
-from kube32_sim.apis.core.pod.token_volume import TOKEN_MOUNT_PATH, TOKEN_VOLUME_PREFIX, build_token_volume
+from kube32_sim.apis.core.pod.token_volume import (
+    TOKEN_MOUNT_PATH,
+    TOKEN_VOLUME_PREFIX,
+    build_token_volume,
+    should_mount_token,
+)
 from kube32_sim.apis.core.strategy import ENFORCE_MOUNTABLE_SECRETS
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
@@ -41,7 +46,7 @@ def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteCon
         spec["imagePullSecrets"] = [dict(secret) for secret in account["imagePullSecrets"]]
     if account and get_annotations(account).get(ENFORCE_MOUNTABLE_SECRETS, "").lower() in ("true", "t", "1"):
         _check_secret_references(obj, account, context)
-    if config.token_volumes and _should_mount_token(spec, account or {}):
+    if config.token_volumes and should_mount_token(spec, account or {}):
         _mount_token(obj, context.namespace)
 
 
@@ -70,14 +75,6 @@ def _iter_secret_uses(spec: JsonObject) -> Iterator[tuple[str, str | None]]:
                 yield f"{subject} envVar {variable.get('name', '')} referencing", name
             for source in container.get("envFrom") or ():
                 yield f"{subject} envFrom referencing", get_nested(source, "secretRef.name")
-
-
-def _should_mount_token(spec: JsonObject, account: JsonObject) -> bool:
-    """Return the pod's `automountServiceAccountToken`, or else the account's. The default is true."""
-    for source in (spec, account):
-        if source.get("automountServiceAccountToken") is not None:
-            return bool(source["automountServiceAccountToken"])
-    return True
 
 
 def _mount_token(pod: JsonObject, namespace: str) -> None:
