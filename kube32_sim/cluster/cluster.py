@@ -127,7 +127,7 @@ class Cluster:
         # The default objects contain the server's port, which is not known until the server listens.
         server = await self._start_server()
         if local_rules:
-            self.add_local_rules(local_rules)
+            await self.add_local_rules(local_rules)
         await self._bootstrap()
         await apply_behaviors(self.client, behaviors)
         await self._start_background_work()
@@ -340,15 +340,16 @@ class Cluster:
             yield fork
             fork.clock.crashes.raise_if_crashed()
 
-    def add_local_rules(self, rules: Sequence[LocalRule]) -> None:
+    async def add_local_rules(self, rules: Sequence[LocalRule]) -> None:
         """Run matching containers on the host from now on. This implements `run_locally` and `local_programs`.
 
         Raises:
             OptionError: The cluster requires no authentication, is strict, is stored in etcd, or is a fork, or
-                the platform is Windows.
+                the platform is Windows or lacks the namespaces that a rule needs.
         """
         require_posix("local programs")
-        from kube32_sim.kubelet.runtime.local.manager import LocalPrograms  # Most clusters have no rules.
+        # Import this only when the first rule is added, so that clusters without local programs start faster.
+        from kube32_sim.kubelet.runtime.local.manager import LocalPrograms, check_rules
 
         if not self.options.requires_authentication:
             raise OptionError(
@@ -366,11 +367,20 @@ class Cluster:
                 "local programs cannot be used with etcd, because whoever can write to it, directly or through another "
                 "replica, could run programs as you; use --store memory or sqlite:PATH"
             )
+        check_rules(rules)
         # Even read access could reveal a token with which to create a pod.
         self._credentials.restrictions.anonymous_denial = "a cluster with local programs serves no anonymous requests"
         if self.runtime.local_programs is None:
-            self.runtime.local_programs = LocalPrograms(self.clock, self.store, self.access.server, self.access.ca)
-        self.runtime.local_programs.add_rules(rules)
+            self.runtime.local_programs = LocalPrograms(
+                self.clock,
+                self.store,
+                self.access,
+                find_record=self.runtime.find_record,
+                record_event=self.recorder.record,
+            )
+            assert self.registry.webhook_client is not None
+            self.registry.webhook_client.find_dialer = self.runtime.local_programs.find_dialer
+        await self.runtime.local_programs.add_rules(rules)
 
     async def stop(self) -> None:
         """Stop all components in reverse start order."""
@@ -487,9 +497,13 @@ def _read_local_rules(path: Path | None) -> list[LocalRule]:
     if path is None:
         return []
     require_posix("local programs")
-    from kube32_sim.kubelet.runtime.local.rules import read_rule_file  # Most clusters have no rules.
+    # Import these only if there are rules, so that clusters without local programs start faster.
+    from kube32_sim.kubelet.runtime.local.manager import check_rules
+    from kube32_sim.kubelet.runtime.local.rules import read_rule_file
 
-    return read_rule_file(path)
+    rules = read_rule_file(path)
+    check_rules(rules)
+    return rules
 
 
 class _ForkedCluster(Cluster):
@@ -499,7 +513,7 @@ class _ForkedCluster(Cluster):
         super().__init__(options)
         self._state = state
 
-    def add_local_rules(self, rules: Sequence[LocalRule]) -> None:
+    async def add_local_rules(self, rules: Sequence[LocalRule]) -> None:
         raise OptionError("a fork cannot run local programs; use the cluster that it was forked from")
 
     async def _open_dependencies(self) -> ClusterDependencies:

@@ -72,7 +72,7 @@ def build_registry(
     store = deps.store
     clock = deps.clock
     ids = deps.ids
-    webhook_client = WebhookClient(StoreObjectReader(store), parse_webhook_routes(options.webhook_routes))
+    webhook_client = WebhookClient(StoreObjectReader(store), store, parse_webhook_routes(options.webhook_routes))
     dynamic_admission = _build_dynamic_admission(
         profile, deps, authorizer=authorizer, webhook_client=webhook_client, instead_of_webhooks=instead_of_webhooks
     )

@@ -45,7 +45,14 @@ ALLOWED = {
     # These modules interact with external programs, which run in real time.
     "kube32_sim/cluster/controller_manager.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/apiserver/filters/idle.py": {"asyncio.timeout"},
-    "kube32_sim/kubelet/runtime/local/program.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/kubelet/runtime/local/program.py": {"kube32_sim.apimachinery.util.clock.RealClock", "call_later"},
+    "kube32_sim/kubelet/runtime/local/probes.py": {
+        "kube32_sim.apimachinery.util.clock.RealClock",
+        "asyncio.timeout",
+        "time",
+    },
+    "kube32_sim/kubelet/runtime/local/process.py": {"call_later"},
+    "kube32_sim/kubelet/runtime/local/isolated_network.py": {"asyncio.timeout"},
     "kube32_sim/cluster/quiet.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/features/external_kubelets.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/cluster/sync/pacing.py": {"kube32_sim.apimachinery.util.clock.RealClock"},

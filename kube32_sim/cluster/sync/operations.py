@@ -9,7 +9,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import timedelta
-from typing import Any, Unpack
+from typing import Any, Literal, Unpack
 
 import orjson
 
@@ -467,6 +467,8 @@ class ClusterOperations:
         command: Sequence[PathLike] | None = None,
         working_dir: PathLike | None = None,
         env: Mapping[str, PathLike] | None = None,
+        network: Literal["host", "isolated"] = "host",
+        probes: Literal["send", "assume"] = "send",
     ) -> None:
         """Run matching containers as processes on the host, as in `run_locally(image="op:*", command=["./op"])`.
 
@@ -480,19 +482,24 @@ class ClusterOperations:
             command: Replaces the container's command, and is followed by its `args`.
             working_dir: A directory on the host. Defaults to the current one.
             env: Variables that are added to those of the container, and override them.
+            network: With `isolated`, each pod has its own ports, and reaches only the API server. This needs
+                unprivileged namespaces on Linux.
+            probes: With `assume`, HTTP and TCP probes and HTTP hooks succeed without being sent.
 
         Raises:
-            ValueError: An argument is invalid, or the cluster requires no authentication.
+            ValueError: An argument is invalid, the cluster requires no authentication, or the system cannot
+                isolate a network.
         """
         from kube32_sim.kubelet.runtime.local.rules import parse_rule  # Most clusters have no rules.
 
         match = {"image": image, "container": container, "namespace": namespace, "labelSelector": labels}
+        fields = {"command": command, "workingDir": working_dir, "env": env, "network": network, "probes": probes}
         try:
-            rule = parse_rule({"match": match, "command": command, "workingDir": working_dir, "env": env})
+            rule = parse_rule({"match": match, **fields})
         except ValueError as error:
             raise UsageValueError(str(error)) from None
         await self._wait_until_idle()
-        self.cluster.add_local_rules([rule])
+        await self.cluster.add_local_rules([rule])
 
     async def on_exec(self, function: ExecFunction) -> ExecFunction:
         """Answer `exec` requests with a function, and return that function, so that this works as a decorator.

@@ -251,6 +251,10 @@ class ContainerLifecycle:
             return None
         command = " ".join(get_hook(self.spec, "postStart").get("exec", {}).get("command", ()))
         subject = f'Container "{container.name}" in Pod "{format_pod(self.pod)}"'
+        if request := get_hook(self.spec, "postStart").get("httpGet"):
+            return Waiting(
+                "PostStartHookError", f"HTTP lifecycle hook ({request.get('path', '')}) for {subject} failed"
+            )
         return Waiting("PostStartHookError", f"Exec lifecycle hook ([{command}]) for {subject} failed")
 
     def should_restart(self, code: int) -> bool:
@@ -287,6 +291,15 @@ class ContainerLifecycle:
         settings = self.spec[PROBE_FIELDS[probe.kind]]
         if not _is_probe_active(container, probe):
             return container if probe.due is None else _with_probe(container, index, probe._replace(due=None))
+        if probe.kind in self._get_plan(attempt).real_time_probes:
+            # Request such a probe at once, because the runtime waits until it is due. Until the runtime has received
+            # the request, it still has the previous answer, which must not count twice.
+            request = ProbeRequest(container.name, probe.kind, probe.due if probe.requested and probe.due else now)
+            if not probe.requested:
+                self.effects.probe_requests.append(request)
+                return _with_probe(container, index, probe._replace(due=now, requested=True))
+            if request in self.effects.probe_requests:
+                return container
         if probe.due is None:
             if probes.is_steady(probe, settings, self.runtime.get_probe_result(attempt, probe.kind, None)):
                 return container

@@ -1,9 +1,9 @@
-"""Run one attempt of a container: its program, its exec probes and its lifecycle hooks."""
+"""Run one attempt of a container: its program, its probes and its lifecycle hooks."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Coroutine, Sequence
 from typing import TYPE_CHECKING, Protocol
 
 from kube32_sim.apimachinery.remote_command import ProcessStreams
@@ -12,12 +12,13 @@ from kube32_sim.kubelet.runtime import commands, sources, unsimulated
 from kube32_sim.kubelet.runtime.interface import HookKind, HookResult, ProbeKind, ProbeResult, get_hook
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
 from kube32_sim.kubelet.runtime.program import SIGTERM, Program, ProgramExit
-from kube32_sim.kubelet.runtime.records import AttemptRecord, ExecProbe
+from kube32_sim.kubelet.runtime.records import AttemptRecord, ProbeRun
 from kube32_sim.kubelet.runtime.timers import call_after_scripts
 from kube32_sim.storage.logs import Stream
 
 if TYPE_CHECKING:
     from kube32_sim.kubelet.runtime.local.manager import LocalPrograms
+    from kube32_sim.kubelet.runtime.local.probes import Prober
     from kube32_sim.kubelet.runtime.scripts.container_shell import ContainerShell
     from kube32_sim.kubelet.runtime.scripts.runner import ScriptRunner
 
@@ -45,12 +46,13 @@ class AttemptOwner(PodHandle, Protocol):
 class AttemptRuntime:
     """A running attempt. It is the `ProgramListener` of its program, and keeps what it learns in `record`."""
 
-    __slots__ = ("_cancel_sigterm", "_owner", "_program", "_shell", "_tasks", "record")
+    __slots__ = ("_cancel_sigterm", "_owner", "_prober", "_program", "_shell", "_tasks", "record")
 
     def __init__(self, owner: AttemptOwner, record: AttemptRecord) -> None:
         self.record = record
         self._owner = owner
         self._program: Program | None = None
+        self._prober: Prober | None = None
         self._shell: ContainerShell | None = None
         self._tasks: dict[ProbeKind | HookKind, asyncio.Task[None]] = {}
         self._cancel_sigterm: Callback = do_nothing
@@ -96,7 +98,8 @@ class AttemptRuntime:
         if record.local_rule is None:
             self._program = self._create_shell_program()
         elif (local_programs := self._owner.get_local_programs()) is not None:
-            self._program = local_programs.create_program(self._owner, record, self)
+            self._program = program = local_programs.create_program(self._owner, record, self)
+            self._prober = program.prober
         else:
             self._owner.record.has_lost_state = True
             self.give_up("a local program does not continue in a fork")
@@ -159,6 +162,8 @@ class AttemptRuntime:
         if record.is_running and record.exit is None and not record.obstacle:
             record.obstacle = reason
             record.given_up_at = self._owner.clock.now()
+            record.sent_probes = ()
+            record.is_readiness_held = False
             # The rest of the script will not run, but it might have updated its files. Make them unknown, so that a
             # probe does not fail on a stale heartbeat file.
             if record.shell is not None:
@@ -166,7 +171,7 @@ class AttemptRuntime:
             self._owner.handle_given_up(record)
             self._owner.wake()
 
-    # Exec probes and hooks.
+    # Probes and hooks.
 
     def get_probe_result(self, kind: ProbeKind, due: float | None) -> ProbeResult | None:
         """Return the result of the probe that was due at `due`, or an earlier one that still holds, or None."""
@@ -183,14 +188,27 @@ class AttemptRuntime:
         return bool(current)
 
     def start_probe(self, kind: ProbeKind, due: float) -> None:
-        """Start an exec probe. The kubelet is woken when it has finished."""
-        self.record.probes = {**self.record.probes, kind: ExecProbe(due)}
+        """Start a probe. The kubelet is woken when it has finished."""
+        self.record.probes = {**self.record.probes, kind: ProbeRun(due)}
         self._spawn_probe(kind)
 
     def _spawn_probe(self, kind: ProbeKind) -> None:
-        self._tasks[kind] = self._owner.clock.spawn(self._run_probe(kind, self.record.probes[kind]), f"{kind} probe")
+        probe = self.record.probes[kind]
+        if self._prober is not None and kind in self.record.sent_probes:
+            self._spawn_in_real_time(kind, self._send_probe(self._prober, kind, probe))
+        else:
+            self._tasks[kind] = self._owner.clock.spawn(self._run_probe(kind, probe), f"{kind} probe")
 
-    async def _run_probe(self, kind: ProbeKind, probe: ExecProbe) -> None:
+    def _spawn_in_real_time(self, kind: ProbeKind | HookKind, work: Coroutine[None, None, None]) -> None:
+        """Start a task for which the cluster's clock does not wait, because it depends on a local program."""
+        self._tasks[kind] = asyncio.create_task(work, name=f"{kind} request")
+        self._owner.clock.crashes.watch(self._tasks[kind])
+
+    async def _send_probe(self, prober: Prober, kind: ProbeKind, probe: ProbeRun) -> None:
+        probe.result = await prober.probe(kind)
+        self._owner.wake()
+
+    async def _run_probe(self, kind: ProbeKind, probe: ProbeRun) -> None:
         settings = self._owner.get_container_spec(self.name)[f"{kind}Probe"]
         if "exec" not in settings:
             # Network probes are not run. Their result is assumed once the container's script first blocks or exits,
@@ -215,7 +233,14 @@ class AttemptRuntime:
             self._spawn_hook(kind)
 
     def _spawn_hook(self, kind: HookKind) -> None:
-        self._tasks[kind] = self._owner.clock.spawn(self._run_hook(kind), f"{kind} hook")
+        hook = get_hook(self._owner.get_container_spec(self.name), kind)
+        if self._prober is not None and not sources.find_request_obstacle(self.record, hook):
+            self._spawn_in_real_time(kind, self._send_hook(self._prober, kind))
+        else:
+            self._tasks[kind] = self._owner.clock.spawn(self._run_hook(kind), f"{kind} hook")
+
+    async def _send_hook(self, prober: Prober, kind: HookKind) -> None:
+        self._finish_hook(kind, success=await prober.run_hook(kind))
 
     async def _run_hook(self, kind: HookKind) -> None:
         hook = get_hook(self._owner.get_container_spec(self.name), kind)
@@ -226,9 +251,13 @@ class AttemptRuntime:
         elif "tcpSocket" in hook:
             success = False  # The API accepts this handler, but no kubelet implements it.
         elif "exec" not in hook:
-            self._owner.add_notice(self.name, f"{kind} hook", unsimulated.format_network_hook_notice(kind))
+            notice = unsimulated.format_request_notice(f"{kind} hook", sources.find_request_obstacle(self.record, hook))
+            self._owner.add_notice(self.name, f"{kind} hook", notice)
         elif command := hook["exec"].get("command"):
             success = await self._run_hook_command(kind, command)
+        self._finish_hook(kind, success=success)
+
+    def _finish_hook(self, kind: HookKind, *, success: bool) -> None:
         self.record.hooks = {**self.record.hooks, kind: HookResult(success, self._owner.clock.now())}
         self._owner.wake()
 

@@ -59,6 +59,7 @@ class AttemptPlan(NamedTuple):
         ready_after: Time from the start until the container can be ready.
         stop_after: Time from SIGTERM until the container exits.
         handles_sigterm: It then exits with 0 instead of 143.
+        real_time_probes: The probes whose delays and periods the runtime counts itself, for a local program.
     """
 
     duration: float = inf
@@ -67,6 +68,7 @@ class AttemptPlan(NamedTuple):
     ready_after: float = 0.0
     stop_after: float = 0.0
     handles_sigterm: bool = False
+    real_time_probes: tuple[ProbeKind, ...] = ()
 
 
 class ProbeRequest(NamedTuple):
@@ -170,6 +172,14 @@ def is_sidecar(container: JsonObject) -> bool:
 def get_hook(container: JsonObject, kind: HookKind) -> JsonObject:
     """Return a container's lifecycle hook, or {} if it has none."""
     return (container.get("lifecycle") or {}).get(kind) or {}
+
+
+def find_handler_port(container: JsonObject, handler: JsonObject) -> int | None:
+    """Return the port of an HTTP or TCP probe or hook, or None if it names one that the container does not declare."""
+    port = (handler.get("httpGet") or handler.get("tcpSocket") or {}).get("port")
+    if isinstance(port, int):
+        return port
+    return next((entry["containerPort"] for entry in container.get("ports") or () if entry.get("name") == port), None)
 
 
 def get_security_setting(pod: JsonObject, container: JsonObject, name: str) -> int | None:

@@ -31,6 +31,7 @@ from kube32_sim.kubelet.runtime.interface import (
     ProbeResult,
     RuntimeFeatures,
     SetupFault,
+    find_handler_port,
     find_volume,
     is_sidecar,
     is_wasm_container,
@@ -225,6 +226,12 @@ class PodRuntime:
 
     def get_probe_result(self, attempt: Attempt, kind: ProbeKind, due: float | None) -> ProbeResult | None:
         name = attempt.name
+        # When a container restarts, `running` still has its previous attempt, whose results say nothing about this one.
+        running = self.running.get(name)
+        if running is not None and running.record.attempt.container_id != attempt.container_id:
+            running = None
+        if running is not None and kind in running.record.sent_probes:
+            return running.get_probe_result(kind, due)
         spec = self.get_container_spec(name)
         behavior = self._find_behavior(name)
         if behavior is not None and kind in behavior.probes:
@@ -237,10 +244,7 @@ class PodRuntime:
             return ProbeResult(answer.exit_code == 0, answer.stdout + answer.stderr)
         if self._node.runtime.strict:
             return _SUCCESS
-        # When a container restarts, `running` still has its previous attempt, whose results say nothing about this one.
-        running = self.running.get(name)
-        is_current = running is not None and running.record.attempt.container_id == attempt.container_id
-        return running.get_probe_result(kind, due) if running and is_current else None
+        return None if running is None else running.get_probe_result(kind, due)
 
     def get_hook_result(self, attempt: Attempt, kind: HookKind) -> HookResult | None:
         return self._get_record(attempt).hooks.get(kind)
@@ -285,6 +289,8 @@ class PodRuntime:
             record.obstacle = sources.IMPORTED
         elif rule := runtime.find_local_rule(self.pod, spec, kind):
             record.local_rule = rule
+            record.sent_probes = sources.list_sent_probes(spec, record) if self._node.features.runs_probes else ()
+            record.is_readiness_held = not lacks_history
             record.behavior = sources.without_program_properties(record.behavior)
         else:
             record.obstacle = sources.find_command_obstacle(
@@ -399,7 +405,7 @@ class PodRuntime:
             self.running[name].send_sigterm(time)
 
     def run_probe(self, request: ProbeRequest) -> None:
-        """Start an exec probe. The kubelet is woken when it has finished."""
+        """Start a probe. The kubelet is woken when it has finished."""
         if request.name in self.running:
             self.running[request.name].start_probe(request.kind, request.due)
 
@@ -523,7 +529,11 @@ class PodRuntime:
             probe = spec.get(f"{kind}Probe")
             is_described = record.behavior is not None and kind in record.behavior.probes
             if probe and "exec" not in probe and not is_described and _check_probe_port(spec, probe).success:
-                self.add_notice(name, f"{kind} probe", unsimulated.format_network_probe_notice(kind))
+                subject = f"{kind} probe"
+                if record.local_rule is None:
+                    self.add_notice(name, subject, unsimulated.format_network_probe_notice(kind))
+                elif obstacle := sources.find_request_obstacle(record, probe):
+                    self.add_notice(name, subject, unsimulated.format_request_notice(subject, obstacle))
                 self.wake()
 
     def add_notice(self, name: str, subject: str, notice: str) -> None:
@@ -612,6 +622,6 @@ def _limits_disk_usage(pod: JsonObject) -> bool:
 def _check_probe_port(spec: JsonObject, probe: JsonObject) -> ProbeResult:
     """Answer a network probe, which succeeds unless it names a port that its container does not declare."""
     port = (probe.get("httpGet") or probe.get("tcpSocket") or {}).get("port")
-    if not isinstance(port, str) or any(declared.get("name") == port for declared in spec.get("ports") or ()):
+    if not isinstance(port, str) or find_handler_port(spec, probe) is not None:
         return _SUCCESS
     return ProbeResult(success=False, output=f'strconv.Atoi: parsing "{port}": invalid syntax', errored=True)

@@ -28,8 +28,8 @@ _EMPTY: Mapping[Any, Any] = {}
 
 
 @dataclass(slots=True)
-class ExecProbe:
-    """The latest run of an exec probe.
+class ProbeRun:
+    """The latest run of an exec probe, or of a probe that is sent to a local program.
 
     Attributes:
         due: The Unix time at which the probe was due.
@@ -49,6 +49,8 @@ class AttemptRecord:
     Attributes:
         behavior: The ContainerBehavior that matched when the attempt started, as it was then.
         local_rule: The rule by which the attempt runs as a process on the host, if any.
+        sent_probes: The probes that are really sent to that process.
+        is_readiness_held: That process has not started yet, or may be about to crash on a port of the host.
         obstacle: Why the command is not run, as a clause that can follow "because", or "" if it is simulated.
         start_failure: Why the program could not be started. It overrides all sources of behavior.
         given_up_at: The Unix time at which the obstacle arose, if the program had started.
@@ -61,7 +63,7 @@ class AttemptRecord:
         sigterm_at: The Unix time at which the program got SIGTERM.
         last_turn: The position of its script's latest turn among the turns of all scripts in the cluster.
         log_bytes: How much the attempt has logged.
-        probes: The latest run of each exec probe.
+        probes: The latest run of each probe that is executed or sent.
         hook_starts: The Unix time at which each lifecycle hook started.
         hooks: The results of the lifecycle hooks that have ended.
         environment_sources: The data that the variables refer to, as it was before the attempt started, if known.
@@ -73,6 +75,8 @@ class AttemptRecord:
     attempt: Attempt
     behavior: ContainerBehavior | None
     local_rule: LocalRule | None = None
+    sent_probes: tuple[ProbeKind, ...] = ()
+    is_readiness_held: bool = False
     obstacle: str = ""
     start_failure: StartFailure | None = None
     given_up_at: float | None = None
@@ -86,7 +90,7 @@ class AttemptRecord:
     sigterm_at: float | None = None
     last_turn: int = 0
     log_bytes: int = 0
-    probes: Mapping[ProbeKind, ExecProbe] = field(default_factory=lambda: _EMPTY)
+    probes: Mapping[ProbeKind, ProbeRun] = field(default_factory=lambda: _EMPTY)
     hook_starts: Mapping[HookKind, float] = field(default_factory=lambda: _EMPTY)
     hooks: Mapping[HookKind, HookResult] = field(default_factory=lambda: _EMPTY)
     environment_sources: EnvironmentSources | None = None

@@ -7,10 +7,11 @@ that order (see docs/reference/containers.md).
 from __future__ import annotations
 
 from math import inf
-from typing import Literal, NamedTuple, TypeVar
+from typing import Literal, NamedTuple, TypeVar, get_args
 
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.hosts import is_loopback
 from kube32_sim.apis.sim.annotations import (
     EXIT_CODE,
     FOREVER,
@@ -22,7 +23,14 @@ from kube32_sim.apis.sim.annotations import (
 )
 from kube32_sim.apis.sim.container_behaviors import AttemptBehavior, ContainerBehavior
 from kube32_sim.kubelet.runtime import commands, unsimulated
-from kube32_sim.kubelet.runtime.interface import AttemptPlan, ContainerKind, SetupFault, is_wasm_container
+from kube32_sim.kubelet.runtime.interface import (
+    AttemptPlan,
+    ContainerKind,
+    ProbeKind,
+    SetupFault,
+    find_handler_port,
+    is_wasm_container,
+)
 from kube32_sim.kubelet.runtime.records import AttemptRecord
 
 T = TypeVar("T")
@@ -72,13 +80,15 @@ def resolve_plan(
     # A reason such as OOMKilled explains one exit code. Drop it if a source of higher rank replaces that code.
     overrides_exit_code = annotated.exit_code not in (None, run.exit_code)
     reason = run.reason or (own.reason if run.exit_code is None else "")
+    ready_after = _first(annotated.ready_after, behavior.ready_after if behavior else None, default=0.0)
     return AttemptPlan(
         duration=_first(annotated.duration, run.duration, default=own.duration),
         exit_code=_first(annotated.exit_code, run.exit_code, default=own.exit_code),
         reason="" if overrides_exit_code else reason,
-        ready_after=_first(annotated.ready_after, behavior.ready_after if behavior else None, default=0.0),
+        ready_after=inf if record.is_readiness_held else ready_after,
         stop_after=_first(behavior.stop_after if behavior else None, default=own.stop_after),
         handles_sigterm=commands.is_pause_container(spec) and not has_script(behavior) and not record.local_rule,
+        real_time_probes=record.sent_probes,
     )
 
 
@@ -137,6 +147,29 @@ def is_ended_by_annotation(pod: JsonObject, kind: ContainerKind) -> bool:
 def without_program_properties(behavior: ContainerBehavior | None) -> ContainerBehavior | None:
     """Return what remains of a behavior for a local program, which decides its own log and end."""
     return None if behavior is None else behavior._replace(script=None, runs=(), stop_after=None)
+
+
+def find_request_obstacle(record: AttemptRecord, handler: JsonObject) -> str:
+    """Return why a network probe or hook is not sent, as a clause that can follow "because", or ""."""
+    if record.local_rule is None or record.obstacle:
+        return "there is no pod network"
+    if record.local_rule.probes == "assume":
+        return "its rule has `probes: assume`"
+    action = handler.get("httpGet") or handler.get("tcpSocket")
+    if action is None:
+        return "only HTTP and TCP probes are sent to a local program"
+    host = action.get("host")
+    return f'it names the host "{host}", and may reach only its own pod' if host and not is_loopback(host) else ""
+
+
+def list_sent_probes(spec: JsonObject, record: AttemptRecord) -> tuple[ProbeKind, ...]:
+    """Return the probes that are really sent to an attempt's local program."""
+    return tuple(
+        kind
+        for kind in get_args(ProbeKind)
+        if (probe := spec.get(f"{kind}Probe"))
+        if not find_request_obstacle(record, probe) and find_handler_port(spec, probe) is not None
+    )
 
 
 def is_end_described(pod: JsonObject, kind: ContainerKind, run: AttemptBehavior) -> bool:

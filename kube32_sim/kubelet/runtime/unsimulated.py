@@ -140,8 +140,9 @@ def format_network_probe_notice(kind: str) -> str:
     )
 
 
-def format_network_hook_notice(kind: str) -> str:
-    return f"its {kind} hook is not run: there is no pod network; by default it succeeds"
+def format_request_notice(subject: str, obstacle: str) -> str:
+    """Say why a `subject` such as "preStop hook" sends no request."""
+    return f"its {subject} is not run: {obstacle}; by default it succeeds"
 
 
 def format_missing_shell_notice(image: str) -> str:

@@ -1,7 +1,7 @@
 """Resolve a webhook's address, verify its certificate and call it over HTTPS. Timeouts use real time.
 
-Nothing listens in simulated pods, so a Service is reachable only if it has a `--webhook-route`, type ExternalName or
-manually written Endpoints. In all cases, the certificate must be valid for `NAME.NAMESPACE.svc`.
+Nothing listens in simulated pods, so a Service is reachable only if it has a `--webhook-route`, local programs, type
+ExternalName or manually written Endpoints. In all cases, the certificate must be valid for `NAME.NAMESPACE.svc`.
 """
 
 from __future__ import annotations
@@ -11,7 +11,9 @@ import binascii
 import posixpath
 import socket
 import ssl
-from functools import lru_cache
+from collections.abc import Callable
+from contextlib import AbstractAsyncContextManager, nullcontext
+from functools import lru_cache, partial
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
@@ -22,9 +24,11 @@ from aiohttp.abc import AbstractResolver, ResolveResult
 from kube32_sim.apimachinery.group_resources import ENDPOINTS, PODS, SERVICES
 from kube32_sim.apimachinery.strategy import ObjectReader
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.dialers import Dialer, open_session
 from kube32_sim.apimachinery.util.floats import convert_whole_floats
 from kube32_sim.apimachinery.util.hosts import describe_socket_error
-from kube32_sim.apis.core.pod.state import is_ready
+from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
+from kube32_sim.apis.discovery.endpoints import resolve_target_port
 from kube32_sim.apiserver.admission.webhook.review import MAX_RESPONSE_BYTES
 from kube32_sim.options import WebhookRoutes
 from kube32_sim.storage.interface import Store
@@ -208,36 +212,64 @@ HEADERS = {
 
 
 class WebhookClient:
-    """HTTPS client for webhooks. It reuses connections until `close` is called."""
+    """HTTPS client for webhooks. It reuses connections, other than those to local programs, until `close` is called.
 
-    def __init__(self, cluster: ObjectReader, routes: WebhookRoutes | None = None) -> None:
+    Attributes:
+        find_dialer: Returns a function that connects to a pod's ports, or None if the pod is only simulated.
+    """
+
+    def __init__(self, cluster: ObjectReader, store: Store, routes: WebhookRoutes | None = None) -> None:
+        self.find_dialer: Callable[[JsonObject], Dialer | None] = lambda pod: None
         self._routes = routes or {}
         self._cluster = cluster
+        self._store = store
         self._session: aiohttp.ClientSession | None = None
 
-    def explain_simulated_backend(self, client_config: JsonObject, store: Store) -> str:
+    def explain_simulated_backend(self, client_config: JsonObject) -> str:
         """Explain that a webhook cannot be called because its Service is backed by simulated pods.
 
-        Return an empty string unless the call would be routed to a ready simulated pod.
+        Return an empty string unless the Service selects a ready simulated pod, and no local program.
         """
+        pods = [pod for pod, _ in self._list_backends(client_config)]
+        if not any(map(_is_serving, pods)) or any(map(self.find_dialer, pods)):
+            return ""
+        reference = client_config["service"]
+        return f"its Service has only simulated pods; {_format_route_hint(reference['namespace'], reference['name'])}"
+
+    def _list_backends(self, client_config: JsonObject) -> list[tuple[JsonObject, int | None]]:
+        """Return the unfinished pods that a webhook's Service selects, with their target ports, unless it is routed."""
         reference = client_config.get("service")
         if reference is None:
-            return ""
+            return []
         namespace = reference["namespace"]
         name = reference["name"]
         port = reference.get("port", HTTPS_PORT)
         spec = (self._cluster.get(SERVICES, namespace, name) or {}).get("spec", {})
+        service_port = next((entry for entry in spec.get("ports") or () if entry.get("port") == port), None)
         if (
             _find_route(self._routes, namespace, name, port)
             or not spec.get("selector")
             or spec.get("type") == "ExternalName"
-            or all(entry.get("port") != port for entry in spec.get("ports") or ())
+            or service_port is None
         ):
-            return ""
-        selected = (pod for pod in store.list(PODS, namespace) if spec["selector"].items() <= pod.labels.items())
-        if not any(not pod.deleting and is_ready(pod.get_object()) for pod in selected):
-            return ""
-        return f"its Service has only simulated pods; {_format_route_hint(namespace, name)}"
+            return []
+        selector = spec["selector"].items()
+        pods = (pod.get_object() for pod in self._store.list(PODS, namespace) if selector <= pod.labels.items())
+        return [(pod, resolve_target_port(service_port, pod)) for pod in pods if not is_finished(pod)]
+
+    def _open_session(
+        self, client_config: JsonObject, context: ssl.SSLContext
+    ) -> AbstractAsyncContextManager[aiohttp.ClientSession]:
+        """Return a session that leads to the first ready local program behind a webhook, or else the shared one."""
+        local = [
+            (pod, port, dial) for pod, port in self._list_backends(client_config) if (dial := self.find_dialer(pod))
+        ]
+        if not local:
+            return nullcontext(self._get_session())
+        endpoints = [partial(dial, port) for pod, port, dial in local if port is not None and _is_serving(pod)]
+        if not endpoints:
+            raise WebhookUnreachableError(f'no endpoints available for service "{client_config["service"]["name"]}"')
+        return open_session(lambda service_port: endpoints[0](), context)
 
     async def call(self, client_config: JsonObject, body: JsonObject, timeout: int) -> tuple[int, bytes]:
         """POST `body` to a webhook and return the HTTP status and response body.
@@ -247,13 +279,17 @@ class WebhookClient:
         target = resolve_target(client_config)
         url = f"{target.url}?timeout={timeout}s"
         try:
-            async with self._get_session().post(
-                url,
-                data=orjson.dumps(convert_whole_floats(body)),  # Go cannot decode `2.0` into an integer.
-                ssl=target.context,
-                timeout=aiohttp.ClientTimeout(total=timeout),
-                allow_redirects=False,
-            ) as response:
+            async with (
+                self._open_session(client_config, target.context) as session,
+                session.post(
+                    url,
+                    headers=HEADERS,
+                    data=orjson.dumps(convert_whole_floats(body)),  # Go cannot decode `2.0` into an integer.
+                    ssl=target.context,
+                    timeout=aiohttp.ClientTimeout(total=timeout),
+                    allow_redirects=False,
+                ) as response,
+            ):
                 return response.status, await _read_limited_body(response)
         except (aiohttp.ClientError, TimeoutError, OSError, ValueError, WebhookUnreachableError) as error:
             raise WebhookUnreachableError(
@@ -265,15 +301,17 @@ class WebhookClient:
             connector = aiohttp.TCPConnector(
                 limit=0, resolver=ServiceResolver(self._cluster, self._routes), use_dns_cache=False
             )
-            self._session = aiohttp.ClientSession(
-                headers=HEADERS, connector=connector, cookie_jar=aiohttp.DummyCookieJar()
-            )
+            self._session = aiohttp.ClientSession(connector=connector, cookie_jar=aiohttp.DummyCookieJar())
         return self._session
 
     async def close(self) -> None:
         if self._session is not None:
             await self._session.close()
             self._session = None
+
+
+def _is_serving(pod: JsonObject) -> bool:
+    return is_ready(pod) and not is_terminating(pod)
 
 
 async def _read_limited_body(response: aiohttp.ClientResponse) -> bytes:

@@ -80,7 +80,6 @@ class StoreWebhookDispatcher:
         self._clock = clock
         self._ids = ids
         self._client = client
-        self._store = store
         self._skip_simulated = skip_simulated
         self._instead_of_call = instead_of_call
 
@@ -184,7 +183,7 @@ class StoreWebhookDispatcher:
             return review.AdmissionResponse(True, {}, self._instead_of_call(hook, request, mutating), ())
         if request.dry_run and not hook.supports_dry_run:
             raise review.build_dry_run_unsupported_error(hook.name)
-        if self._skip_simulated and (reason := self._client.explain_simulated_backend(hook.client_config, self._store)):
+        if self._skip_simulated and (reason := self._client.explain_simulated_backend(hook.client_config)):
             return review.AdmissionResponse(True, {}, None, (f'skipped admission webhook "{hook.name}": {reason}',))
         try:
             return await self._call(hook, request, resource_type, mutating=mutating)

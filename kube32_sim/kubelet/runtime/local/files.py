@@ -8,8 +8,10 @@ import tempfile
 from collections.abc import Iterable
 from pathlib import Path, PurePosixPath
 
+from kube32_sim.kubelet.runtime.local.helper.cleanup import remove_tree
+from kube32_sim.kubelet.runtime.local.helper.mounts import make_directories
+from kube32_sim.kubelet.runtime.local.janitor import DIRECTORY_PREFIX, Janitor
 from kube32_sim.kubelet.runtime.local.process import LaunchError
-from kube32_sim.kubelet.runtime.local.supervisor import remove_tree
 from kube32_sim.kubelet.runtime.scripts.inputs import ProjectedFile
 from kube32_sim.kubelet.runtime.volumes import WritableVolume
 from kube32_sim.shell.system.volumes import Node
@@ -24,8 +26,13 @@ class Workspace:
     """A cluster's temporary directory, which only its user can enter."""
 
     def __init__(self) -> None:
-        self.path = Path(tempfile.mkdtemp(prefix="kube32-sim-")).resolve()
+        self.path = Path(tempfile.mkdtemp(prefix=DIRECTORY_PREFIX)).resolve()
+        self._janitor = Janitor(self.path)
         self._volumes: dict[WritableVolume, Path] = {}
+
+    def remove(self) -> None:
+        remove_tree(self.path)
+        self._janitor.dismiss()
 
     def create_directory(self, prefix: str) -> Path:
         return Path(tempfile.mkdtemp(prefix=f"{prefix}-", dir=self.path))
@@ -61,11 +68,16 @@ class Workspace:
             if path := self._volumes.pop(volume, None):
                 remove_tree(path)
 
+    def open_sub_path(self, volume: Path, sub_path: str) -> Path:
+        """Return a file or directory in a volume. If it is missing, create it as a directory."""
+        path = self._check(join_inside(volume, sub_path))
+        if not path.exists():
+            make_directories(path)
+        return path
+
     def link(self, mount_point: Path, source: Path) -> None:
-        """Make a file or directory appear at a mount point. A missing source is created as a directory."""
-        if not self._check(source).exists():
-            source.mkdir(parents=True)
-        self._check(mount_point.parent).mkdir(parents=True, exist_ok=True)
+        """Make a file or directory appear at a mount point."""
+        make_directories(self._check(mount_point.parent))
         if mount_point.is_dir() and not mount_point.is_symlink():
             mount_point.rmdir()
         mount_point.unlink(missing_ok=True)
@@ -81,7 +93,7 @@ class Workspace:
                 self._write_file(path, file.data, file.mode, len(file.data))
                 written.add(path)
         if not written:
-            self._check(mount_point).mkdir(parents=True, exist_ok=True)
+            make_directories(self._check(mount_point))
         return written
 
     def remove_file(self, path: Path) -> None:
@@ -89,7 +101,7 @@ class Workspace:
 
     def _write_file(self, path: Path, data: bytes, mode: int, size: int) -> None:
         """Replace a file atomically, because a program may be reading it."""
-        self._check(path.parent).mkdir(parents=True, exist_ok=True)
+        make_directories(self._check(path.parent))
         descriptor, temporary = tempfile.mkstemp(dir=self.path)
         with open(descriptor, "wb") as file:
             file.write(data)

@@ -1,21 +1,25 @@
-"""Start a supervisor (see `supervisor.py`), and pass on its program's output and result."""
+"""Start a supervisor (see `helper/supervisor.py`), and pass on its program's output and result."""
 
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 import signal
 import socket
 import subprocess
-import sys
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
 from kube32_sim.apimachinery.remote_command import KILLED_EXIT_CODE
-from kube32_sim.kubelet.runtime.local import supervisor
+from kube32_sim.kubelet.runtime.local.helper.cleanup import kill_strays
+from kube32_sim.kubelet.runtime.local.helper.main import build_command
+from kube32_sim.kubelet.runtime.local.helper.supervisor import Launch
 from kube32_sim.storage.logs import Stream
 
+_WATCHDOG_SECONDS = 0.5
+_KILL_SECONDS = 3.0  # how long a supervisor gets to kill its program, before the server kills both
 _READ_BYTES = 1 << 20  # Linux's largest pipe buffer, so that one read empties a pipe
 
 
@@ -29,13 +33,16 @@ class SupervisedProcess:
     Attributes:
         started: Done when the program runs, or when it has ended without having run.
         ended: Done when the supervisor and all its descendants have ended. The result is the program's exit code.
+        pid: The ID of the supervisor.
         start_error: Why the program could not be started, or "".
     """
 
-    def __init__(
-        self, directory: Path, launch_file: Path | None = None, write: Callable[[bytes, Stream], None] | None = None
-    ) -> None:
-        """Start the program that `launch_file` describes, if any. `directory` is removed if this process dies."""
+    def __init__(self, directory: Path, launch: Launch, write: Callable[[bytes, Stream], None]) -> None:
+        """Start a program whose own files are in `directory`. The parent of that is removed if this process dies."""
+        launch_file = directory / "launch.json"
+        launch_file.write_text(json.dumps(launch))
+        self._directory = directory
+        self._kill_timer: asyncio.TimerHandle | None = None
         self._loop = asyncio.get_running_loop()
         self.started: asyncio.Future[None] = self._loop.create_future()
         self.ended: asyncio.Future[int] = self._loop.create_future()
@@ -44,11 +51,10 @@ class SupervisedProcess:
         self._replies = b""
         self._program: int | None = None
         self._channel, other_end = socket.socketpair()
-        arguments = [str(os.getpid()), str(other_end.fileno()), str(directory), str(launch_file or "")]
         try:
             # In a session of its own, the supervisor survives signals to the server's process group, such as Ctrl-C.
             self._process = subprocess.Popen(
-                [sys.executable, "-I", "-S", supervisor.__file__, *arguments],
+                build_command("supervisor", os.getpid(), other_end.fileno(), directory.parent, launch_file),
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.PIPE,
                 stderr=subprocess.PIPE,
@@ -71,11 +77,29 @@ class SupervisedProcess:
             self._loop.add_reader(descriptor, self._read_output, stream)
         self._channel.setblocking(False)
         self._loop.add_reader(self._channel.fileno(), self._read_replies)
+        self.pid = self._process.pid
+        self._watchdog = self._loop.call_later(_WATCHDOG_SECONDS, self._resume_supervisor)
 
     def send_signal(self, number: int) -> None:
         """Signal the program, unless it has ended. SIGKILL also ends its descendants."""
         with suppress(OSError):
             self._channel.send(bytes([number]))
+        if number == signal.SIGKILL and self._kill_timer is None and not self.ended.done():
+            self._kill_timer = self._loop.call_later(_KILL_SECONDS, self._abandon_supervisor)
+
+    def _resume_supervisor(self) -> None:
+        """Undo any SIGSTOP, because a stopped supervisor would neither pass on signals nor report an exit."""
+        self._process.send_signal(signal.SIGCONT)
+        self._watchdog = self._loop.call_later(_WATCHDOG_SECONDS, self._resume_supervisor)
+
+    def _abandon_supervisor(self) -> None:
+        """Do the work of a supervisor that has been killed or does not respond."""
+        self._process.kill()
+        if self._program is not None:
+            with suppress(OSError):
+                os.killpg(self._program, signal.SIGKILL)
+        kill_strays(str(self._directory))
+        self._finish(KILLED_EXIT_CODE)
 
     def _read_output(self, stream: Stream) -> None:
         try:
@@ -84,7 +108,7 @@ class SupervisedProcess:
             return
         if not data:
             self._loop.remove_reader(self._pipes[stream])
-        elif self._write is not None:
+        else:
             self._write(data, stream)
 
     def _read_replies(self) -> None:
@@ -103,14 +127,15 @@ class SupervisedProcess:
                 self._finish(int(value) if kind == "exited" else KILLED_EXIT_CODE)
                 return
         if not data:
-            if self._program is not None:  # Something has killed the supervisor before it could do this.
-                with suppress(OSError):
-                    os.killpg(self._program, signal.SIGKILL)
-            self._finish(KILLED_EXIT_CODE)
+            self._abandon_supervisor()
 
     def _finish(self, code: int) -> None:
+        self._watchdog.cancel()
+        if self._kill_timer is not None:
+            self._kill_timer.cancel()
+        self._process.kill()  # Its work is done, and the wait below would block the server if it were stopped.
         self._loop.remove_reader(self._channel.fileno())
-        with self._process:  # This closes the pipes, and waits for the supervisor, which is exiting.
+        with self._process:  # This closes the pipes, and waits for the supervisor.
             for stream, descriptor in self._pipes.items():
                 self._read_output(stream)
                 self._loop.remove_reader(descriptor)

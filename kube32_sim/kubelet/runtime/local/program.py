@@ -5,37 +5,49 @@ from __future__ import annotations
 import asyncio
 import json
 import os
-import posixpath
-import shutil
 import signal
-from collections.abc import Mapping
+import socket
+from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Protocol
+from urllib.parse import urlsplit
 
-from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.remote_command import ProcessStreams
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.client.kubeconfig import Access, build_kubeconfig
-from kube32_sim.kubelet.runtime.interface import START_ERROR, find_container, find_volume, iter_containers
-from kube32_sim.kubelet.runtime.local.files import Workspace, join_inside
+from kube32_sim.kubelet.runtime.interface import START_ERROR, find_container
+from kube32_sim.kubelet.runtime.local import view
+from kube32_sim.kubelet.runtime.local.container_volumes import ContainerVolumes, LocalPodData, get_mount_target
+from kube32_sim.kubelet.runtime.local.files import Workspace
+from kube32_sim.kubelet.runtime.local.helper.cleanup import ROOT_VARIABLE, remove_tree
+from kube32_sim.kubelet.runtime.local.helper.mounts import is_below
+from kube32_sim.kubelet.runtime.local.helper.supervisor import Launch
+from kube32_sim.kubelet.runtime.local.host_network import HostNetwork, describe_port_user
+from kube32_sim.kubelet.runtime.local.isolated_network import IsolatedNetwork
+from kube32_sim.kubelet.runtime.local.probes import Prober
 from kube32_sim.kubelet.runtime.local.process import LaunchError, SupervisedProcess
 from kube32_sim.kubelet.runtime.local.rules import LocalRule
-from kube32_sim.kubelet.runtime.local.supervisor import remove_tree
+from kube32_sim.kubelet.runtime.local.services import (
+    LocalService,
+    format_hosts_entries,
+    format_problem,
+)
 from kube32_sim.kubelet.runtime.network_files import get_hostname
-from kube32_sim.kubelet.runtime.pod_data import PodData, expand_references
+from kube32_sim.kubelet.runtime.pod_data import expand_references
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
 from kube32_sim.kubelet.runtime.program import START_ERROR_EXIT_CODE, ProgramExit, ProgramListener
 from kube32_sim.kubelet.runtime.records import AttemptRecord
-from kube32_sim.kubelet.runtime.scripts.projections import read_projection
 from kube32_sim.kubelet.runtime.unsimulated import format_message, is_task
+from kube32_sim.storage.logs import Stream
 
-# Clients read a kubeconfig only once, and a test may advance the clock by years. The token still ends with its pod.
-TOKEN_SECONDS = 1 << 32
 STARTUP_SECONDS = 5.0  # real time that a server gets to start before the clock may run faster again
 LOST_PROCESS = "its process ended with the server that ran it"
-# With these, clients would try the cluster IP, which may belong to a real cluster on the user's network.
+_OUTPUT_TAIL_BYTES = 16 << 10  # how much of a failed program's output is searched for a port clash
+# The pod must not set these, because its values may belong to a real cluster on the user's network.
 _IN_CLUSTER_VARIABLES = ("KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT")
 
 
@@ -43,6 +55,8 @@ class Host(Protocol):
     """What the local programs of a cluster share. `manager.LocalPrograms` implements this."""
 
     access: Access
+    host_network: HostNetwork
+    namespace_obstacle: str
 
     def find_rule(self, pod: JsonObject, container: JsonObject) -> LocalRule | None: ...
 
@@ -52,9 +66,19 @@ class Host(Protocol):
 
     async def wait_for_killed(self) -> None: ...
 
+    def ensure_isolated_network(self, pod_uid: str) -> IsolatedNetwork: ...
+
+    def list_services(self) -> list[LocalService]: ...
+
+    async def connect(self, pod_uid: str, port: int) -> socket.socket: ...
+
 
 class LocalProgram:
-    """Implements `Program`. The cluster counts as busy while the process is being started or killed."""
+    """Implements `Program`. The cluster counts as busy while the process is being started or killed.
+
+    Attributes:
+        volumes: Set while the program is registered with its host.
+    """
 
     def __init__(self, host: Host, owner: PodHandle, record: AttemptRecord, listener: ProgramListener) -> None:
         assert record.local_rule is not None
@@ -63,24 +87,31 @@ class LocalProgram:
         self._record = record
         self._listener = listener
         self._rule = record.local_rule
-        self._data = PodData(owner)
+        self._data = LocalPodData(owner)
         pod = owner.pod
         self._namespace: str = pod["metadata"]["namespace"]
         self._spec, self._kind = find_container(pod, record.attempt.name)
         self._is_meant_to_finish = self._kind in ("init", "ephemeral") or is_task(pod, self._spec, self._kind)
         self._startup_ends = RealClock().monotonic() + STARTUP_SECONDS
-        self._workspace: Workspace | None = None
+        self.pod_uid: str = pod["metadata"]["uid"]
+        self.prober = Prober(self._spec, partial(host.connect, self.pod_uid))
+        self.volumes: ContainerVolumes | None = None
+        self._has_namespaces = not host.namespace_obstacle
+        self._port_user = describe_port_user(pod, self._spec) if self._rule.network == "host" else None
+        self._output_tail = b""
+        self._hosts_entries: str | None = None
+        self._readiness_timer: asyncio.TimerHandle | None = None
         self._directory: Path | None = None
         self._launching: asyncio.Task[None] | None = None
         self._process: SupervisedProcess | None = None
         self._early_signals: list[int] = []
-        self._projections: list[tuple[str, Path, set[Path]]] = []  # each volume's name, mount point and files
 
     @property
     def needs_real_time(self) -> bool:
-        """Whether the program is starting, stopping or meant to finish, so that deadlines on the clock affect it."""
-        is_starting = RealClock().monotonic() < self._startup_ends
-        return self._is_meant_to_finish or is_starting or self._record.sigterm_at is not None
+        """Whether deadlines on the clock affect the program: it is starting, unhealthy, stopping or meant to finish."""
+        is_starting = RealClock().monotonic() < self._startup_ends or self._record.is_readiness_held
+        is_stopping = self._record.sigterm_at is not None
+        return self._is_meant_to_finish or is_starting or is_stopping or self.prober.is_awaited
 
     def start(self) -> None:
         if self._record.lacks_history:
@@ -89,14 +120,18 @@ class LocalProgram:
                 self._listener.give_up(LOST_PROCESS)
                 return
             self._warn(f"its program starts again, because {LOST_PROCESS}")
+        self._report_limits()
         try:
             self._check_command()
-            self._workspace = self._host.register(self)
-            volumes = self._open_volumes(self._workspace)
+            workspace = self._host.register(self)
+            self.volumes = ContainerVolumes(
+                self._owner, self._spec["name"], workspace, has_namespaces=self._has_namespaces
+            )
+            self.volumes.open(lambda spec: self._host.find_rule(self._owner.pod, spec) is not None)
         except (LaunchError, OSError) as error:
             self._fail_to_start(str(error))
             return
-        self._launching = self._owner.clock.spawn(self._launch(self._workspace, volumes), "local program")
+        self._launching = self._owner.clock.spawn(self._launch(workspace, self.volumes), "local program")
 
     def signal(self, number: int) -> None:
         if self._process is None:
@@ -108,35 +143,40 @@ class LocalProgram:
         if self._launching is not None:
             self._launching.cancel()
         self.signal(signal.SIGKILL)
-        self._projections.clear()
-        if self._workspace is not None:
-            self._workspace = None
+        if self._readiness_timer is not None:
+            self._readiness_timer.cancel()
+        if self.volumes is not None:
+            self.volumes.close()
+            self.volumes = None
             self._host.unregister(self, self._owner.clock.spawn(self._clean_up(), "end of a local program"))
 
     async def forward_input(self, streams: ProcessStreams, *, close: bool) -> None:
         streams.write_stderr(b"kube32-sim: input is not passed to a local program\n")
 
-    def mounts(self, namespace: str, name: str) -> bool:
-        """Return whether the program has files from a ConfigMap or Secret with this name."""
-        if namespace != self._namespace:
-            return False
-        pod = self._owner.pod
-        return any(name in _list_source_names(find_volume(pod, volume)) for volume, _, _ in self._projections)
-
-    async def update_projections(self) -> None:
-        """Rewrite the files that come from ConfigMaps and Secrets. Like a kubelet, skip mounts with a `subPath`."""
-        for name, mount_point, files in tuple(self._projections):
-            pod = self._owner.pod
-            projection = await read_projection(self._data, pod, find_volume(pod, name))
-            if self._workspace is None or not projection.is_complete:
-                continue
+    def update_services(self, services: Sequence[LocalService]) -> None:
+        """Make the names of Services resolve, and report those of the pod's own Services that do not work."""
+        if self._directory is None:
+            return
+        for local in services:
+            if local.problem and any(backend.pod["metadata"]["uid"] == self.pod_uid for backend in local.backends):
+                self._add_notice(f"Service {get_name(local.service)}", format_problem(local))
+        entries = format_hosts_entries(self._owner.pod, services if self._rule.network == "host" else ())
+        if entries != self._hosts_entries:
+            self._hosts_entries = entries
             try:
-                written = self._workspace.write_projection(mount_point, projection.files)
-                for path in files - written:
-                    self._workspace.remove_file(path)
-                files.update(written)
-            except (LaunchError, OSError) as error:
-                self._warn(f'its volume "{name}" cannot be updated: {error}')
+                view.write_hosts_file(self._directory / "hosts", entries)
+            except OSError as error:
+                self._warn(f"its {view.HOSTS_PATH} cannot be updated: {error}")
+
+    def _report_limits(self) -> None:
+        """Tell the user which probes are not sent, and which parts of its pod's view the program lacks."""
+        self._owner.report_network_probes(self._record)
+        # Many programs need none of the view, so only `why` and pytest's report show this, and there is no Event.
+        key = (self._spec["name"], "view")
+        if not self._has_namespaces:
+            self._owner.record.notices[key] = view.format_missing_view(self._host.namespace_obstacle)
+        elif self._host.access.ca is None:
+            self._owner.record.notices[key] = view.LACKS_TLS
 
     def _list_manifest_words(self) -> list[str]:
         """Return the words of the command line that come from the pod, and follow those of the rule."""
@@ -153,92 +193,89 @@ class LocalProgram:
         if not os.path.isdir(self._rule.working_dir):
             raise LaunchError(f'the working directory "{self._rule.working_dir}" does not exist')
         program = words[0]
-        if "$(" in program:
-            return
-        if "/" in program and not os.path.exists(os.path.join(self._rule.working_dir, program)):
-            raise LaunchError(f'exec: "{program}": no such file or directory')
-        if "/" not in program and shutil.which(program, path=self._rule.env.get("PATH")) is None:
-            raise LaunchError(f'exec: "{program}": executable file not found in $PATH')
+        targets = map(get_mount_target, self._spec.get("volumeMounts") or ())
+        may_be_in_volume = self._has_namespaces and any(is_below(program, target) for target in targets)
+        if "$(" not in program and not may_be_in_volume and view.find_program(self._rule, program) is None:
+            problem = "no such file or directory" if "/" in program else "executable file not found in $PATH"
+            raise LaunchError(f'exec: "{program}": {problem}')
 
-    def _open_volumes(self, workspace: Workspace) -> dict[str, Path]:
-        """Return the directory of each writable volume that the container mounts, by name."""
-        pod = self._owner.pod
-        volumes = {}
-        for mount in self._spec.get("volumeMounts") or ():
-            name = mount["name"]
-            if location := self._owner.find_writable_volume(name):
-                if not location.volume.is_known and not workspace.has_volume(location.volume):
-                    self._warn(f'its volume "{name}" may lack files, because the contents are unknown')
-                if mount.get("readOnly") or get_nested(find_volume(pod, name), "persistentVolumeClaim.readOnly"):
-                    self._warn(f"it can write to {mount['mountPath']}, because readOnly is not enforced on the host")
-                for writer in self._list_simulated_writers(name):
-                    self._warn(f'it does not see what the simulated container {writer} writes to the volume "{name}"')
-                volumes[name] = join_inside(workspace.open_volume(location.volume), location.sub_path)
-        return volumes
-
-    def _list_simulated_writers(self, volume: str) -> list[str]:
-        """Return the containers that can write to a volume while this one runs, and are not local programs."""
-        pod = self._owner.pod
-        return [
-            spec["name"]
-            for spec, kind in iter_containers(pod)
-            if (kind == "sidecar" or kind == self._kind == "container") and self._host.find_rule(pod, spec) is None
-            if any(mount["name"] == volume and not mount.get("readOnly") for mount in spec.get("volumeMounts") or ())
-        ]
-
-    async def _launch(self, workspace: Workspace, volumes: Mapping[str, Path]) -> None:
+    async def _launch(self, workspace: Workspace, volumes: ContainerVolumes) -> None:
         await self._host.wait_for_killed()  # An earlier attempt may still hold a port or a lock.
         try:
             self._directory = workspace.create_directory("container")
-            launch_file = await self._prepare(workspace, self._directory, volumes)
-            process = self._process = SupervisedProcess(
-                workspace.path,
-                launch_file,
-                lambda data, stream: self._listener.write_log(data, stream, self._owner.clock.now()),
-            )
+            launch = await self._prepare(self._directory, volumes)
+            process = self._process = SupervisedProcess(self._directory, launch, self._write_output)
         except (LaunchError, OSError, ValueError) as error:  # ValueError is a null character in a path.
             self._fail_to_start(str(error))
             return
+        if self._port_user is not None:
+            self._host.host_network.users[process.pid] = self._port_user
         for number in self._early_signals:
             process.send_signal(number)
         await asyncio.wait([process.started])
         if process.start_error:
             self._fail_to_start(process.start_error)
+            return
+        process.ended.add_done_callback(self._report_exit)
+        self.prober.start()
+        if self._needs_probation():
+            self._readiness_timer = asyncio.get_running_loop().call_later(STARTUP_SECONDS, self._allow_readiness)
         else:
-            process.ended.add_done_callback(self._report_exit)
+            self._allow_readiness()
 
-    async def _prepare(self, workspace: Workspace, directory: Path, volumes: Mapping[str, Path]) -> Path:
-        """Create the program's files, and return the file that tells the supervisor what to run."""
+    def _needs_probation(self) -> bool:
+        """Return whether the program must survive its startup before it can be ready.
+
+        Without a probe, a container is ready as soon as it runs. If it then crashes on a port that another program has
+        taken, its rollout has already reported success.
+        """
+        if (
+            self._port_user is None
+            or self._is_meant_to_finish
+            or {"startup", "readiness"} & {*self._record.sent_probes}
+        ):
+            return False
+        return self._host.host_network.may_clash(self._port_user)
+
+    def _allow_readiness(self) -> None:
+        self._record.is_readiness_held = False
+        self._owner.wake()
+
+    async def _prepare(self, directory: Path, volumes: ContainerVolumes) -> Launch:
+        """Create the program's network and files, and return what the supervisor must run."""
         variables = await self._read_variables()
-        root = directory / "root"
-        home = directory / "home"
-        kubeconfig = directory / "kubeconfig"
-        root.mkdir()
-        home.mkdir()
-        kubeconfig.touch(0o600)
-        kubeconfig.write_text(json.dumps(await self._build_kubeconfig()))
-        mounts = [(join_inside(root, mount["mountPath"]), mount) for mount in self._spec.get("volumeMounts") or ()]
-        for mount_point, mount in sorted(mounts, key=lambda pair: pair[0].parts):  # outer mounts first
-            sub_path = mount.get("subPath") or expand_references(mount.get("subPathExpr") or "", variables)
-            if mount["name"] in volumes:
-                workspace.link(mount_point, join_inside(volumes[mount["name"]], sub_path))
-            else:
-                await self._project(workspace, mount["name"], mount_point, sub_path)
+        access = replace(self._host.access, token=await self._read_token())
+        network_holder = None
+        if self._rule.network == "isolated":
+            network = self._host.ensure_isolated_network(self.pod_uid)
+            network_holder = await network.open()
+            access = replace(access, server=network.server)
+        for name in ("root", "home", "empty"):
+            (directory / name).mkdir()
+        self._write_kubeconfig(directory / "kubeconfig", access)
+        mounts = await volumes.create_mounts(directory / "root", variables)
+        if self._has_namespaces:
+            self.update_services(self._host.list_services())
+        if self._has_namespaces and access.ca is not None:
+            server = urlsplit(access.server)
+            variables.update(zip(_IN_CLUSTER_VARIABLES, (str(server.hostname), str(server.port)), strict=True))
+            if token_mount := await volumes.create_token_mount(directory / "serviceaccount", access):
+                mounts.append(token_mount)
+        own_files = view.locate_own_files(directory, mounts) if self._has_namespaces else directory
         fixed = {
             "PATH": os.environ.get("PATH", os.defpath),
-            "HOME": str(home),
-            "KUBECONFIG": str(kubeconfig),
-            "KUBE32_SIM_ROOT": str(root),
+            "HOME": str(own_files / "home"),
+            "KUBECONFIG": str(own_files / "kubeconfig"),
+            ROOT_VARIABLE: str(own_files / "root"),
         }
-        words = self._list_manifest_words()
-        launch = {
-            "command": [*self._rule.command, *(expand_references(word, variables) for word in words)],
-            "cwd": self._rule.working_dir,
-            "env": {"HOSTNAME": get_hostname(self._owner.pod), **variables, **fixed, **self._rule.env},
-        }
-        launch_file = directory / "launch.json"
-        launch_file.write_text(json.dumps(launch))
-        return launch_file
+        command = [*self._rule.command, *(expand_references(word, variables) for word in self._list_manifest_words())]
+        return Launch(
+            command=command,
+            cwd=self._rule.working_dir,
+            env={"HOSTNAME": get_hostname(self._owner.pod), **variables, **fixed, **self._rule.env},
+            view=view.describe_view(self._rule, command[0], directory, mounts) if self._has_namespaces else None,
+            network=network_holder,
+        )
 
     async def _read_variables(self) -> dict[str, str]:
         variables, is_complete = await self._data.read_environment(self._spec, with_services=False)
@@ -248,43 +285,47 @@ class LocalProgram:
             raise LaunchError("envFrom refers to a ConfigMap or Secret that does not exist")
         return {name: value or "" for name, value in variables.items() if name not in _IN_CLUSTER_VARIABLES}
 
-    async def _build_kubeconfig(self) -> JsonObject:
-        token = await self._data.read_token({"expirationSeconds": TOKEN_SECONDS})
+    async def _read_token(self) -> str:
+        token = await self._data.read_token({})
         if token is None:
             account = self._owner.pod["spec"].get("serviceAccountName") or "default"
             raise LaunchError(f'no token can be issued for the ServiceAccount "{account}"; check that it exists')
-        config = build_kubeconfig(replace(self._host.access, token=token))
-        config["contexts"][0]["context"]["namespace"] = self._namespace
-        return config
+        return token
 
-    async def _project(self, workspace: Workspace, name: str, mount_point: Path, sub_path: str) -> None:
-        pod = self._owner.pod
-        projection = await read_projection(self._data, pod, find_volume(pod, name))
-        if not projection.is_complete:
-            self._warn(f'its volume "{name}" lacks files, because a source is missing or not simulated')
-        files = workspace.write_projection(mount_point, projection.files, posixpath.normpath(sub_path))
-        if not sub_path:
-            self._projections.append((name, mount_point, files))
+    def _write_kubeconfig(self, path: Path, access: Access) -> None:
+        config = build_kubeconfig(access)
+        config["contexts"][0]["context"]["namespace"] = self._namespace
+        path.touch(0o600)
+        path.write_text(json.dumps(config))
+
+    def _write_output(self, data: bytes, stream: Stream) -> None:
+        self._output_tail = (self._output_tail + data)[-_OUTPUT_TAIL_BYTES:]
+        self._listener.write_log(data, stream, self._owner.clock.now())
 
     async def _clean_up(self) -> None:
         if self._process is not None:
             await self._process.ended
+            self._host.host_network.users.pop(self._process.pid, None)
         if self._directory is not None:
             remove_tree(self._directory)
 
     def _warn(self, text: str) -> None:
         self._owner.warn(format_message(self._spec["name"], text))
 
+    def _add_notice(self, subject: str, notice: str) -> None:
+        self._owner.add_notice(self._spec["name"], subject, notice)
+        if self._owner.record.new_notices:
+            self._owner.wake()
+
     def _report_exit(self, ended: asyncio.Future[int]) -> None:
-        self._listener.report_exit(ProgramExit(ended.result(), self._owner.clock.now()))
+        code = ended.result()
+        message = ""
+        if code and self._port_user is not None and self._record.is_running and self._record.sigterm_at is None:
+            output = self._output_tail.decode(errors="replace")
+            message = self._host.host_network.explain_failure(self._port_user, output)
+        self._listener.report_exit(ProgramExit(code, self._owner.clock.now(), message=message))
 
     def _fail_to_start(self, reason: str) -> None:
         message = f"failed to start the local program: {reason}"
         time = self._owner.clock.now() if self._record.lacks_history else self._record.attempt.started_at
         self._listener.report_exit(ProgramExit(START_ERROR_EXIT_CODE, time, START_ERROR, message))
-
-
-def _list_source_names(volume: JsonObject) -> list[str]:
-    sources = get_nested(volume, "projected.sources") or [volume]
-    references = [source.get("configMap") or source.get("secret") or {} for source in sources]
-    return [reference.get("secretName") or reference.get("name", "") for reference in references]

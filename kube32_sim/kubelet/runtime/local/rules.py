@@ -5,14 +5,17 @@ from __future__ import annotations
 import os
 from collections.abc import Collection, Mapping
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple, get_args
 
 from kube32_sim.apimachinery.util.special_files import read_with_timeout
 from kube32_sim.apis.sim.container_behaviors import validate_match
 from kube32_sim.client.documents import parse_documents
 from kube32_sim.options import OptionError
 
-_RULE_FIELDS = ("match", "command", "workingDir", "env")
+Network = Literal["host", "isolated"]
+Probes = Literal["send", "assume"]
+
+_RULE_FIELDS = ("match", "command", "workingDir", "env", "network", "probes")
 _MATCH_FIELDS = ("image", "command", "container", "namespace", "labelSelector")
 
 
@@ -23,12 +26,15 @@ class LocalRule(NamedTuple):
         match: As in a ContainerBehavior.
         command: Replaces the container's `command`, unless it is empty.
         working_dir: An absolute path on the host.
+        probes: Whether HTTP and TCP probes and HTTP hooks are really sent.
     """
 
     match: Mapping[str, str]
     command: tuple[str, ...]
     working_dir: str
     env: Mapping[str, str]
+    network: Network
+    probes: Probes
 
 
 def read_rule_file(path: Path) -> list[LocalRule]:
@@ -75,7 +81,17 @@ def parse_rule(entry: object) -> LocalRule:
         command=tuple(_parse_text(f"command[{index}]", word) for index, word in enumerate(command or ())),
         working_dir=os.path.abspath(_parse_text("workingDir", fields.get("workingDir", os.curdir))),
         env=_parse_env(fields.get("env", {})),
+        network=_parse_choice(fields, "network", get_args(Network)),
+        probes=_parse_choice(fields, "probes", get_args(Probes)),
     )
+
+
+def _parse_choice(fields: Mapping[str, Any], name: str, choices: tuple[str, ...]) -> Any:
+    """Return a field that must be one of `choices`. The first is the default."""
+    value = fields.get(name, choices[0])
+    if value not in choices:
+        raise ValueError(f"{name} must be {' or '.join(choices)}, not {value!r}")
+    return value
 
 
 def _parse_match(value: object) -> dict[str, str]:

@@ -8,10 +8,9 @@ import resource
 import signal
 import ssl
 import sys
-import tempfile
 import urllib.error
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
@@ -20,83 +19,34 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.client import PODS
 from kube32_sim.cluster.sync import wait
 from kube32_sim.cluster.sync.operations import ClusterOperations
 from kube32_sim.kubelet.runtime.local import manager, program
-from kube32_sim.options import OptionError
+from kube32_sim.kubelet.runtime.local import process as supervision
+from kube32_sim.options import SERVE_OPTIONS, OptionError
+from kube32_sim.options.declaration import Section
 from kube32_sim.storage.logs import DEFAULT_LOG_LIMITS
 from kube32_sim.testing import Kube32
 from kube32_sim.testing.report import describe_cluster
 from tests.support.etcd import Etcd
-from tests.support.local_programs import FAMILY, IMAGE, build_local_pod, is_alive
-from tests.support.waiting import until
-
-OPTIONS: dict[str, Any] = {
-    "profile": "kubernetes",
-    "tls_self_signed": True,
-    "clock": "virtual",
-    "nodes": 1,
-    "pod_start_latency": 0,
-    "pod_stop_latency": 0,
-}
-SIM = "sim.kube32.io/v1alpha1"
-
-
-@pytest.fixture
-def temporary(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """Return the directory in which the cluster creates its temporary files."""
-    (tmp_path / "tmp").mkdir()
-    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path / "tmp"))
-    return tmp_path / "tmp"
-
-
-@pytest.fixture
-def cluster(temporary: Path) -> Iterator[Kube32]:
-    with Cluster(**OPTIONS) as cluster:
-        cluster.run_locally(image=IMAGE)
-        yield cluster
-    cluster.cluster.clock.crashes.raise_if_crashed()
-    assert list(temporary.iterdir()) == []
-
-
-def get_status(pod: JsonObject) -> JsonObject:
-    status: JsonObject = pod["status"]["containerStatuses"][0]
-    return status
-
-
-def wait_for_exit(cluster: Kube32, name: str = "p") -> JsonObject:
-    [pod] = cluster.wait_for(f"pod/{name}", lambda pod: get_status(pod)["state"]["terminated"])
-    terminated: JsonObject = get_status(pod)["state"]["terminated"]
-    return terminated
-
-
-def run(cluster: Kube32, pod: JsonObject) -> str:
-    """Run a pod that must succeed, and return its log."""
-    cluster.create(pod)
-    name = pod["metadata"]["name"]
-    terminated = wait_for_exit(cluster, name)
-    assert terminated["exitCode"] == 0, (terminated, cluster.logs(name))
-    return cluster.logs(name)
-
-
-def start(cluster: Kube32, pod: JsonObject) -> list[str]:
-    """Start a pod, and return the words of its first line of output."""
-    cluster.create(pod)
-    name = pod["metadata"]["name"]
-    cluster.wait_for(f"pod/{name}", "condition=Ready")
-    until(lambda: "\n" in cluster.logs(name), "the program prints a line")
-    return cluster.logs(name).split()
-
-
-def build_object(kind: str, name: str, **fields: Any) -> JsonObject:
-    return {"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, **fields}
-
-
-def build_deployment(image: str) -> JsonObject:
-    labels = {"app": "operator"}
-    template = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "main", "image": image}]}}
-    spec = {"selector": {"matchLabels": labels}, "template": template}
-    return build_object("Deployment", "operator", apiVersion="apps/v1", spec=spec)
+from tests.support.local_programs import (
+    FAMILY,
+    HAS_NAMESPACES,
+    IMAGE,
+    OPTIONS,
+    SIM,
+    build_deployment,
+    build_local_pod,
+    build_object,
+    explain,
+    get_status,
+    is_alive,
+    run,
+    start,
+    wait_for_exit,
+)
+from tests.support.waiting import NEVER, until
 
 
 def test_output_and_exit_code_are_those_of_the_container(cluster: Kube32) -> None:
@@ -134,12 +84,17 @@ def test_environment_has_nothing_else_from_the_host_or_services(cluster: Kube32,
     variables = dict(line.split("=", 1) for line in run(cluster, build_local_pod("", container=container)).splitlines())
     for name in ("HOME", "KUBECONFIG", "KUBE32_SIM_ROOT"):
         assert Path(variables.pop(name)).is_relative_to(temporary)
+    if HAS_NAMESPACES:
+        assert (
+            cluster.url
+            == f"https://{variables.pop('KUBERNETES_SERVICE_HOST')}:{variables.pop('KUBERNETES_SERVICE_PORT')}"
+        )
     assert variables == {"PATH": os.environ["PATH"], "HOSTNAME": "p", "OWN": "/pod"}
 
 
-def send(cluster: Kube32, path: str, body: JsonObject | None = None, token: str = "") -> tuple[int, str]:
+def send(cluster: Kube32, path: str, body: JsonObject | None = None, token: str = "", url: str = "") -> tuple[int, str]:
     headers = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {token}"} if token else {})
-    request = urllib.request.Request(cluster.url + path, json.dumps(body).encode() if body else None, headers)
+    request = urllib.request.Request((url or cluster.url) + path, json.dumps(body).encode() if body else None, headers)
     context = ssl.create_default_context(cadata=(cluster.cluster.access.ca or b"").decode())
     try:
         with urllib.request.urlopen(request, context=context) as response:
@@ -215,6 +170,16 @@ def test_user_is_warned_that_a_program_misses_the_writes_of_a_script(cluster: Ku
     assert 'does not see what the simulated container helper writes to the volume "work"' in warning
 
 
+@pytest.mark.usefixtures("without_namespaces")
+def test_program_without_namespaces_runs_and_its_lacks_are_reported(cluster: Kube32) -> None:
+    assert run(cluster, build_local_pod("echo ${KUBERNETES_SERVICE_HOST-unset}")) == "unset\n"
+    for text in (explain(cluster), "".join(cluster.run(describe_cluster(cluster.cluster, 0)))):
+        assert "namespaces" in text.partition("the in-cluster configuration and Service names, because")[2]
+    with pytest.raises(OptionError, match=r"cannot have `network: isolated`, because .*namespaces"):
+        cluster.run_locally(image=IMAGE, network="isolated")
+
+
+@pytest.mark.usefixtures("without_namespaces")
 def test_user_is_warned_that_a_read_only_mount_is_writable(cluster: Kube32) -> None:
     mounts = {"volumeMounts": [{"name": "work", "mountPath": "/work", "readOnly": True}]}
     run(cluster, build_local_pod("true", container=mounts, volumes=[{"name": "work", "emptyDir": {}}]))
@@ -354,10 +319,46 @@ def test_processes_end_with_the_cluster(cluster: Kube32) -> None:
 
 
 def test_container_fails_if_its_supervisor_is_killed(cluster: Kube32) -> None:
-    supervisor, child = start(cluster, build_local_pod("sleep 600 & echo $PPID $!; wait"))
+    *processes, supervisor = start(cluster, build_local_pod(f"{FAMILY} $PPID; wait"))
     os.kill(int(supervisor), signal.SIGKILL)
     assert wait_for_exit(cluster)["exitCode"] == 137
-    until(lambda: not is_alive(child), "the child has ended")
+    until(lambda: not any(map(is_alive, processes)), "the processes have ended")
+
+
+def test_stopped_supervisor_still_reports_an_exit(cluster: Kube32) -> None:
+    assert run(cluster, build_local_pod("kill -STOP $PPID; echo done")) == "done\n"
+
+
+def test_supervisor_that_stays_stopped_blocks_no_other_program(
+    cluster: Kube32, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(supervision, "_WATCHDOG_SECONDS", NEVER)
+    monkeypatch.setattr(supervision, "_KILL_SECONDS", 0)
+    processes = start(cluster, build_local_pod(f"{FAMILY} $PPID; wait"))
+    os.kill(int(processes[-1]), signal.SIGSTOP)
+    cluster.fault("pod/p", "oom")
+    assert run(cluster, build_local_pod("echo next", name="next")) == "next\n"
+    until(lambda: not any(map(is_alive, processes)), "the processes have ended")
+
+
+def test_only_the_files_of_dead_servers_are_removed_at_the_next_start(cluster: Kube32, temporary: Path) -> None:
+    [home] = start(cluster, build_local_pod("echo $HOME; exec sleep 600"))
+    abandoned = temporary / "kube32-sim-programs-abandoned"
+    (abandoned / "volume").mkdir(parents=True)
+    with Cluster(**OPTIONS) as other:
+        other.run_locally(image=IMAGE)
+        run(other, build_local_pod("true"))
+    assert (abandoned.exists(), Path(home).exists()) == (False, True)
+
+
+@pytest.mark.parametrize("depth", [1200, 3000])
+def test_deep_mount_path_works_or_is_a_start_error_and_leaves_no_files(cluster: Kube32, depth: int) -> None:
+    path = "/d" * depth
+    mounts = {"volumeMounts": [{"name": "work", "mountPath": path}]}
+    volumes = [{"name": "work", "emptyDir": {}}]
+    cluster.create(build_local_pod(f"touch $KUBE32_SIM_ROOT{path}/f", container=mounts, volumes=volumes))
+    is_too_long = len(path) > os.pathconf("/", "PC_PATH_MAX")
+    assert wait_for_exit(cluster)["reason"] == ("StartError" if is_too_long else "Completed")
 
 
 def test_restart_policy_starts_a_new_process(cluster: Kube32, tmp_path: Path) -> None:
@@ -413,13 +414,59 @@ def test_anonymous_request_starts_no_process_whatever_rbac_grants(temporary: Pat
         cluster.create(
             build_object("ClusterRoleBinding", "x", apiVersion=f"{group}/v1", roleRef=role, subjects=subjects)
         )
-        assert send(cluster, pods)[0] == 200
+        older = cluster.create(build_object("Fork", "older", apiVersion=SIM))["status"]["server"]
+        assert send(cluster, pods)[0] == send(cluster, pods, url=older)[0] == 200
         cluster.run_locally(image=IMAGE)
+        newer = cluster.create(build_object("Fork", "newer", apiVersion=SIM))["status"]["server"]
+        assert [send(cluster, pods, url=fork)[0] for fork in (older, newer)] == [403, 403]
         assert send(cluster, pods, build_local_pod("true"))[0] == 403
         assert send(cluster, "/api/v1/secrets")[0] == 403
         assert send(cluster, "/readyz")[0] == 200
         cluster.settle()
         assert list(temporary.iterdir()) == []
+
+
+def test_fork_inherits_every_option_that_restricts_access() -> None:
+    sections = (Section.ACCESS, Section.ADMISSION, Section.LIMITS)
+    assert [name for name, option in SERVE_OPTIONS.items() if option.section in sections and not option.inherited] == []
+
+
+@pytest.mark.parametrize(
+    ("subresource", "patch"),
+    [
+        ("", {"metadata": {"labels": {"local": "yes"}}}),
+        ("status", {"metadata": {"labels": {"local": "yes"}}}),
+        ("", {"spec": {"containers": [{"name": "main", "image": IMAGE}]}}),
+        ("ephemeralcontainers", {"spec": {"ephemeralContainers": [{"name": "x", "image": IMAGE, "command": ["id"]}]}}),
+    ],
+)
+def test_change_to_a_bound_pod_starts_no_process_even_after_a_restart(
+    temporary: Path, tmp_path: Path, subresource: str, patch: JsonObject
+) -> None:
+    rules = tmp_path / "rules.json"
+    rules.write_text(json.dumps([{"match": {"image": IMAGE}}, {"match": {"labelSelector": "local"}}]))
+    options = OPTIONS | {"store": f"sqlite:{tmp_path}/db", "local_programs": rules}
+    with Cluster(**options) as first:
+        start(first, build_local_pod("echo; sleep 6000", container={"image": "busybox"}, restartPolicy="Always"))
+        first.run(first.cluster.client.patch(PODS, "default", "p", patch, kind="strategic", subresource=subresource))
+        first.fault("pod/p", "crash")
+        first.advance("1m")
+        assert get_status(first.get("pod/p"))["restartCount"] == 1
+        assert list(temporary.glob("*programs*")) == []
+    with Cluster(**options) as second:
+        second.advance("1m")
+        assert list(temporary.glob("*programs*")) == []
+
+
+def test_pod_keeps_its_rule_when_it_loses_its_label(cluster: Kube32) -> None:
+    cluster.run_locally(labels="local", command=["sh", "-c", "echo local; exec sleep 600"])
+    pod = build_local_pod("", container={"image": "other"}, restartPolicy="Always")
+    pod["metadata"]["labels"] = {"local": "yes"}
+    start(cluster, pod)
+    cluster.patch("pod/p", {"metadata": {"labels": None}})
+    cluster.fault("pod/p", "crash")
+    cluster.wait_for("pod/p", lambda pod: get_status(pod)["restartCount"] == 1)
+    until(lambda: cluster.logs("p") == "local\n", "the program runs again")
 
 
 def test_fork_starts_no_process(cluster: Kube32, tmp_path: Path) -> None:
@@ -482,7 +529,9 @@ def test_timeout_shows_what_a_local_program_did_instead(cluster: Kube32, rest: s
 def test_failure_report_shows_logs_and_only_unused_rules(cluster: Kube32) -> None:
     cluster.run_locally(image="typo:*")
     start(cluster, build_local_pod("echo stuck; exec sleep 600"))
-    assert cluster.run(describe_cluster(cluster.cluster, 0)) == [
+    report = cluster.run(describe_cluster(cluster.cluster, 0))
+    # Without namespaces, a last section says what the program lacks.
+    assert (report if HAS_NAMESPACES else report[:-2]) == [
         "  hint: the local program rule image='typo:*' matched no container that started after it was added",
         "  log of the local program in pod/p/main:",
         "    stuck",
@@ -501,6 +550,8 @@ def test_failure_report_shows_logs_and_only_unused_rules(cluster: Kube32) -> Non
         ("- {match: {image: a}, working_dir: a}", 'unknown field "working_dir" in a rule'),
         ("- {match: {image: a}, command: kopf run}", "command must be a list of words"),
         ("- {match: {image: a}, env: {PORT: 80}}", "env.PORT must be a string, not 80"),
+        ("- {match: {image: a}, network: none}", "network must be host or isolated, not 'none'"),
+        ("- {match: {image: a}, probes: false}", "probes must be send or assume, not False"),
         ("- {match: {image: a}, env: {A=B: c}}", "is not a valid name"),
     ],
 )

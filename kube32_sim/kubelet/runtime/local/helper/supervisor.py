@@ -1,12 +1,8 @@
 """Run one program, and make sure that neither it nor its descendants outlive the server.
 
-The server runs this file as a script, because only another process can clean up after the server has got SIGKILL. It
-must therefore import only the standard library.
-
-The arguments are the server's process ID, a socket's descriptor, the cluster's directory and, optionally, a JSON file
-with the program's `command`, `cwd` and `env`. Without a program, it only removes the directory if the server dies. Each
-byte from the socket is a signal for the program. The replies are lines: `started PID` and then `exited CODE`, or
-`failed REASON`.
+The supervisor is a process of its own, because only another process can clean up after the server has got SIGKILL. It
+talks to the server over a socket. Each byte from the server is a signal for the program. The replies are lines:
+`started PID` and then `exited CODE`, or `failed REASON`.
 """
 
 from __future__ import annotations
@@ -15,26 +11,32 @@ import ctypes
 import json
 import os
 import selectors
-import shutil
 import signal
 import subprocess
 import sys
 from contextlib import suppress
+from typing import TypedDict
 
-_PARENT_POLL_SECONDS = 0.25  # A process that the server has forked can keep the socket open after the server's death.
+from kube32_sim.kubelet.runtime.local.helper import mounts, namespaces
+from kube32_sim.kubelet.runtime.local.helper.cleanup import read_children, remove_tree, try_to_kill
+
 _PR_SET_PDEATHSIG = 1
 _PR_SET_CHILD_SUBREAPER = 36
 
 
-def remove_tree(path: str | os.PathLike[str]) -> None:
-    """Remove a directory, even if it contains read-only ones, such as Go's module cache. Follow no links."""
-    for parent, names, _ in os.walk(path):
-        for name in names:
-            directory = os.path.join(parent, name)
-            if not os.path.islink(directory):
-                with suppress(OSError):
-                    os.chmod(directory, 0o700)
-    shutil.rmtree(path, ignore_errors=True)
+class Launch(TypedDict):
+    """What a supervisor runs.
+
+    Attributes:
+        view: None if the program gets no namespaces.
+        network: The ID of the process that holds the pod's network, or None for the host's network.
+    """
+
+    command: list[str]
+    cwd: str
+    env: dict[str, str]
+    view: mounts.View | None
+    network: int | None
 
 
 class _Supervisor:
@@ -61,15 +63,15 @@ class _Supervisor:
         _set_process_option(_PR_SET_CHILD_SUBREAPER, 1)  # Orphans, such as daemons, become children of this process.
         try:
             with open(launch_file, encoding="utf-8") as file:
-                launch = json.load(file)
+                launch: Launch = json.load(file)
             program = subprocess.Popen(
                 launch["command"],
                 cwd=launch["cwd"],
                 env=launch["env"],
                 process_group=0,
-                preexec_fn=lambda: _set_process_option(_PR_SET_PDEATHSIG, signal.SIGKILL),  # noqa: PLW1509
+                preexec_fn=lambda: self._prepare_child(launch),  # noqa: PLW1509
             )
-        except (OSError, ValueError) as error:
+        except (OSError, ValueError, subprocess.SubprocessError) as error:
             self._reply(f"failed {error}")
             return
         self._reply(f"started {program.pid}")
@@ -83,9 +85,26 @@ class _Supervisor:
             _kill_children()
         self._reply(f"exited {128 - code if code < 0 else code}")
 
+    def _prepare_child(self, launch: Launch) -> None:
+        """Give the new process its namespaces, just before it executes the program.
+
+        The supervisor itself must stay outside: in there, removing the cluster's directory could reach mounted files.
+        """
+        try:
+            if launch["network"] is not None:
+                namespaces.join_network(launch["network"])
+            if launch["view"] is not None:
+                namespaces.enter_mount_namespace()
+                mounts.build_view(launch["view"])
+                os.chdir(launch["cwd"])
+        except OSError as error:
+            self._reply(f"failed {error}")  # `Popen` does not pass on the text of an exception.
+            raise
+        _set_process_option(_PR_SET_PDEATHSIG, signal.SIGKILL)
+
     def _follow(self, program: subprocess.Popen[bytes]) -> None:
         """Forward signals to the program and reap adopted orphans, until the program exits or must be killed."""
-        while signal.SIGKILL not in (numbers := self.read_signals()):
+        while signal.SIGKILL not in (numbers := self._read_signals()):
             for number in numbers:
                 os.kill(program.pid, number)
             # `os.waitid` could leave the program for `Popen` to reap, but macOS has it only from Python 3.13.
@@ -95,9 +114,9 @@ class _Supervisor:
                     program.returncode = os.waitstatus_to_exitcode(status)
                     return
 
-    def read_signals(self) -> bytes:
+    def _read_signals(self) -> bytes:
         """Wait briefly, and return the signals that are due to the program. SIGKILL means that it is time to end."""
-        ready = [key.fd for key, _ in self._selector.select(_PARENT_POLL_SECONDS)]
+        ready = [key.fd for key, _ in self._selector.select(namespaces.PARENT_POLL_SECONDS)]
         numbers = b""
         if self._channel in ready:
             with suppress(ConnectionError):
@@ -119,41 +138,15 @@ def _set_process_option(option: int, value: int) -> None:
 
 def _kill_children() -> None:
     """Kill all descendants. The children of each killed process are adopted, and are killed in the next round."""
-    while killed := [child for child in _list_children() if _try_to_kill(child)]:
+    while killed := [child for child in read_children().get(os.getpid(), ()) if try_to_kill(child)]:
         for child in killed:
             os.waitpid(child, 0)
 
 
-def _try_to_kill(process: int) -> bool:
-    try:
-        os.kill(process, signal.SIGKILL)
-    except PermissionError:  # It has changed its user, as `sudo` does.
-        return False
-    return True
-
-
-def _list_children() -> list[int]:
-    children = []
-    for name in filter(str.isdigit, os.listdir("/proc") if sys.platform == "linux" else ()):
-        with suppress(OSError, IndexError), open(f"/proc/{name}/stat", "rb") as file:
-            fields_after_name = file.read().rpartition(b")")[2].split()
-            if int(fields_after_name[1]) == os.getpid():
-                children.append(int(name))
-    return children
-
-
-def main(server: str, channel: str, directory: str, launch_file: str = "") -> None:
+def supervise(server: str, channel: str, directory: str, launch_file: str) -> None:
+    """Run the `Launch` in a JSON file, given the server's process ID, a socket and the cluster's directory."""
     supervisor = _Supervisor(int(server), int(channel))
-    if launch_file:
-        supervisor.run(launch_file)
-    else:
-        while signal.SIGKILL not in supervisor.read_signals():
-            pass
+    supervisor.run(launch_file)
     # Every supervisor does this, because a program may write files until its own supervisor has killed it.
     if supervisor.is_server_gone:
         remove_tree(directory)
-
-
-if __name__ == "__main__":
-    main(*sys.argv[1:])
-    os._exit(0)  # The server's event loop waits for this process, so skip the interpreter's shutdown.

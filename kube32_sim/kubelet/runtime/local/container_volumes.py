@@ -1,0 +1,158 @@
+"""Create and update the files of the volumes that one local program mounts."""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Callable, Mapping
+from pathlib import Path
+
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.token_volume import TOKEN_MOUNT_PATH, should_mount_token
+from kube32_sim.client import SERVICE_ACCOUNTS
+from kube32_sim.client.kubeconfig import Access
+from kube32_sim.kubelet.runtime.interface import find_container, find_volume, iter_containers
+from kube32_sim.kubelet.runtime.local.files import Workspace, join_inside
+from kube32_sim.kubelet.runtime.local.helper.mounts import Mount, is_below
+from kube32_sim.kubelet.runtime.local.process import LaunchError
+from kube32_sim.kubelet.runtime.pod_data import PodData, expand_references
+from kube32_sim.kubelet.runtime.pod_handle import PodHandle
+from kube32_sim.kubelet.runtime.scripts.inputs import ProjectedFile
+from kube32_sim.kubelet.runtime.scripts.projections import read_projection
+from kube32_sim.kubelet.runtime.unsimulated import format_message
+
+# Many clients read their token only once, and a test may advance the clock by years. The token still ends with its pod.
+TOKEN_SECONDS = 1 << 32
+
+
+class LocalPodData(PodData):
+    """Reads a pod's data like `PodData`, except that its tokens do not expire."""
+
+    async def read_token(self, source: JsonObject) -> str | None:
+        return await super().read_token({**source, "expirationSeconds": TOKEN_SECONDS})
+
+
+def get_mount_target(mount: JsonObject) -> str:
+    """Return the normalized, absolute path of an entry of `volumeMounts`."""
+    return str(join_inside(Path("/"), mount["mountPath"]))
+
+
+class ContainerVolumes:
+    """The volumes of one attempt."""
+
+    def __init__(self, owner: PodHandle, name: str, workspace: Workspace, *, has_namespaces: bool) -> None:
+        self._owner = owner
+        self._workspace = workspace
+        self._has_namespaces = has_namespaces
+        self._data = LocalPodData(owner)
+        self._namespace: str = owner.pod["metadata"]["namespace"]
+        self._spec, self._kind = find_container(owner.pod, name)
+        self._writable: dict[str, Path] = {}  # the directory of each volume that is not a projection, by name
+        self._projections: list[tuple[str, Path, set[Path]]] = []  # each volume's name, mount point and files
+
+    def open(self, is_local: Callable[[JsonObject], bool]) -> None:
+        """Copy what scripts have written to the volumes. `is_local` says whether a container is a local program."""
+        for mount in self._spec.get("volumeMounts") or ():
+            name = mount["name"]
+            if location := self._owner.find_writable_volume(name):
+                if not location.volume.is_known and not self._workspace.has_volume(location.volume):
+                    self._warn(f'its volume "{name}" may lack files, because the contents are unknown')
+                if self._is_read_only(mount) and not self._has_namespaces:
+                    self._warn(f"it can write to {mount['mountPath']}, because readOnly is not enforced on the host")
+                for writer in self._list_simulated_writers(name, is_local):
+                    self._warn(f'it does not see what the simulated container {writer} writes to the volume "{name}"')
+                self._writable[name] = join_inside(self._workspace.open_volume(location.volume), location.sub_path)
+
+    async def create_mounts(self, root: Path, variables: Mapping[str, str]) -> list[Mount]:
+        """Put the volumes below `root`, and return their mounts, the outer ones first."""
+        mounts: list[Mount] = []
+        for mount in sorted(self._spec.get("volumeMounts") or (), key=lambda mount: get_mount_target(mount).split("/")):
+            name = mount["name"]
+            target = get_mount_target(mount)
+            sub_path = mount.get("subPath") or expand_references(mount.get("subPathExpr") or "", variables)
+            path = join_inside(root, target)
+            # Other containers would see what is written into an outer volume. With namespaces, a mount avoids that.
+            if self._has_namespaces and any(is_below(target, outer["target"]) for outer in mounts):
+                path = root.with_name(f"mount-{len(mounts)}")
+            if name in self._writable:
+                self._workspace.link(path, self._workspace.open_sub_path(self._writable[name], sub_path))
+            else:
+                await self._project(name, path, sub_path)
+            read_only = name not in self._writable or self._is_read_only(mount)
+            mounts.append(Mount(source=str(path), target=target, read_only=read_only))
+        return mounts
+
+    async def create_token_mount(self, path: Path, access: Access) -> Mount | None:
+        """Write the in-cluster files to `path` if admission has not mounted them, as under the `kube32` profile."""
+        if TOKEN_MOUNT_PATH in map(get_mount_target, self._spec.get("volumeMounts") or ()):
+            return None
+        spec = self._owner.pod["spec"]
+        name = spec.get("serviceAccountName") or "default"
+        try:
+            account = await self._owner.client.get(SERVICE_ACCOUNTS, self._namespace, name)
+        except ApiError as error:
+            raise LaunchError(error.message) from None
+        if not should_mount_token(spec, account):
+            return None
+        files = {"token": access.token.encode(), "ca.crt": access.ca, "namespace": self._namespace.encode()}
+        self._workspace.write_projection(path, [ProjectedFile(key, data, 0o644) for key, data in files.items()])
+        return Mount(source=str(path), target=TOKEN_MOUNT_PATH, read_only=True)
+
+    def close(self) -> None:
+        """Stop following updates."""
+        self._projections.clear()
+
+    def mounts(self, namespace: str, name: str) -> bool:
+        """Return whether the program has files from a ConfigMap or Secret with this name."""
+        if namespace != self._namespace:
+            return False
+        pod = self._owner.pod
+        return any(name in _list_source_names(find_volume(pod, volume)) for volume, _, _ in self._projections)
+
+    async def update_projections(self) -> None:
+        """Rewrite the files that come from ConfigMaps and Secrets. Like a kubelet, skip mounts with a `subPath`."""
+        for name, mount_point, files in tuple(self._projections):
+            pod = self._owner.pod
+            projection = await read_projection(self._data, pod, find_volume(pod, name))
+            if not self._projections or not projection.is_complete:
+                continue
+            try:
+                written = self._workspace.write_projection(mount_point, projection.files)
+                for path in files - written:
+                    self._workspace.remove_file(path)
+                files.update(written)
+            except (LaunchError, OSError) as error:
+                self._warn(f'its volume "{name}" cannot be updated: {error}')
+
+    def _is_read_only(self, mount: JsonObject) -> bool:
+        volume = find_volume(self._owner.pod, mount["name"])
+        return bool(mount.get("readOnly") or get_nested(volume, "persistentVolumeClaim.readOnly"))
+
+    def _list_simulated_writers(self, volume: str, is_local: Callable[[JsonObject], bool]) -> list[str]:
+        """Return the containers that can write to a volume while this one runs, and are not local programs."""
+        pod = self._owner.pod
+        return [
+            spec["name"]
+            for spec, kind in iter_containers(pod)
+            if (kind == "sidecar" or kind == self._kind == "container") and not is_local(spec)
+            if any(mount["name"] == volume and not mount.get("readOnly") for mount in spec.get("volumeMounts") or ())
+        ]
+
+    async def _project(self, name: str, mount_point: Path, sub_path: str) -> None:
+        pod = self._owner.pod
+        projection = await read_projection(self._data, pod, find_volume(pod, name))
+        if not projection.is_complete:
+            self._warn(f'its volume "{name}" lacks files, because a source is missing or not simulated')
+        files = self._workspace.write_projection(mount_point, projection.files, posixpath.normpath(sub_path))
+        if not sub_path:
+            self._projections.append((name, mount_point, files))
+
+    def _warn(self, text: str) -> None:
+        self._owner.warn(format_message(self._spec["name"], text))
+
+
+def _list_source_names(volume: JsonObject) -> list[str]:
+    sources = get_nested(volume, "projected.sources") or [volume]
+    references = [source.get("configMap") or source.get("secret") or {} for source in sources]
+    return [reference.get("secretName") or reference.get("name", "") for reference in references]

@@ -1,0 +1,95 @@
+"""Find out which processes listen on the host's TCP ports."""
+
+from __future__ import annotations
+
+import os
+import socket
+import struct
+import sys
+from collections.abc import Collection, Iterable
+from contextlib import suppress
+from typing import TYPE_CHECKING, NamedTuple
+
+from kube32_sim.apimachinery.util.hosts import normalize_host
+from kube32_sim.kubelet.runtime.local.helper.cleanup import read_children
+
+if TYPE_CHECKING or sys.platform != "linux":
+    import psutil
+
+_LISTEN = "0A"  # the state of a socket in /proc/net/tcp
+# For each loopback address, the bound addresses that can receive a connection to it, in the kernel's order.
+_RECEIVERS = {"127.0.0.1": ("127.0.0.1", "0.0.0.0", "::"), "::1": ("::1", "::")}
+
+
+class Listener(NamedTuple):
+    """A listening socket. `owner` is the ID of the supervisor whose program has it open, or None for a stranger's."""
+
+    address: str
+    port: int
+    owner: int | None
+
+
+def list_listeners(supervisors: Collection[int]) -> list[Listener]:
+    """Return the host's listening sockets. Except on Linux, those of other users are missing."""
+    if sys.platform == "linux":
+        return _list_from_proc(supervisors)
+    return _list_with_psutil(supervisors)
+
+
+def find_own_addresses(listeners: Iterable[Listener], port: int, owners: Collection[int]) -> list[str]:
+    """Return the loopback addresses at which a connection to a port can reach only the programs of `owners`."""
+    on_port = [listener for listener in listeners if listener.port == port]
+    addresses = []
+    for address, bound_addresses in _RECEIVERS.items():
+        groups = ([each for each in on_port if each.address == bound] for bound in bound_addresses)
+        # A group has several sockets if they use SO_REUSEPORT. Any of them may then get the connection.
+        receivers = next((group for group in groups if group), [])
+        if receivers and all(receiver.owner in owners for receiver in receivers):
+            addresses.append(address)
+    return addresses
+
+
+def _list_from_proc(supervisors: Collection[int]) -> list[Listener]:
+    sockets = {}
+    for family, table in ((socket.AF_INET, "tcp"), (socket.AF_INET6, "tcp6")):
+        with suppress(FileNotFoundError), open(f"/proc/net/{table}", encoding="ascii") as file:
+            for fields in map(str.split, file):
+                if fields[3] == _LISTEN:
+                    address, port = fields[1].split(":")
+                    sockets[f"socket:[{fields[9]}]"] = (_parse_address(family, address), int(port, 16))
+    children = read_children()
+    owners = {}
+    for supervisor in supervisors:
+        pending = [supervisor]
+        while pending:
+            pid = pending.pop()
+            pending += children.pop(pid, ())
+            owners.update(dict.fromkeys(_list_open_files(pid), supervisor))
+    return [Listener(address, port, owners.get(name)) for name, (address, port) in sockets.items()]
+
+
+def _parse_address(family: int, text: str) -> str:
+    """Convert an address from /proc/net, which consists of 32-bit words in the machine's byte order."""
+    packed = b"".join(struct.pack("=I", int(text[start : start + 8], 16)) for start in range(0, len(text), 8))
+    return normalize_host(socket.inet_ntop(family, packed))
+
+
+def _list_open_files(pid: int) -> list[str]:
+    names = []
+    with suppress(OSError):
+        for descriptor in os.listdir(f"/proc/{pid}/fd"):
+            with suppress(OSError):
+                names.append(os.readlink(f"/proc/{pid}/fd/{descriptor}"))
+    return names
+
+
+def _list_with_psutil(supervisors: Collection[int]) -> list[Listener]:
+    listeners = []
+    # On macOS, only root may list all sockets at once, so ask for those of each process.
+    for process in psutil.process_iter():
+        with suppress(psutil.Error, OSError):
+            list_sockets = getattr(process, "net_connections", None) or process.connections  # psutil 6 renamed it.
+            if addresses := [each.laddr for each in list_sockets("tcp") if each.status == psutil.CONN_LISTEN]:
+                owner = next((parent.pid for parent in process.parents() if parent.pid in supervisors), None)
+                listeners += [Listener(normalize_host(address), port, owner) for address, port in addresses]
+    return listeners

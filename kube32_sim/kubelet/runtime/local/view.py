@@ -1,0 +1,107 @@
+"""Describe the files that a program sees if it has namespaces, and what it lacks if it has none."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Sequence
+from functools import cache
+from pathlib import Path
+
+from kube32_sim.apis.core.pod.token_volume import TOKEN_MOUNT_PATH
+from kube32_sim.kubelet.runtime.local.helper.main import build_command
+from kube32_sim.kubelet.runtime.local.helper.mounts import Mount, View, is_below
+from kube32_sim.kubelet.runtime.local.rules import LocalRule
+
+HOSTS_PATH = "/etc/hosts"
+_MOVED_DIRECTORY = Path("/.kube32-sim")
+LACKS_TLS = "its local program has no in-cluster configuration, because the server has no TLS; use --tls-self-signed"
+
+
+@cache
+def find_namespace_obstacle() -> str:
+    """Return why programs cannot have namespaces, as a clause that can follow "because", or "".
+
+    This tries to use them, because systems forbid them in many ways. Ubuntu, for example, lets a process create a user
+    namespace but do nothing in it.
+    """
+    if sys.platform != "linux":
+        return "only Linux has the namespaces for that"
+    with tempfile.TemporaryDirectory() as directory:
+        command = build_command("check", os.path.realpath(directory))
+        result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+    if result.returncode == 0:
+        return ""
+    error = result.stderr.strip().rpartition("\n")[2] or f"exit code {result.returncode}"
+    return (
+        f'this system forbids unprivileged user namespaces ({error}); see "Enable namespaces" in '
+        "docs/how-to/operators.md"
+    )
+
+
+def format_missing_view(obstacle: str) -> str:
+    return (
+        "its local program lacks volumes at their mount paths (they are only below $KUBE32_SIM_ROOT), the in-cluster "
+        f"configuration and Service names, because {obstacle}"
+    )
+
+
+def find_program(rule: LocalRule, name: str) -> str | None:
+    """Return the absolute path of a program on the host, or None if it does not exist."""
+    if "/" not in name:
+        found = shutil.which(name, path=rule.env.get("PATH"))
+        return found and os.path.abspath(found)
+    path = os.path.abspath(os.path.join(rule.working_dir, name))
+    return path if os.path.exists(path) else None
+
+
+def locate_own_files(directory: Path, volumes: Sequence[Mount]) -> Path:
+    """Return where a program sees its own directory, which moves if a volume, such as one at /tmp, would cover it."""
+    is_covered = any(is_below(str(directory), os.path.realpath(mount["target"])) for mount in volumes)
+    return _MOVED_DIRECTORY if is_covered else directory
+
+
+def describe_view(rule: LocalRule, program: str, directory: Path, volumes: Sequence[Mount]) -> View:
+    """Return the view of a program whose own `directory` has the entries `root`, `hosts` and `empty`."""
+    # A host path such as /etc/localtime is an empty directory here, which cannot be mounted on the host's file.
+    mounts = [mount for mount in volumes if not _is_placeholder_for_file(mount)]
+    targets = {mount["target"] for mount in mounts}
+    if HOSTS_PATH not in targets:
+        mounts.append(Mount(source=str(directory / "hosts"), target=HOSTS_PATH, read_only=False))
+    # If the server itself runs in a pod, a program must not find that pod's token for a real cluster.
+    if TOKEN_MOUNT_PATH not in targets and os.path.isdir(TOKEN_MOUNT_PATH):
+        mounts.append(Mount(source=str(directory / "empty"), target=TOKEN_MOUNT_PATH, read_only=True))
+    required = {os.path.realpath(rule.working_dir): "the working directory"}
+    executable = find_program(rule, program)
+    if executable and rule.command:  # The container's own command may be meant to come from a volume.
+        required[os.path.realpath(executable)] = "the program"
+    search_paths = os.pathsep.join({"PATH": os.environ.get("PATH", ""), **rule.env}.values()).split(os.pathsep)
+    named = [path for path in (rule.working_dir, executable or "", *rule.command, *search_paths) if os.path.isabs(path)]
+    return View(
+        directory=str(directory),
+        own_files=str(locate_own_files(directory, volumes)),
+        volumes=list(volumes),
+        mounts=mounts,
+        kept_paths=[*map(os.path.normpath, named), *map(os.path.realpath, named)],
+        required_paths=required,
+    )
+
+
+def _is_placeholder_for_file(mount: Mount) -> bool:
+    is_on_file = os.path.exists(mount["target"]) and not os.path.isdir(mount["target"])
+    return is_on_file and os.path.isdir(mount["source"]) and not os.listdir(mount["source"])
+
+
+def write_hosts_file(path: Path, entries: str) -> None:
+    """Write a pod's entries, followed by the host's.
+
+    The file is mounted, so it must be changed in place. It never shrinks, so that one write replaces all of it.
+    """
+    host_entries = Path(HOSTS_PATH).read_bytes() if os.path.exists(HOSTS_PATH) else b""
+    # The first name of an address is also the answer to a reverse lookup, and programs expect `localhost`.
+    data = b"127.0.0.1\tlocalhost\n" + entries.encode() + host_entries
+    with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW, 0o644), "wb", buffering=0) as file:
+        file.write(data.ljust(os.fstat(file.fileno()).st_size, b"\n"))

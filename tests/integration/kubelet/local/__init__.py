@@ -1,0 +1,1 @@
+"""Test containers that run as processes on the host."""

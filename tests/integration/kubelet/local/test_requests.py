@@ -1,0 +1,169 @@
+"""Test probes, hooks, webhooks and port clashes on the host's network. None of them needs namespaces."""
+
+from __future__ import annotations
+
+import socket
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_ready
+from kube32_sim.kubelet.runtime.local import program
+from kube32_sim.testing import Kube32
+from tests.support.local_programs import (
+    IMAGE,
+    build_deployment,
+    build_local_pod,
+    build_object,
+    build_probe,
+    build_server_pod,
+    explain,
+    get_status,
+    install_webhook,
+    list_messages,
+    start,
+    wait_for_exit,
+)
+from tests.support.waiting import NEVER, until
+
+
+def wait_for_probe_failure(cluster: Kube32, text: str, name: str = "p") -> None:
+    until(lambda: text in str(list_messages(cluster, f"pod/{name}", "Unhealthy")), f"a probe fails with {text!r}")
+
+
+def test_probes_and_hooks_are_sent_and_a_jump_sends_no_more(cluster: Kube32, port: int) -> None:
+    header = {"name": "User-Agent", "value": "mine"}
+    pod = build_server_pod(
+        port,
+        lifecycle={
+            "postStart": {"httpGet": {"port": port, "path": "201"}},
+            "preStop": {"httpGet": {"port": port, "path": "/500", "httpHeaders": [header]}},
+        },
+        startupProbe={"tcpSocket": {"port": port}, "periodSeconds": NEVER},
+        readinessProbe=build_probe(port, "/redirect?/204") | {"periodSeconds": NEVER},
+        livenessProbe=build_probe(port, "/503") | {"initialDelaySeconds": NEVER},
+    )
+    pod["metadata"]["finalizers"] = ["example.com/keep-the-log"]
+    cluster.create(pod)
+    cluster.wait_for("pod/p", "condition=Ready")
+    cluster.advance(2 * NEVER)
+    cluster.delete("pod/p")
+    assert wait_for_exit(cluster)["exitCode"] == 143
+    assert cluster.logs("p").splitlines()[1:] == [
+        "/201 kube-lifecycle/1.36",
+        "/redirect?/204 kube-probe/1.36",
+        "/204 kube-probe/1.36",
+        "/500 mine",
+    ]
+    assert [event for event in cluster.events("pod/p") if event["type"] == "Warning"] == []
+
+
+def test_each_failure_of_a_liveness_probe_counts_once(cluster: Kube32, port: int) -> None:
+    startup = {"tcpSocket": {"port": port}, "periodSeconds": NEVER}
+    liveness = build_probe(port, "/503") | {"failureThreshold": 2}
+    cluster.create(build_server_pod(port, startupProbe=startup, livenessProbe=liveness))
+    assert wait_for_exit(cluster)["exitCode"] == 143
+    assert cluster.logs("p").count("/503") == 2
+    wait_for_probe_failure(cluster, "Liveness probe failed: HTTP probe failed with statuscode: 503")
+
+
+def test_probe_times_out_while_the_clock_stands_still(cluster: Kube32, port: int) -> None:
+    cluster.create(build_server_pod(port, readinessProbe=build_probe(port, "/hang") | {"timeoutSeconds": 1}))
+    wait_for_probe_failure(cluster, "context deadline exceeded")
+
+
+def test_probe_is_not_answered_by_another_pod(cluster: Kube32, port: int) -> None:
+    start(cluster, build_server_pod(port, "holder"))
+    cluster.create(build_local_pod("exec sleep 600", container={"readinessProbe": build_probe(port)}))
+    wait_for_probe_failure(cluster, f"connection refused; port {port} is in use by pod default/holder")
+    assert not is_ready(cluster.get("pod/p"))
+    assert cluster.logs("holder") == "listening\n"
+
+
+def test_no_redirect_or_hook_reaches_a_stranger(cluster: Kube32, port: int) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as stranger:
+        other_port = stranger.getsockname()[1]
+        probe = build_probe(port, f"/redirect?http://127.0.0.1:{other_port}/")
+        cluster.create(
+            build_server_pod(port, readinessProbe=probe, lifecycle={"preStop": {"httpGet": {"port": other_port}}})
+        )
+        wait_for_probe_failure(cluster, f"port {other_port} is in use by a process outside this cluster")
+        cluster.delete("pod/p")
+        until(lambda: list_messages(cluster, "pod/p", "FailedPreStopHook"), "the hook fails")
+        stranger.setblocking(False)
+        with pytest.raises(BlockingIOError):
+            stranger.accept()
+
+
+@pytest.mark.parametrize(
+    ("rule", "probe", "reason"),
+    [
+        ({"probes": "assume"}, build_probe(1), "its rule has `probes: assume`"),
+        ({}, {"grpc": {"port": 1}}, "only HTTP and TCP probes are sent"),
+        ({}, build_probe(1, host="db.invalid"), 'it names the host "db.invalid"'),
+        ({}, {"exec": {"command": ["cat", "/tmp/ready"]}}, "is not run"),
+    ],
+)
+def test_probe_that_is_not_sent_gets_the_event(
+    cluster: Kube32, rule: dict[str, Any], probe: JsonObject, reason: str
+) -> None:
+    cluster.run_locally(image=IMAGE, **rule)
+    cluster.create(build_local_pod("exec sleep 600", container={"readinessProbe": probe}))
+    cluster.wait_for("pod/p", "condition=Ready")
+    [message] = list_messages(cluster, "pod/p", "NotSimulated")
+    assert reason in message
+
+
+def test_webhook_reaches_only_a_ready_program_that_its_service_selects(
+    cluster: Kube32, port: int, tmp_path: Path
+) -> None:
+    pod = install_webhook(cluster, port, tmp_path)
+    secret = build_object("Secret", "s")
+    cluster.create(pod)
+    cluster.wait_for("pod/hook", "condition=Ready")
+    with pytest.raises(ApiError, match="denied the request: hook says no"):
+        cluster.create(secret)
+
+    # The Service now selects a program that does not listen, while the first one still has the port.
+    cluster.run_locally(image="mute")
+    cluster.create(build_server_pod(port, "mute", command=["sleep", "600"], image="mute"))
+    cluster.patch("service/hook", {"spec": {"selector": {"app": "mute"}, "ports": [{"port": 443, "targetPort": port}]}})
+    cluster.wait_for("pod/mute", "condition=Ready")
+    with pytest.raises(ApiError, match=r"failed calling webhook.*connection refused"):
+        cluster.create(secret)
+
+    cluster.create(build_server_pod(port, "unready", command=["sleep", "600"], readinessProbe=build_probe(port)))
+    cluster.patch("service/hook", {"spec": {"selector": {"app": "unready"}}})
+    with pytest.raises(ApiError, match=r'no endpoints available for service "hook"$'):
+        cluster.create(secret)
+
+
+@pytest.mark.parametrize("is_declared", [True, False])
+def test_rollout_does_not_succeed_with_a_pod_that_crashes_on_a_port(
+    cluster: Kube32, port: int, is_declared: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(program, "STARTUP_SECONDS", NEVER)
+    deployment = build_deployment(IMAGE)
+    server = build_server_pod(port, ports=[{"containerPort": port}] if is_declared else [])
+    deployment["spec"]["template"]["spec"]["containers"] = server["spec"]["containers"]
+    cluster.create(deployment)
+    [old] = [pod["metadata"]["name"] for pod in cluster.wait_for("pods", "condition=Ready")]
+    until(lambda: cluster.logs(old), "the first pod listens")
+    cluster.patch("deployment/operator", {"spec": {"template": {"metadata": {"labels": {"new": "yes"}}}}})
+    [new] = cluster.wait_for("pods", lambda pod: get_status(pod)["restartCount"], labels="new")
+    assert "deletionTimestamp" not in cluster.get(f"pod/{old}")["metadata"]
+    explanation = explain(cluster, new["metadata"]["name"])
+    assert f"port {port} is in use by pod default/{old}" in explanation
+    assert "network: isolated" in explanation
+
+
+def test_program_that_survives_a_possible_clash_becomes_ready(
+    cluster: Kube32, port: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(program, "STARTUP_SECONDS", 0.01)
+    for name in ("a", "b"):
+        cluster.create(build_local_pod("exec sleep 600", name=name, container={"ports": [{"containerPort": port}]}))
+    assert len(cluster.wait_for("pods", "condition=Ready")) == 2
