@@ -16,8 +16,11 @@ jobs:
     # The official image is based on Debian, from which .ci/run installs Chromium.
     container:
       image: python:${{ matrix.python }}
-      # The comparison with real shells creates namespaces and mounts.
-      options: --init --shm-size=1g --cap-add SYS_ADMIN --security-opt apparmor=unconfined
+      # Local programs and the comparison with real shells create namespaces and mounts. To test a system that forbids
+      # them, a test sets a limit of its own user namespace in /proc/sys, which is otherwise read-only.
+      options: >-
+        --init --shm-size=1g --cap-add SYS_ADMIN --security-opt apparmor=unconfined
+        --security-opt seccomp=unconfined --security-opt systempaths=unconfined
     timeout-minutes: 60
     strategy:
       fail-fast: false
@@ -31,6 +34,10 @@ jobs:
         with:
           path: .tools
           key: tools-${{ hashFiles('tests/support/programs.py') }}
+      - name: Allow unprivileged user namespaces, which the Ubuntu runner restricts
+        run: echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
+      - name: Take over the checkout, because root cannot write to another user's files in a user namespace
+        run: chown -R 0:0 .
       - run: bash .ci/run
       - uses: actions/upload-artifact@v4
         with:
@@ -76,5 +83,5 @@ jobs:
         if: runner.os == 'macOS'
         # The test that is left out needs etcd, whose pinned version conda-forge may not have for macOS.
         run: >-
-          python run.py test --all -k "not etcd" tests/integration/kubelet/test_local_programs.py
+          python run.py test --all -k "not etcd" tests/integration/kubelet/local/test_{programs,requests}.py
           tests/unit/testing tests/e2e/pytest_plugin/test_exploration.py

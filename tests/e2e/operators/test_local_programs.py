@@ -1,4 +1,4 @@
-"""Test what local programs cost and leave behind, in a separate Python process."""
+"""Test what local programs need, cost and leave behind, in a separate Python process."""
 
 from __future__ import annotations
 
@@ -8,9 +8,12 @@ import subprocess
 import sys
 from pathlib import Path
 
+import psutil
+import pytest
+
 from tests.support.local_programs import is_alive
 from tests.support.servers import CLONE, command_environment
-from tests.support.waiting import WAIT_TIMEOUT, until
+from tests.support.waiting import WAIT_TIMEOUT, WORKLOAD_TIMEOUT, until
 
 # Like `multiprocessing`, it forks a child that outlives it and inherits the sockets to the supervisors.
 SERVER = """
@@ -38,9 +41,47 @@ with Cluster(tls_self_signed=True, clock="virtual") as cluster:
     cluster.wait_for("pod/p", "jsonpath={.status.phase}=Succeeded")
 print([name for name in sys.modules if name.startswith("kube32_sim.kubelet.runtime.local")])
 """
+# The user 1000 of a new user namespace has no capabilities, but can read the same files as whoever runs the tests.
+AS_UNPRIVILEGED_USER = ["unshare", "--map-user=1000", "--map-group=1000"]
+# The limit belongs to the outer of two new user namespaces, so it does not affect the host. The inner one uses it up.
+WITH_ONE_NAMESPACE_LEFT = [
+    "unshare",
+    "--map-root-user",
+    "sh",
+    "-ec",
+    'echo 1 >/proc/sys/user/max_user_namespaces; exec "$@"',
+    "sh",
+]
+LOCAL_TESTS = "tests/integration/kubelet/local"
 
 
-def test_nothing_survives_a_server_that_gets_sigkill(tmp_path: Path) -> None:
+def assert_tests_pass(prefix: list[str], directory: Path, *options: str, **variables: str) -> None:
+    command = [*prefix, sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", f"--basetemp={directory}/t"]
+    result = subprocess.run(
+        [*command, "-m", "", "-k", "not etcd", LOCAL_TESTS, *options],
+        cwd=CLONE,
+        env=command_environment(**variables),
+        capture_output=True,
+        text=True,
+        timeout=WORKLOAD_TIMEOUT,
+        check=False,
+    )
+    assert result.returncode == 0, result.stdout + result.stderr
+
+
+@pytest.mark.slow
+def test_local_programs_need_no_privileges(tmp_path: Path) -> None:
+    assert_tests_pass(AS_UNPRIVILEGED_USER, tmp_path)
+
+
+@pytest.mark.slow
+def test_local_programs_run_where_namespaces_are_forbidden(tmp_path: Path) -> None:
+    prefix = [*WITH_ONE_NAMESPACE_LEFT, *AS_UNPRIVILEGED_USER]
+    assert_tests_pass(prefix, tmp_path, f"--ignore={LOCAL_TESTS}/test_view.py", TEST_WITHOUT_NAMESPACES="1")
+
+
+@pytest.mark.parametrize("with_supervisors", [False, True])
+def test_nothing_survives_a_server_that_gets_sigkill(tmp_path: Path, with_supervisors: bool) -> None:
     command = [sys.executable, "-W", "ignore", "-c", SERVER]
     environment = command_environment(TMPDIR=str(tmp_path))
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, cwd=CLONE, env=environment) as server:
@@ -49,6 +90,11 @@ def test_nothing_survives_a_server_that_gets_sigkill(tmp_path: Path) -> None:
             forked, *processes = server.stdout.readline().split()
             assert [is_alive(process) for process in processes] == [True] * 3
             assert list(tmp_path.iterdir())
+            if with_supervisors:
+                server.send_signal(signal.SIGSTOP)  # It must not get the chance to clean up after them.
+                for child in psutil.Process(server.pid).children():
+                    if child.pid != int(forked):
+                        child.kill()
         finally:
             server.kill()
     try:
