@@ -23,7 +23,7 @@ def test_operator_recovers_from_a_missing_permission_and_a_crash(kube32: Kube32)
     command = [sys.executable, "-m", "kopf", "run", str(BLINKY / "blinky.py")]
     kube32.run_locally(image="example.com/blinky-operator:*", command=command)
     kube32.apply([BLINKY / "crd.yaml", BLINKY / "rbac.yaml", BLINKY / "operator.yaml"])
-    kube32.wait_for_watch("blinkies", timeout=60)
+    kube32.wait_for("deployment/blinky-operator", "condition=Available")
 
     # Without permission to write Deployments, the operator reports the error and keeps trying.
     rules = kube32.get("role/blinky-operator")["rules"]

@@ -5,6 +5,7 @@ metadata:
   name: blinky-operator
 spec:
   replicas: 1
+  strategy: {type: Recreate}  # It elects no leader, so two must not run at once.
   selector:
     matchLabels: {app: blinky-operator}
   template:
@@ -15,4 +16,6 @@ spec:
       containers:
         - name: operator
           image: example.com/blinky-operator:1.0
-          args: [--standalone, --namespace=default]
+          args: [--standalone, --namespace=default, "--liveness=http://0.0.0.0:18032/healthz"]
+          readinessProbe:
+            httpGet: {port: 18032, path: /healthz}

@@ -17,6 +17,7 @@ from itertools import count
 from pathlib import Path
 
 import pytest
+import yaml
 
 from tests.support.documents import Page, blocks, commands, normalize_real, normalize_virtual, run, user_environment
 from tests.support.servers import CLONE, killable_server
@@ -46,6 +47,16 @@ def running_script(words: list[str], page: Page, directory: Path, url: str) -> I
             process.kill()
 
 
+def isolate_example_operator(words: list[str], directory: Path) -> None:
+    """Change a `serve` command so that the Blinky operator's port stays free for its test, which may run meanwhile."""
+    if "--local-programs" in words:
+        position = words.index("--local-programs") + 1
+        rules = yaml.safe_load((CLONE / words[position]).read_bytes())
+        changed = [rule | {"network": "isolated"} if "blinky" in rule["match"]["image"] else rule for rule in rules]
+        words[position] = str(directory / "rules.yaml")
+        Path(words[position]).write_text(yaml.safe_dump(changed), encoding="utf-8")
+
+
 @pytest.mark.parametrize("path", PAGES)
 def test_commands_print_documented_output(path: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     page, indexes, normalize = Page(path), count(), normalize_virtual
@@ -60,6 +71,7 @@ def test_commands_print_documented_output(path: Path, tmp_path: Path, monkeypatc
                 words = shlex.split(local_line, comments=True)
                 if line.startswith("python3 run.py serve"):
                     processes.close()
+                    isolate_example_operator(words, tmp_path)
                     server = processes.enter_context(killable_server(tmp_path, *words[3:]))
                     normalize = normalize_virtual if "virtual" in words else normalize_real
                 elif re.match(r"python3 (?!run\.py)\S+\.py\b", line):
