@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import CONFIG_MAPS, JOBS, NAMESPACES, PODS, SECRETS
+from kube32_sim.client import CONFIG_MAPS, EVENTS, JOBS, NAMESPACES, PODS, SECRETS
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
 from tests.support.scripts import (
     EMPTY_DIR,
@@ -178,6 +178,8 @@ async def test_program_that_cannot_be_executed_fails_to_start(
     volumes = [{"name": "shared", "configMap": {"name": "app"}}]
     await pods.create(container(**fields, **SHARED), volumes=volumes, restartPolicy="Never")
     assert await pods.get_state() == "StartError:128"
+    [event] = (await pods.client.list(EVENTS, "default", field_selector="reason=Failed")).items
+    assert event["type"] == "Warning"
     assert (await pods.get_container())["state"]["terminated"]["message"].endswith(message)
 
 

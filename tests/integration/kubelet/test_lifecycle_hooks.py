@@ -43,6 +43,7 @@ async def test_failing_post_start_hook_kills_the_container(pods: PodCluster) -> 
     await pods.create(container(lifecycle={"postStart": shell("exit 1")}), restartPolicy="Never")
     assert (await pods.get_status())["phase"] == "Failed"
     assert (await pods.count_events())["FailedPostStartHook: PostStartHook failed"] == 1
+    assert (await pods.count_events())["Killing: FailedPostStartHook"] == 1
 
 
 async def test_behavior_answers_a_hook_that_keeps_failing(pods: PodCluster) -> None:
