@@ -10,7 +10,7 @@ from typing import NamedTuple
 from kube32_sim.shell.errors import NotSimulated, StartError, quote, unsupported
 from kube32_sim.shell.system.limits import exceeded
 from kube32_sim.shell.system.mounts import create_error
-from kube32_sim.shell.system.permissions import EXECUTE
+from kube32_sim.shell.system.permissions import EXECUTE, READ
 from kube32_sim.shell.system.processes import Process
 from kube32_sim.shell.text import to_unicode
 
@@ -38,10 +38,15 @@ class Executable(NamedTuple):
     is_file: bool
 
 
-async def find_executable(process: Process, name: str, search_path: str | None) -> Executable:
-    """Return what a command name refers to. Raise OSError if it certainly cannot be executed."""
+async def find_executable(
+    process: Process, name: str, search_path: str | None, *, as_runtime: bool = False
+) -> Executable:
+    """Return what a command name refers to. Raise OSError if it certainly cannot be executed.
+
+    With `as_runtime`, use the permissions of the container runtime instead of those of the process.
+    """
     if "/" in name:
-        return await _check_path(process, name)
+        return await _check_path(process, name, as_runtime=as_runtime)
     image = process.kernel.container.image
     is_simulated = name in process.kernel.programs and name not in image.absent_programs
     is_absent = name in image.absent_programs or is_never_a_program(name)
@@ -60,7 +65,7 @@ async def find_executable(process: Process, name: str, search_path: str | None) 
         if is_simulated and directory in _SYSTEM_DIRECTORIES:
             continue
         if found := await process.files.find(path, skip_unknown=True):
-            if found.kind == "file" and await process.files.is_accessible(path, EXECUTE):
+            if found.kind == "file" and await _may_execute(process, path, found.mode, as_runtime=as_runtime):
                 return Executable(path, is_file=True)
             error = create_error(errno.EACCES) if found.kind == "file" else error
     if is_absent or error.errno == errno.EACCES:
@@ -86,7 +91,7 @@ async def start_command(process: Process, arguments: Sequence[str]) -> int:
     """Run a session's command as a container runtime does. Raise StartError if it certainly cannot."""
     name = arguments[0] if arguments else ""
     try:
-        executable = await find_executable(process, name, process.environment.get("PATH"))
+        executable = await find_executable(process, name, process.environment.get("PATH"), as_runtime=True)
     except OSError as error:
         if "/" not in name:
             reason = "executable file not found in $PATH"
@@ -102,7 +107,16 @@ async def start_command(process: Process, arguments: Sequence[str]) -> int:
 
 def is_never_a_program(name: str) -> bool:
     """Return whether a name is a usual mistake, such as a whole command line in one word."""
-    return not name or name.startswith("-") or " " in name or "\n" in name or name in SHELL_WORDS
+    return not name or name.startswith("-") or _is_command_line(name) or "\n" in name or name in SHELL_WORDS
+
+
+def _is_command_line(name: str) -> bool:
+    """Return whether a name has spaces that separate arguments, unlike the one in `/opt/My App/run`."""
+    first, *others = name.split(" ")
+    if not others:
+        return False
+    is_program = not first.startswith("/") or posixpath.dirname(first) in _SYSTEM_DIRECTORIES
+    return is_program or "/" not in others[-1] or not all(word[:1].isalnum() for word in others)
 
 
 def _is_program_path(process: Process, path: str) -> bool:
@@ -113,20 +127,29 @@ def _is_program_path(process: Process, path: str) -> bool:
     return directory in PROGRAM_DIRECTORIES and name in process.kernel.programs and name not in image.absent_programs
 
 
-async def _check_path(process: Process, path: str) -> Executable:
+async def _may_execute(process: Process, path: str, mode: int | None, *, as_runtime: bool) -> bool:
+    # runc keeps the container's capabilities until `execve`, even for a user other than root, so any execute bit is
+    # enough. The script's interpreter no longer has them when it reads the file.
+    is_overridden = as_runtime and "DAC_OVERRIDE" in process.kernel.container.user.capabilities and (mode or 0) & 0o111
+    if is_overridden and await process.files.is_accessible(path, READ):
+        return True
+    return await process.files.is_accessible(path, EXECUTE)
+
+
+async def _check_path(process: Process, path: str, *, as_runtime: bool) -> Executable:
     found = await process.files.find(path, skip_unknown=True)
     if found is None:
         directory, name = posixpath.split(path)
         if name in process.kernel.programs and _is_program_path(process, path):
             return Executable(path, is_file=False)
         is_absent = name in process.kernel.container.image.absent_programs and directory in _SYSTEM_DIRECTORIES
-        if is_absent or " " in path:
+        if is_absent or _is_command_line(path):
             raise create_error(errno.ENOENT)
         try:
             await process.files.stat(path)
         except NotSimulated:
             raise unsupported(f"the program {quote(path)}") from None
-    elif found.kind == "file" and await process.files.is_accessible(path, EXECUTE):
+    elif found.kind == "file" and await _may_execute(process, path, found.mode, as_runtime=as_runtime):
         return Executable(path, is_file=True)
     raise create_error(errno.EACCES)
 
