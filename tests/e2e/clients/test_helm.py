@@ -105,6 +105,18 @@ def test_failed_upgrade_is_recorded_and_can_roll_back(helm, kubectl):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("helm", [3], indirect=True)
+def test_atomic_upgrade_fails_if_the_new_pods_crash_at_startup(helm, kubectl):
+    helm.run_without_warnings("install", "lamp", CHART, "--no-hooks", *WAIT_FLAGS)
+    old_pods = kubectl("get", "pods", "-o", "name").split()
+    helm.fails("upgrade", "lamp", CHART, "--no-hooks", "--atomic", "--timeout=3s", "--set=crashes=true")
+    assert kubectl("get", "deploy/lamp", "-o", "jsonpath={..command}") == ""
+    assert len(revision_statuses(helm)) == 3  # the installation, the upgrade and the rollback
+    # If a new pod had been Ready for a moment, the Deployment would have removed an old one.
+    assert set(old_pods) <= set(kubectl("get", "pods", "-o", "name").split())
+
+
+@pytest.mark.slow
 def test_helm_test_reports_failed_pod(helm):
     helm.run_without_warnings("install", "lamp", CHART, "--set=testExitCode=1")
     assert "lamp-blinks" in helm.fails("test", "lamp")

@@ -6,3 +6,5 @@ greeting: hello
 storedOnly: false
 # Exit code of the test pod.
 testExitCode: 0
+# Give the Deployment's container a readiness probe, and let it exit at startup.
+crashes: false

@@ -28,6 +28,12 @@ spec:
       containers:
       - name: led
         image: {{ .Values.image }}
+        {{- if .Values.crashes }}
+        command: [sh, -c, exit 1]
+        readinessProbe:
+          httpGet:
+            port: http
+        {{- end }}
         ports:
         - name: http
           containerPort: 80
