@@ -243,6 +243,12 @@ CASES = {
         "Running FailedToRetrieveImagePullSecret: *(other)*",
     ),
     "preloaded image": Case(lambda policy: build_pod(imagePullPolicy=policy), "Never", "Always", f"{ASSUMES}main:1*"),
+    "image that usually runs as root": Case(
+        lambda user: build_pod(image="nginx:1.27", securityContext={"runAsNonRoot": True, "runAsUser": user}),
+        None,
+        101,
+        f"{ASSUMES}nginx:1.27*root*",
+    ),
     "variable's container": Case(
         lambda name: build_pod(env=[{"name": "A", "valueFrom": limit_of(name)}]), "other", "main", NO_CONFIG
     ),
@@ -366,6 +372,15 @@ CASES = {
     "null byte in a variable": Case(
         lambda key: build_pod(env=from_secret(key)), "null", "password", f"{NO_START}nul byte*"
     ),
+    "null byte, unless the variable is overridden": Case(
+        lambda name: build_pod(env=[*from_secret("null"), {"name": name, "value": "a"}]), "B", "VALUE", NO_START
+    ),
+    "null byte, unless the key is overridden": Case(
+        lambda name: build_pod(envFrom=[{"secretRef": {"name": "app"}}], env=[{"name": "latin"}, {"name": name}]),
+        "other",
+        "null",
+        NO_START,
+    ),
     "invalid UTF-8": Case(lambda key: build_pod(env=from_secret(key)), "latin", "password", f"{ASSUMES}UTF-8*"),
     "null byte in an argument": Case(lambda word: build_pod(args=[word]), "a\0", "a", f"{NO_EXEC}invalid argument"),
     "long variable": Case(lambda size: with_variables(A="x" * size), 131_070, 131_069, f"{NO_EXEC}list too long"),
@@ -403,6 +418,13 @@ CASES = {
         0o555,
         f"{NO_START}permission denied",
     ),
+    "mode for a user with runc's capabilities": Case(
+        lambda drop: with_mode(0o744, runAsUser=5, runAsGroup=5, capabilities={"drop": drop}),
+        ["ALL"],
+        [],
+        f"{NO_START}permission denied",
+    ),
+    "unreadable script": Case(lambda mode: with_mode(mode, runAsUser=5), 0o700, 0o755, "Error:2 *Permission denied"),
     "no #! line": Case(with_program, "bare.sh", "run.sh", f"{NO_EXEC}exec format error"),
     "carriage return": Case(with_program, "windows.sh", "run.sh", f"{NO_EXEC}no such file or directory"),
     "missing interpreter": Case(

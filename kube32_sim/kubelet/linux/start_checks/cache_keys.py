@@ -22,7 +22,7 @@ _SUSPICIOUS_STRINGS = (b"$(", b"\\u0000", "\N{REPLACEMENT CHARACTER}".encode(), 
 def iter_keys(pod: JsonObject, objects: object) -> Iterator[int]:
     """Yield hashes of what the checks of a pod's containers depend on. `objects` identifies the objects that they read.
 
-    The replicas of a workload share the first key. Pods that differ only in harmless arguments, variables and
+    The replicas of a workload share the first key. Pods that differ only in harmless arguments, values and
     annotations, such as a launcher's tasks, share the second.
     """
     metadata = pod["metadata"]
@@ -53,7 +53,10 @@ def _encode(spec: JsonObject, *others: object) -> bytes:
 
 
 def _remove_strings(spec: JsonObject) -> JsonObject:
-    variables = [each for each in spec.get("env") or () if "valueFrom" in each or each["name"] == "PATH"]
+    # Keep the names, because a harmless variable can override a value from a Secret that Linux would refuse.
+    variables = [
+        each if "valueFrom" in each or each["name"] == "PATH" else each["name"] for each in spec.get("env") or ()
+    ]
     return {**spec, "command": _get_program(spec), "args": None, "env": variables}
 
 

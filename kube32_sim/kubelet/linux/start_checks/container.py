@@ -56,6 +56,8 @@ def check_container(inputs: ContainerInputs) -> Iterator[Finding]:
     for image in filter(None, (get_nested(mount.volume, "image.reference") for mount in mounts)):
         if problem := check_image_name(image):
             yield Rejection(INVALID_IMAGE_NAME, f'couldn\'t parse image name "{image}": {problem}', name)
+    if inputs.description == "none":
+        yield from security.check_image_user(spec.get("image", ""), context)
     yield from _check_target(pod, spec)
     yield from _check_configuration(pod, spec)
     for mount in mounts:

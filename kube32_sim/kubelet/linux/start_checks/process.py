@@ -17,6 +17,7 @@ from kube32_sim.kubelet.linux.start_checks.findings import (
     build_start_error,
 )
 from kube32_sim.kubelet.linux.start_checks.paths import clean_path
+from kube32_sim.kubelet.runtime.program import StartFailure
 from kube32_sim.kubelet.runtime.stock_images import DEFAULT_PATH
 
 MAX_STRING_BYTES = (128 << 10) - 1  # of one argument, or of one variable with its name and "="
@@ -81,7 +82,7 @@ def check_program(
         entry = _find_program(files, clean_path(posixpath.join(directory, program)))
         if problem := _find_lookup_error(program, entry, context):
             yield build_start_error(f'exec: "{program}": {problem}')
-        yield from _check_format(files, program, entry)
+        yield from _check_format(files, program, entry, context)
 
 
 def check_system_directories(files: Filesystem) -> Iterator[Assumption]:
@@ -109,7 +110,7 @@ def _check_search(files: Filesystem, program: str, search_path: str | None, cont
     if found is None and is_path_known:
         yield build_start_error(f'exec: "{program}": executable file not found in $PATH')
     elif found is not None and is_path_known:
-        yield from _check_format(files, found, entries[found])
+        yield from _check_format(files, found, entries[found], context)
         if entries[found] == UNKNOWN and set(directories).isdisjoint(DEFAULT_PATH.split(":")):
             yield Assumption(f'the program "{program}" is in the PATH {search_path}, which replaces that of the image')
 
@@ -148,11 +149,21 @@ def _get_execute_bits(context: JsonObject) -> int:
     # runc keeps the container's capabilities until `execve`, even for a user other than root.
     if not context.get("runAsUser") or context.get("privileged") or added & overriding or not dropped & overriding:
         return 0o111
-    groups = (context.get("runAsGroup") or 0, *(context.get("supplementalGroups") or ()))
-    return 0o011 if "fsGroup" in context or 0 in groups else 0o001
+    return 0o011 if "fsGroup" in context or _may_be_in_root_group(context) else 0o001
 
 
-def _check_format(files: Filesystem, program: str, entry: Entry) -> Iterator[Finding]:
+def _may_be_in_root_group(context: JsonObject) -> bool:
+    return not context.get("runAsGroup") or 0 in (context.get("supplementalGroups") or ())
+
+
+def _may_read(entry: Entry, context: JsonObject) -> bool:
+    """Return whether a started process may be able to read a projected file. `fsGroup` makes every file readable."""
+    if entry.mode is None or not context.get("runAsUser") or "fsGroup" in context:
+        return True
+    return bool(entry.mode & (0o044 if _may_be_in_root_group(context) else 0o004))
+
+
+def _check_format(files: Filesystem, program: str, entry: Entry, context: JsonObject) -> Iterator[Finding]:
     """Check that Linux can load an executable file and its interpreter."""
     if entry.data is None:
         # The programs of these images need the dynamic linker in /lib. Some tags of busybox are linked statically.
@@ -164,5 +175,9 @@ def _check_format(files: Filesystem, program: str, entry: Entry) -> Iterator[Fin
         is_absent = interpreter.startswith("/") and _find_program(files, clean_path(interpreter)) == ABSENT
         if is_absent or interpreter.endswith("\r"):  # A script with Windows line endings asks for "/bin/sh\r".
             yield build_exec_failure(program, _NO_SUCH_FILE)
+        elif not _may_read(entry, context):
+            # The interpreter opens the script without runc's capabilities. Dash, ash and Python then exit with 2.
+            code = 126 if b"bash" in entry.data.partition(b"\n")[0] else 2
+            yield StartFailure(code, log=f"{interpreter}: {program}: Permission denied\n")
     elif not entry.data.startswith(b"\x7fELF"):
         yield build_exec_failure(program, "exec format error")

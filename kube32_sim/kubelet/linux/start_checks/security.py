@@ -7,16 +7,30 @@ from collections.abc import Iterator
 
 from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.kubelet.linux.images import complete_image_name
 from kube32_sim.kubelet.linux.start_checks.findings import Assumption
 
 APPARMOR_ANNOTATION_PREFIX = "container.apparmor.security.beta.kubernetes.io/"
 _IDS_PER_POD = 1 << 16
 _CATEGORIES = r"c\d{1,4}(\.c\d{1,4})?"
+# These popular official images start as root. Doubting every image's user would put an Event on most hardened pods.
+_ROOT_IMAGES = (
+    *("golang", "httpd", "mariadb", "mongo", "mysql", "nginx", "node", "php", "postgres", "python", "rabbitmq"),
+    *("redis", "ruby", "tomcat", "wordpress"),
+)
 
 
 def merge_contexts(pod: JsonObject, spec: JsonObject) -> JsonObject:
     """Return a container's security context, with the pod's settings as defaults."""
     return {**(pod["spec"].get("securityContext") or {}), **(spec.get("securityContext") or {})}
+
+
+def check_image_user(image: str, context: JsonObject) -> Iterator[Assumption]:
+    """Yield an assumption if `runAsNonRoot` relies on the user of an image that usually runs as root."""
+    if context.get("runAsNonRoot") and context.get("runAsUser") is None:
+        repository = complete_image_name(image).partition("@")[0].partition(":")[0]
+        if repository.removeprefix("docker.io/library/") in _ROOT_IMAGES:
+            yield Assumption(f"the image {image} satisfies runAsNonRoot (it usually runs as root, so set runAsUser)")
 
 
 def check_selinux_level(context: JsonObject) -> str:
