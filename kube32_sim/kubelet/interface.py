@@ -117,6 +117,10 @@ class Platform(ABC):
         """Return whether an admitted pod must be checked again now, whatever its `admit_at`."""
 
     @abstractmethod
+    def list_wait_events(self, state: PodState) -> tuple[PodLifecycleEvent, ...]:
+        """Return the Events that each retry of a waiting pod repeats."""
+
+    @abstractmethod
     async def check_start(self, worker: PodWorker, context: NodeContext) -> StartProblems:
         """Read the objects that a pod refers to, and return what keeps it from starting."""
 

@@ -37,6 +37,7 @@ from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.runtime.timers import call_after_scripts
 from kube32_sim.kubelet.state.kubelet import KubeletState, PodKey, Step
 from kube32_sim.kubelet.sync import PodSyncer
+from kube32_sim.kubelet.wait_events import WaitEvents
 from kube32_sim.options import DEFAULT_KUBELET_RULES, HeartbeatConfig, KubeletRules
 from kube32_sim.storage.logs import LogStore
 
@@ -127,6 +128,7 @@ class Kubelet:
         self._context = context = NodeContext(name, client, clock, rules, state, self._node, self._pods, self._reboot)
         self._manager = PodManager(platform, context)
         self._retries = AdmissionRetries(runtime, self._wake)
+        self._wait_events = WaitEvents(platform, context, self._recorder)
         publisher = PodPublisher(platform, context, self._recorder)
         self._syncer = PodSyncer(platform, context, self._manager, publisher, self._retries, runtime.is_frozen)
 
@@ -140,6 +142,7 @@ class Kubelet:
         self._status.stop()
         await cancel_and_wait(*self._tasks)
         self._tasks.clear()
+        self._wait_events.stop()
         for worker in self._pods:
             worker.runtime.remove()
         await self._recorder.stop()
@@ -181,6 +184,7 @@ class Kubelet:
             # Paused admission retries wait for a write. A fork's kubelets start only after its first write, so they may
             # have missed the one that the pod needs.
             self._retries.resume(worker.entry)
+        self._wait_events.schedule()
         self._pods.reattach_containers()
         await try_call(self._node.reattach, f"reading node {self.name}")
 
@@ -366,6 +370,7 @@ class Kubelet:
         entry = worker.entry
         if await try_call(lambda: self._syncer.sync(worker), f"syncing a pod on {self.name}"):
             entry.backoff = INITIAL_RETRY_DELAY
+            self._wait_events.update(key)
         else:
             entry.requeue(self._clock.now() + entry.backoff)
             entry.backoff = min(MAX_RETRY_DELAY, entry.backoff * 2)

@@ -19,7 +19,7 @@ from kube32_sim.kubelet.retry import try_call
 from kube32_sim.kubelet.runtime.container_ids import WASM_ID_PREFIX
 from kube32_sim.kubelet.runtime.interface import RuntimeFeatures, RuntimeView
 from kube32_sim.kubelet.state.kubelet import PodEntry
-from kube32_sim.kubelet.state.pod import BROWNOUT_MESSAGE, AdvanceResult, PodState
+from kube32_sim.kubelet.state.pod import BROWNOUT_MESSAGE, AdvanceResult, PodLifecycleEvent, PodState
 from kube32_sim.options import KubeletRules
 
 
@@ -70,6 +70,9 @@ class BoardPlatform(Platform):
     def needs_start_check(self, worker: PodWorker, state: PodState) -> bool:
         # A board admits a pod again before every restart, so `admit_at` already covers all the checks that are needed.
         return False
+
+    def list_wait_events(self, state: PodState) -> tuple[PodLifecycleEvent, ...]:
+        return ()
 
     async def check_start(self, worker: PodWorker, context: NodeContext) -> StartProblems:
         config_errors = await check_environment(worker.runtime, self.get_effective_pod(worker.pod))

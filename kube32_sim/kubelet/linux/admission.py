@@ -8,14 +8,15 @@ from __future__ import annotations
 from kube32_sim.apimachinery.meta import get_annotations, get_labels
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.validation.annotations import MIRROR_POD_ANNOTATION
+from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.kubelet.interface import NodeContext, StartProblems
 from kube32_sim.kubelet.linux import eviction, pod_lifecycle
 from kube32_sim.kubelet.node import addresses
 from kube32_sim.kubelet.pods.transitions import reject_pod
 from kube32_sim.kubelet.pods.worker import PodWorker
 from kube32_sim.kubelet.runtime import unsimulated
-from kube32_sim.kubelet.state.pod import AdvanceResult, PodState, create_pod_state
-from kube32_sim.kubelet.state.rejection import FAILED_SANDBOX, Rejection
+from kube32_sim.kubelet.state.pod import AdvanceResult, ContainerState, PodLifecycleEvent, PodState, create_pod_state
+from kube32_sim.kubelet.state.rejection import CONFIG_ERROR, CREATE_ERROR, FAILED_SANDBOX, Rejection
 
 _OS_LABEL = "kubernetes.io/os"
 
@@ -76,7 +77,45 @@ def needs_another_check(worker: PodWorker, state: PodState) -> bool:
     # The cause of a failure may have been corrected while the container was waiting for its turn.
     if worker.entry.needs_resize or worker.runtime.record.start_failures:
         return True
-    return state.admit_at is None and any(container.waiting for container in state.all_containers)
+    if state.admit_at is None and any(container.waiting for container in state.all_containers):
+        return True
+    # A real kubelet reads the ConfigMaps and Secrets for each attempt, and they may have changed since the last check.
+    record = worker.runtime.record
+    if not (record.environment_sources or record.held_sources or state.config_errors):
+        return False
+    if not state.is_initialized:
+        return bool(record.attempts)
+    can_restart = worker.pod["spec"].get("restartPolicy") != "Never"
+    return can_restart and any(_may_exit_now(worker, container) for container in state.all_containers)
+
+
+def _may_exit_now(worker: PodWorker, container: ContainerState) -> bool:
+    """Return whether the current sync may end a container's attempt, and so begin the next one."""
+    attempt = container.running
+    if attempt is None:
+        return False
+    if container.stop is not None or FAULT in get_annotations(worker.pod):
+        return True
+    return attempt.started_at + worker.runtime.get_plan(attempt).duration <= worker.runtime.clock.now()
+
+
+def list_wait_events(state: PodState) -> tuple[PodLifecycleEvent, ...]:
+    """Return the warnings of a pod that waits for its volumes or sandbox, or whose containers cannot be created."""
+    if state.is_terminal or state.stopping_since is not None:
+        return ()
+    if (blocked := state.blocked) is not None:
+        return () if blocked.awaits_attachment else (PodLifecycleEvent("Warning", blocked.reason, blocked.message),)
+    events = []
+    for section, containers in (
+        ("initContainers", state.init_containers),
+        ("containers", state.containers),
+        ("ephemeralContainers", state.ephemeral_containers),
+    ):
+        for container in containers:
+            if container.waiting is not None and container.waiting.reason in (CONFIG_ERROR, CREATE_ERROR):
+                field = f"spec.{section}{{{container.name}}}"
+                events.append(PodLifecycleEvent("Warning", "Failed", f"Error: {container.waiting.message}", field))
+    return tuple(events)
 
 
 def assign_address(worker: PodWorker, context: NodeContext) -> Rejection | None:

@@ -19,7 +19,13 @@ from kube32_sim.kubelet.pods.worker import PodWorker
 from kube32_sim.kubelet.runtime.allocated_resources import build_allocated_pod
 from kube32_sim.kubelet.runtime.interface import RuntimeFeatures, RuntimeView
 from kube32_sim.kubelet.state.kubelet import PodEntry
-from kube32_sim.kubelet.state.pod import BROWNOUT_MESSAGE, AdvanceResult, PodState, is_waiting_for_hook
+from kube32_sim.kubelet.state.pod import (
+    BROWNOUT_MESSAGE,
+    AdvanceResult,
+    PodLifecycleEvent,
+    PodState,
+    is_waiting_for_hook,
+)
 from kube32_sim.options import KubeletRules
 
 
@@ -79,6 +85,9 @@ class LinuxPlatform(Platform):
 
     def needs_start_check(self, worker: PodWorker, state: PodState) -> bool:
         return admission.needs_another_check(worker, state)
+
+    def list_wait_events(self, state: PodState) -> tuple[PodLifecycleEvent, ...]:
+        return admission.list_wait_events(state)
 
     async def check_start(self, worker: PodWorker, context: NodeContext) -> StartProblems:
         return await check_start(worker, context)

@@ -94,6 +94,14 @@ class PodEntry:
         return replace(self, outbox=replace(self.outbox))
 
 
+class RepeatedEvents(NamedTuple):
+    """The Events of a waiting pod. They occur every `period` seconds, and next at the Unix time `due`."""
+
+    events: tuple[PodLifecycleEvent, ...]
+    period: float
+    due: float
+
+
 StepKind = Literal[
     "apply-fault",
     "check-power",
@@ -132,6 +140,7 @@ class KubeletState:
         pods: In order of arrival.
         pod_addresses: The pod that holds each address in the node's subnet.
         host_paths: The `hostPath` type of each path that the node has created for a pod.
+        repeated_events: The Events of the pods that cannot start yet.
         missed_events: During a partition, the latest watch event of each pod, by UID.
     """
 
@@ -156,6 +165,7 @@ class KubeletState:
     pods: dict[PodKey, PodEntry] = field(default_factory=dict)
     pod_addresses: dict[str, PodKey] = field(default_factory=dict)
     host_paths: dict[str, str] = field(default_factory=dict)
+    repeated_events: dict[PodKey, RepeatedEvents] = field(default_factory=dict)
     missed_events: dict[str, WatchEvent] = field(default_factory=dict)
 
     @property
@@ -189,5 +199,6 @@ class KubeletState:
             pods={key: entry.copy() for key, entry in self.pods.items()},
             pod_addresses=self.pod_addresses.copy(),
             host_paths=self.host_paths.copy(),
+            repeated_events=self.repeated_events.copy(),
             missed_events=self.missed_events.copy(),
         )

@@ -140,7 +140,7 @@ async def test_missing_config_holds_back_only_its_container(pods: PodCluster) ->
     await pods.advance(5)
     assert [await pods.get_state(name) for name in ("main", "other")] == ["CreateContainerConfigError", "Running"]
     await pods.client.create(Resource("", "v1", "configmaps"), "default", {"metadata": {"name": "settings"}})
-    await pods.advance(5)
+    await pods.advance(10)  # The retry counts from the failed start, which followed the init container.
     assert (await pods.get_status())["phase"] == "Running"
 
 

@@ -31,6 +31,8 @@ from tests.support.pod_starts import (
     host_path,
     mount,
 )
+from tests.support.scripts import script
+from tests.support.snapshots import load_objects, save_all
 
 NODE = "linux-0"
 SETUP_FAILURES = [
@@ -75,6 +77,102 @@ async def test_equal_pod_is_checked_again_after_its_volume_has_changed(pods: Pod
     assert await start(pods, pod, "first") == STARTS
     await pods.client.patch(CONFIG_MAPS, "default", "app", {"data": {"run.sh": "true"}})
     assert "exec format error" in await start(pods, pod)
+
+
+async def test_container_gets_the_variables_as_they_are_after_its_init_containers(pods: PodCluster) -> None:
+    main = script("echo $VALUE; sleep 600", env=from_secret("password"))
+    await pods.create(main, initContainers=[script("sleep 5", "init")])
+    await pods.client.patch(SECRETS, "default", "app", {"data": {"password": "bmV3"}})
+    await pods.advance(6)
+    assert await pods.read_log() == "new\n"
+
+
+async def test_container_waits_if_its_secret_was_deleted_during_an_init_container(pods: PodCluster) -> None:
+    await pods.create(container(env=from_secret("password")), initContainers=[script("sleep 5", "init")])
+    await pods.client.delete(SECRETS, "default", "app")
+    await pods.advance(6)
+    assert await pods.get_state() == "CreateContainerConfigError"
+
+
+async def test_container_does_not_wait_if_its_key_was_added_during_an_init_container(pods: PodCluster) -> None:
+    await pods.create(container(env=from_secret("token")), initContainers=[script("sleep 5", "init")])
+    await pods.client.patch(SECRETS, "default", "app", {"stringData": {"token": "a"}})
+    await pods.advance(6)
+    assert await describe_start(pods) == STARTS
+
+
+@pytest.mark.parametrize("cause", ["exit", "fault"])
+async def test_deleted_secret_stops_only_the_next_attempt(pods: PodCluster, cause: str) -> None:
+    await pods.create(script("sleep 60", env=from_secret("password")))
+    await pods.client.delete(SECRETS, "default", "app")
+    await pods.advance(30)
+    assert await describe_start(pods) == STARTS
+    await (pods.advance(31) if cause == "exit" else pods.fault("pod/p", "crash"))
+    assert await pods.get_state() == "CreateContainerConfigError"
+    await pods.client.create(SECRETS, "default", {"metadata": {"name": "app"}, "stringData": {"password": "a"}})
+    await pods.advance(10)
+    assert await pods.get_state() == "Running"
+
+
+async def test_first_restart_fails_if_the_mounted_program_has_been_broken(pods: PodCluster) -> None:
+    await start(pods, build_pod(mount("/app", SCRIPTS), command=["/app/run.sh"]))
+    await pods.client.patch(CONFIG_MAPS, "default", "app", {"data": {"run.sh": "true"}})
+    await pods.advance(601)
+    assert "exec format error" in await describe_start(pods)
+
+
+@pytest.mark.parametrize(
+    ("pod", "period"),
+    [
+        (build_pod(env=from_secret("missing")), 12.5),
+        (build_pod(resources={"limits": {"memory": "1Mi"}}), 12.5),
+        (build_pod(mount("/a", {"configMap": {"name": "missing"}})), 122),
+    ],
+    ids=["configuration", "sandbox", "mount"],
+)
+async def test_event_of_a_waiting_pod_counts_retries_in_few_writes(
+    pods: PodCluster, pod: JsonObject, period: float
+) -> None:
+    outcome = await start(pods, pod)
+    await pods.advance(period)
+    async with pods.cluster.fork() as fork:
+        for side in (pods, PodCluster(fork)):
+            await side.advance(10_000 * period)
+            assert await describe_start(side) == outcome
+            assert list((await side.count_events()).values()) == [10_002]
+            assert side.cluster.store.revision < 1000
+
+
+@pytest.mark.parametrize("cause", ["corrected", "deleted", "partitioned"])
+async def test_event_stops_repeating_when_the_retries_end(pods: PodCluster, cause: str) -> None:
+    await start(pods, build_pod(env=from_secret("token")))
+    if cause == "corrected":
+        await pods.client.patch(SECRETS, "default", "app", {"stringData": {"token": "a"}})
+    elif cause == "deleted":
+        await pods.delete(grace_period_seconds=0)
+    else:
+        await pods.fault(NODE, cause)
+    await pods.advance(100)
+    assert set((await pods.count_events()).values()) == {1}
+
+
+async def test_running_container_of_a_snapshot_survives_checks_that_it_would_fail(pods: PodCluster) -> None:
+    await pods.create(container(), container("waits", env=from_secret("missing")))
+    header, *objects = await save_all(pods.cluster)
+    (pod,) = (each for each in objects if each["kind"] == "Pod")
+    pod["spec"]["containers"][0] |= {"workingDir": "relative"}
+    pod["spec"]["securityContext"] = {"runAsGroup": 1}
+    async with running_pod_cluster(nodes=0) as loaded:
+        await load_objects(loaded.cluster, objects, header)
+        await loaded.advance(100)
+        status = await loaded.get_container()
+        assert (status["ready"], status["restartCount"]) == (True, 0)
+
+
+async def test_only_a_directory_in_the_path_of_a_program_can_have_a_space(pods: PodCluster) -> None:
+    assert (await start(pods, build_pod(command=["/opt/My App/run"]))).startswith(STARTS)
+    for index, word in enumerate(["/bin/sh app/run", "/app/run /etc/a", "/app/run now", "python app/main.py"]):
+        assert (await start(pods, build_pod(command=[word]), f"p{index}")).startswith("StartError")
 
 
 async def test_behavior_replaces_the_program_but_not_the_mounts(pods: PodCluster) -> None:
