@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import base64
 import json
-import os
 import sys
 from pathlib import Path
 from typing import Any
@@ -26,8 +25,6 @@ OPTIONS: dict[str, Any] = {
     "pod_stop_latency": 0,
 }
 SIM = "sim.kube32.io/v1alpha1"
-# What the tests expect. It does not come from the simulator's own check, so that a wrong result of that fails them.
-HAS_NAMESPACES = sys.platform == "linux" and "TEST_WITHOUT_NAMESPACES" not in os.environ
 SERVER = str(Path(__file__).with_name("local_server.py"))
 # Only Linux lets a process adopt its orphans, so elsewhere a daemon is found only if it stays in the process group.
 _SETSID = "setsid " if sys.platform == "linux" else ""

@@ -55,12 +55,12 @@ WITH_ONE_NAMESPACE_LEFT = [
 LOCAL_TESTS = "tests/integration/kubelet/local"
 
 
-def assert_tests_pass(prefix: list[str], directory: Path, *options: str, **variables: str) -> None:
+def assert_tests_pass(prefix: list[str], directory: Path, markers: str) -> None:
     command = [*prefix, sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", f"--basetemp={directory}/t"]
     result = subprocess.run(
-        [*command, "-m", "", "-k", "not etcd", LOCAL_TESTS, *options],
+        [*command, "-m", markers, "-k", "not etcd", LOCAL_TESTS],
         cwd=CLONE,
-        env=command_environment(**variables),
+        env=command_environment(),
         capture_output=True,
         text=True,
         timeout=WORKLOAD_TIMEOUT,
@@ -71,13 +71,14 @@ def assert_tests_pass(prefix: list[str], directory: Path, *options: str, **varia
 
 @pytest.mark.slow
 def test_local_programs_need_no_privileges(tmp_path: Path) -> None:
-    assert_tests_pass(AS_UNPRIVILEGED_USER, tmp_path)
+    assert_tests_pass(AS_UNPRIVILEGED_USER, tmp_path, markers="")
 
 
 @pytest.mark.slow
 def test_local_programs_run_where_namespaces_are_forbidden(tmp_path: Path) -> None:
     prefix = [*WITH_ONE_NAMESPACE_LEFT, *AS_UNPRIVILEGED_USER]
-    assert_tests_pass(prefix, tmp_path, f"--ignore={LOCAL_TESTS}/test_view.py", TEST_WITHOUT_NAMESPACES="1")
+    assert subprocess.run([*prefix, "unshare", "--user", "true"], capture_output=True, check=False).returncode != 0
+    assert_tests_pass(prefix, tmp_path, markers="not slow")
 
 
 @pytest.mark.parametrize("with_supervisors", [False, True])

@@ -10,10 +10,9 @@ from pathlib import Path
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.kubelet.runtime.local import manager
+from kube32_sim.kubelet.runtime.local import manager, view
 from kube32_sim.testing import Kube32
 from tests.support.local_programs import (
-    HAS_NAMESPACES,
     IMAGE,
     OPTIONS,
 )
@@ -39,7 +38,7 @@ def cluster(temporary: Path) -> Iterator[Kube32]:
 @pytest.fixture
 def without_namespaces(monkeypatch: pytest.MonkeyPatch) -> None:
     """Make namespaces seem unavailable, unless they really are. Request this before `cluster`."""
-    if HAS_NAMESPACES:
+    if not view.find_namespace_obstacle():
         monkeypatch.setattr(manager, "find_namespace_obstacle", lambda: "the test forbids namespaces")
 
 

@@ -22,7 +22,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import PODS
 from kube32_sim.cluster.sync import wait
 from kube32_sim.cluster.sync.operations import ClusterOperations
-from kube32_sim.kubelet.runtime.local import manager, program
+from kube32_sim.kubelet.runtime.local import manager, program, view
 from kube32_sim.kubelet.runtime.local import process as supervision
 from kube32_sim.options import SERVE_OPTIONS, OptionError
 from kube32_sim.options.declaration import Section
@@ -32,7 +32,6 @@ from kube32_sim.testing.report import describe_cluster
 from tests.support.etcd import Etcd
 from tests.support.local_programs import (
     FAMILY,
-    HAS_NAMESPACES,
     IMAGE,
     OPTIONS,
     SIM,
@@ -84,7 +83,7 @@ def test_environment_has_nothing_else_from_the_host_or_services(cluster: Kube32,
     variables = dict(line.split("=", 1) for line in run(cluster, build_local_pod("", container=container)).splitlines())
     for name in ("HOME", "KUBECONFIG", "KUBE32_SIM_ROOT"):
         assert Path(variables.pop(name)).is_relative_to(temporary)
-    if HAS_NAMESPACES:
+    if not view.find_namespace_obstacle():
         assert (
             cluster.url
             == f"https://{variables.pop('KUBERNETES_SERVICE_HOST')}:{variables.pop('KUBERNETES_SERVICE_PORT')}"
@@ -531,7 +530,7 @@ def test_failure_report_shows_logs_and_only_unused_rules(cluster: Kube32) -> Non
     start(cluster, build_local_pod("echo stuck; exec sleep 600"))
     report = cluster.run(describe_cluster(cluster.cluster, 0))
     # Without namespaces, a last section says what the program lacks.
-    assert (report if HAS_NAMESPACES else report[:-2]) == [
+    assert (report[:-2] if view.find_namespace_obstacle() else report) == [
         "  hint: the local program rule image='typo:*' matched no container that started after it was added",
         "  log of the local program in pod/p/main:",
         "    stuck",

@@ -33,6 +33,9 @@ from tests.support.local_programs import (
 )
 from tests.support.waiting import until
 
+# The default suite must pass where namespaces are forbidden, as they are on Ubuntu 24.04 and in Docker.
+pytestmark = pytest.mark.slow
+
 WHO_AM_I = f"""
 import http.client, json, os, ssl
 os.chdir("{TOKEN_MOUNT_PATH}")
