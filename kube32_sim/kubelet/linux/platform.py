@@ -75,7 +75,7 @@ class LinuxPlatform(Platform):
         # As upstream, a change of the status alone causes no sync.
         fields = ("generation", "labels", "annotations", "deletionTimestamp")
         if any(old["metadata"].get(field) != worker.pod["metadata"].get(field) for field in fields):
-            worker.runtime.record.sync_volumes(worker.runtime.clock.now())
+            worker.runtime.sync_volumes(worker.runtime.clock.now())
         if entry.state is not None and not entry.needs_resume and get_annotations(old) != get_annotations(worker.pod):
             worker.runtime.warn_about_memory_limits()
 

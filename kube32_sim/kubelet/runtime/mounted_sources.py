@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping
 from typing import Literal, NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import round_to_micros
 from kube32_sim.apis.core.pod.token_volume import TOKEN_VOLUME_PREFIX
 
 SYNC_SECONDS = 60  # the kubelet's default `syncFrequency`
@@ -58,4 +59,5 @@ def list_mounted_sources(pod: JsonObject) -> dict[SourceKey, bool]:
 def compute_next_sync(pod_uid: str, synced_at: float, now: float) -> float:
     """Return the first periodic sync after `now` of a pod whose latest other sync was at `synced_at`."""
     period = SYNC_SECONDS + zlib.crc32(pod_uid.encode()) % MAX_JITTER_SECONDS
-    return synced_at + ((now - synced_at) // period + 1) * period
+    # A virtual clock rounds the time of a timer, which must not then fire just before the sync.
+    return round_to_micros(synced_at + ((now - synced_at) // period + 1) * period)

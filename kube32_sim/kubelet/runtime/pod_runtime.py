@@ -377,7 +377,7 @@ class PodRuntime:
 
     def _add_attempt(self, attempt: Attempt, *, resumed: bool) -> AttemptRuntime:
         self._stop(attempt.name)
-        self.record.sync_volumes(attempt.started_at)
+        self.sync_volumes(attempt.started_at)
         self._rewrite_hosts_file()
         record = self.record.attempts[attempt.name] = self._create_record(attempt, lacks_history=resumed)
         # Just before a container's first attempt, the kubelet has read the ConfigMaps and Secrets of its environment
@@ -391,6 +391,12 @@ class PodRuntime:
             self._set_unknown_writer(record, is_running=True)
         self.running[attempt.name] = AttemptRuntime(self, record)
         return self.running[attempt.name]
+
+    def sync_volumes(self, now: float) -> None:
+        """Show the current ConfigMaps, Secrets, labels and annotations in the pod's volumes."""
+        self.record.sync_volumes(now)
+        if (local_programs := self.get_local_programs()) is not None:
+            local_programs.update_volumes(self.uid)
 
     def _rewrite_hosts_file(self) -> None:
         """Undo the containers' changes to the pod's /etc/hosts, as the kubelet does before it starts any of them."""
@@ -422,7 +428,7 @@ class PodRuntime:
     def _stop(self, name: str) -> None:
         if (attempt := self.running.pop(name, None)) is not None:
             attempt.stop()
-            self.record.sync_volumes(self.clock.now())
+            self.sync_volumes(self.clock.now())
             if attempt.record.obstacle or attempt.record.local_rule is not None:
                 self._set_unknown_writer(attempt.record, is_running=False)
 

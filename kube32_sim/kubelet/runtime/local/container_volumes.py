@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import posixpath
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from math import inf
 from pathlib import Path
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.timers import Callback, do_nothing
 from kube32_sim.apis.core.pod.token_volume import TOKEN_MOUNT_PATH, should_mount_token
 from kube32_sim.client import SERVICE_ACCOUNTS
 from kube32_sim.client.kubeconfig import Access
@@ -16,9 +19,10 @@ from kube32_sim.kubelet.runtime.interface import find_container, find_volume, it
 from kube32_sim.kubelet.runtime.local.files import Workspace, join_inside
 from kube32_sim.kubelet.runtime.local.helper.mounts import Mount, is_below
 from kube32_sim.kubelet.runtime.local.process import LaunchError
+from kube32_sim.kubelet.runtime.mounted_sources import SourceKey, list_mounted_sources
 from kube32_sim.kubelet.runtime.pod_data import PodData, expand_references
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
-from kube32_sim.kubelet.runtime.scripts.inputs import ProjectedFile
+from kube32_sim.kubelet.runtime.scripts.inputs import ProjectedFile, Projection
 from kube32_sim.kubelet.runtime.scripts.projections import read_projection
 from kube32_sim.kubelet.runtime.unsimulated import format_message
 
@@ -38,6 +42,16 @@ def get_mount_target(mount: JsonObject) -> str:
     return str(join_inside(Path("/"), mount["mountPath"]))
 
 
+@dataclass(slots=True)
+class _MountedProjection:
+    """A mount that follows updates. `paths` are the files to which `contents` were last written."""
+
+    volume: str
+    mount_point: Path
+    contents: Projection
+    paths: set[Path]
+
+
 class ContainerVolumes:
     """The volumes of one attempt."""
 
@@ -48,8 +62,10 @@ class ContainerVolumes:
         self._data = LocalPodData(owner)
         self._namespace: str = owner.pod["metadata"]["namespace"]
         self._spec, self._kind = find_container(owner.pod, name)
+        self._sources = list_mounted_sources(owner.pod)
         self._writable: dict[str, Path] = {}  # the directory of each volume that is not a projection, by name
-        self._projections: list[tuple[str, Path, set[Path]]] = []  # each volume's name, mount point and files
+        self._projections: list[_MountedProjection] = []
+        self._cancel_timer: Callback = do_nothing
 
     def open(self, is_local: Callable[[JsonObject], bool]) -> None:
         """Copy what scripts have written to the volumes. `is_local` says whether a container is a local program."""
@@ -81,6 +97,7 @@ class ContainerVolumes:
                 await self._project(name, path, sub_path)
             read_only = name not in self._writable or self._is_read_only(mount)
             mounts.append(Mount(source=str(path), target=target, read_only=read_only))
+        self.schedule_update()  # A source may have changed between the container's start and now.
         return mounts
 
     async def create_token_mount(self, path: Path, access: Access) -> Mount | None:
@@ -102,28 +119,42 @@ class ContainerVolumes:
     def close(self) -> None:
         """Stop following updates."""
         self._projections.clear()
+        self._cancel_timer()
 
-    def mounts(self, namespace: str, name: str) -> bool:
-        """Return whether the program has files from a ConfigMap or Secret with this name."""
-        if namespace != self._namespace:
-            return False
-        pod = self._owner.pod
-        return any(name in _list_source_names(find_volume(pod, volume)) for volume, _, _ in self._projections)
+    def mounts(self, namespace: str, source: SourceKey) -> bool:
+        """Return whether the program's pod has a volume with files from a ConfigMap or Secret."""
+        return namespace == self._namespace and source in self._sources
 
-    async def update_projections(self) -> None:
-        """Rewrite the files that come from ConfigMaps and Secrets. Like a kubelet, skip mounts with a `subPath`."""
-        for name, mount_point, files in tuple(self._projections):
-            pod = self._owner.pod
-            projection = await read_projection(self._data, pod, find_volume(pod, name))
-            if not self._projections or not projection.is_complete:
+    def schedule_update(self) -> None:
+        """Make the projected files show what the pod saw at its latest sync. Like a kubelet, skip `subPath` mounts."""
+        if self._projections:
+            self._owner.clock.spawn(self._update_projections(), "update of local volumes")
+
+    async def _update_projections(self) -> None:
+        clock = self._owner.clock
+        self._cancel_timer()
+        # The kubelet only computes the times of periodic syncs, so a pending change needs a timer of its own.
+        pending = [held.until for held in self._owner.record.held_sources.values() if clock.now() < held.until < inf]
+        if pending and self._projections:
+            self._cancel_timer = clock.call_at(min(pending), self.schedule_update)
+        for mounted in tuple(self._projections):
+            projection = await self._read_projection(mounted.volume)
+            # Many programs reload when a file is written, so leave an unchanged volume alone, as a kubelet does.
+            if not self._projections or not projection.is_complete or projection == mounted.contents:
                 continue
             try:
-                written = self._workspace.write_projection(mount_point, projection.files)
-                for path in files - written:
+                written = self._workspace.write_projection(mounted.mount_point, projection.files)
+                for path in mounted.paths - written:
                     self._workspace.remove_file(path)
-                files.update(written)
+                mounted.paths = written
+                mounted.contents = projection
             except (LaunchError, OSError) as error:
-                self._warn(f'its volume "{name}" cannot be updated: {error}')
+                self._warn(f'its volume "{mounted.volume}" cannot be updated: {error}')
+
+    async def _read_projection(self, name: str) -> Projection:
+        pod = self._owner.pod
+        held = self._owner.record.list_held_versions(self._owner.clock.now())
+        return await read_projection(self._data, pod, find_volume(pod, name), held)
 
     def _is_read_only(self, mount: JsonObject) -> bool:
         volume = find_volume(self._owner.pod, mount["name"])
@@ -140,19 +171,12 @@ class ContainerVolumes:
         ]
 
     async def _project(self, name: str, mount_point: Path, sub_path: str) -> None:
-        pod = self._owner.pod
-        projection = await read_projection(self._data, pod, find_volume(pod, name))
+        projection = await self._read_projection(name)
         if not projection.is_complete:
             self._warn(f'its volume "{name}" lacks files, because a source is missing or not simulated')
         files = self._workspace.write_projection(mount_point, projection.files, posixpath.normpath(sub_path))
         if not sub_path:
-            self._projections.append((name, mount_point, files))
+            self._projections.append(_MountedProjection(name, mount_point, projection, files))
 
     def _warn(self, text: str) -> None:
         self._owner.warn(format_message(self._spec["name"], text))
-
-
-def _list_source_names(volume: JsonObject) -> list[str]:
-    sources = get_nested(volume, "projected.sources") or [volume]
-    references = [source.get("configMap") or source.get("secret") or {} for source in sources]
-    return [reference.get("secretName") or reference.get("name", "") for reference in references]

@@ -31,6 +31,7 @@ from kube32_sim.kubelet.runtime.local.services import (
     format_problem,
 )
 from kube32_sim.kubelet.runtime.local.view import find_namespace_obstacle
+from kube32_sim.kubelet.runtime.mounted_sources import SourceKey
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
 from kube32_sim.kubelet.runtime.program import ProgramListener
 from kube32_sim.kubelet.runtime.records import AttemptRecord, PodRecord
@@ -130,6 +131,12 @@ class LocalPrograms:
         if self._killed:
             await asyncio.wait(self._killed)
 
+    def update_volumes(self, pod_uid: str) -> None:
+        """Update the projected files of a pod's programs, because the kubelet has synced the pod."""
+        for program in self._running:
+            if program.pod_uid == pod_uid and program.volumes is not None:
+                program.volumes.schedule_update()
+
     def remove_volumes(self, volumes: Iterable[WritableVolume]) -> None:
         """Delete the files of volumes that have ended with their pod."""
         if self._workspace is not None:
@@ -221,9 +228,10 @@ class LocalPrograms:
                 self._service_problems.pop(stored.uid, None)
             self._schedule_service_update()
         else:
+            source: SourceKey = ("secrets" if stored.group_resource == SECRETS else "configmaps", stored.name)
             for volumes in (program.volumes for program in self._running):
-                if volumes is not None and volumes.mounts(stored.namespace, stored.name):
-                    self._clock.spawn(volumes.update_projections(), "update of local volumes")
+                if volumes is not None and volumes.mounts(stored.namespace, source):
+                    volumes.schedule_update()
 
     def _on_pod_event(self, event: Event) -> None:
         self._bindings.handle_pod_event(event)

@@ -132,8 +132,28 @@ def test_volumes_are_below_the_root_and_follow_updates(cluster: Kube32) -> None:
 
     assert read_files() == {"app/a": "1", "app/b": "2", "only-a": "1"}
     cluster.patch("configmap/settings", {"data": {"a": "new", "b": None}})
-    cluster.settle()
+    cluster.advance(59)
+    assert read_files() == {"app/a": "1", "app/b": "2", "only-a": "1"}
+    cluster.advance(31)
     assert read_files() == {"app/a": "new", "only-a": "1"}
+
+
+def test_change_to_the_pod_rewrites_only_the_volumes_that_have_changed(cluster: Kube32) -> None:
+    labels = {"path": "key", "fieldRef": {"fieldPath": "metadata.labels"}}
+    volumes: list[JsonObject] = [{"name": "labels", "downwardAPI": {"items": [labels]}}]
+    for name in ("changed", "same"):
+        cluster.create(build_object("Secret", name, stringData={"key": "old"}))
+        volumes.append({"name": name, "secret": {"secretName": name}})
+    mounts = [{"name": volume["name"], "mountPath": f"/{volume['name']}"} for volume in volumes]
+    pod = build_local_pod("echo $KUBE32_SIM_ROOT; exec sleep 600", container={"volumeMounts": mounts}, volumes=volumes)
+    root = Path(start(cluster, pod)[0])
+    os.utime(root / "same/key", (0, 0))
+    cluster.patch("secret/changed", {"stringData": {"key": "new"}})
+    cluster.patch("pod/p", {"metadata": {"labels": {"a": "b"}}})
+    cluster.settle()
+    assert (root / "changed/key").read_text() == "new"
+    assert (root / "labels/key").read_text() == 'a="b"'
+    assert (root / "same/key").stat().st_mtime == 0
 
 
 def test_empty_dir_is_shared_with_earlier_containers_and_ends_with_the_pod(cluster: Kube32, temporary: Path) -> None:
