@@ -6,7 +6,7 @@ import asyncio
 import socket
 import ssl
 from contextlib import suppress
-from typing import NamedTuple
+from typing import NamedTuple, get_args
 from urllib.parse import urljoin, urlsplit
 
 import aiohttp
@@ -14,6 +14,7 @@ import aiohttp
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apimachinery.util.dialers import Dialer, open_session
+from kube32_sim.apimachinery.util.hosts import is_loopback
 from kube32_sim.kubelet.runtime.interface import HookKind, ProbeKind, ProbeResult, find_handler_port, get_hook
 from kube32_sim.version import KUBERNETES
 
@@ -21,6 +22,7 @@ _RETRY_SECONDS = 0.2  # between two checks whether a new program has opened its 
 _POST_START_SECONDS = 10.0  # how long a postStart hook waits for that
 _MAX_REQUESTS = 10  # in a chain of redirects, as upstream
 _MAX_BODY_BYTES = 10 << 10  # as upstream
+_MAX_HEADER_BYTES = 10 << 20  # as in Go
 _DIAL_SECONDS = 10.0
 _REDIRECTS = (301, 302, 303, 307, 308)
 _HOST = "127.0.0.1"
@@ -73,7 +75,8 @@ class Prober:
             settings, "kube-probe", timeout=settings.get("timeoutSeconds") or 1, latest=self._started_at + period
         )
         self._next_times[kind] = sent_at + period
-        failure = f"HTTP probe failed with statuscode: {answer.status}" if answer.status >= 400 else answer.error
+        has_bad_status = answer.status != 0 and not 200 <= answer.status < 400
+        failure = f"HTTP probe failed with statuscode: {answer.status}" if has_bad_status else answer.error
         self._missing_successes[kind] = threshold if failure else max(0, missing - 1)
         return ProbeResult(not failure, failure, stable=False)
 
@@ -133,20 +136,45 @@ class Prober:
 
 
 async def _get(dial: Dialer, url: str, headers: list[tuple[str, str]]) -> int:
-    """Return a response's status. Like a kubelet, verify no certificate, and follow no redirect to another host."""
+    """Return a response's status. Like a kubelet, follow no redirect to another host."""
+    for _ in range(_MAX_REQUESTS):
+        status, location = await _get_once(dial, url, headers)
+        if not location or urlsplit(url := urljoin(url, location)).hostname != _HOST:
+            return status
+    raise ValueError(f"stopped after {_MAX_REQUESTS} redirects")
+
+
+async def _get_once(dial: Dialer, url: str, headers: list[tuple[str, str]]) -> tuple[int, str | None]:
+    """Return a response's status and the target of its redirect. Like a kubelet, verify no certificate."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE
-    async with open_session(dial, context) as session:
-        for _ in range(_MAX_REQUESTS):
-            async with session.get(url, headers=headers, allow_redirects=False) as response:
-                # Closing the connection before the body has arrived would make the program log a broken pipe.
-                with suppress(asyncio.IncompleteReadError):
-                    await response.content.readexactly(_MAX_BODY_BYTES)
-                location = response.headers.get("Location") if response.status in _REDIRECTS else None
-            if not location or urlsplit(url := urljoin(url, location)).hostname != _HOST:
-                return response.status
-    raise ValueError(f"stopped after {_MAX_REQUESTS} redirects")
+    has_dialed = False
+
+    async def dial_once(port: int) -> socket.socket:
+        # If a server closes the connection without a response, aiohttp repeats the request. That would hide the
+        # failure of a probe, and run a hook twice.
+        nonlocal has_dialed
+        if has_dialed:
+            raise aiohttp.ServerDisconnectedError
+        has_dialed = True
+        return await dial(port)
+
+    async with (
+        open_session(dial_once, context) as session,
+        session.get(
+            url,
+            headers=headers,
+            skip_auto_headers=["Accept-Encoding"],
+            auto_decompress=False,
+            allow_redirects=False,
+            max_field_size=_MAX_HEADER_BYTES,
+        ) as response,
+    ):
+        # Closing the connection before the body has arrived would make the program log a broken pipe.
+        with suppress(asyncio.IncompleteReadError):
+            await response.content.readexactly(_MAX_BODY_BYTES)
+        return response.status, response.headers.get("Location") if response.status in _REDIRECTS else None
 
 
 def _build_url(action: JsonObject, port: int) -> str:
@@ -158,3 +186,19 @@ def _build_headers(action: JsonObject, agent: str) -> list[tuple[str, str]]:
     if all(name.lower() != "user-agent" for name, _ in headers):
         headers.append(("User-Agent", f"{agent}/{_VERSION}"))
     return headers
+
+
+def list_requests_to_node(pod: JsonObject, spec: JsonObject) -> list[str]:
+    """Return the probes and hooks, such as "liveness probe", whose `host` is the loopback address of a real node.
+
+    Only a pod with `hostNetwork` shares that address with its kubelet.
+    """
+    if pod["spec"].get("hostNetwork"):
+        return []
+    handlers = {f"{kind} probe": spec.get(f"{kind}Probe") or {} for kind in get_args(ProbeKind)}
+    handlers |= {f"{kind} hook": get_hook(spec, kind) for kind in get_args(HookKind)}
+    return [
+        subject
+        for subject, handler in handlers.items()
+        if (host := (handler.get("httpGet") or handler.get("tcpSocket") or {}).get("host")) and is_loopback(host)
+    ]

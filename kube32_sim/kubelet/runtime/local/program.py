@@ -28,7 +28,7 @@ from kube32_sim.kubelet.runtime.local.helper.mounts import is_below
 from kube32_sim.kubelet.runtime.local.helper.supervisor import Launch
 from kube32_sim.kubelet.runtime.local.host_network import HostNetwork, describe_port_user
 from kube32_sim.kubelet.runtime.local.isolated_network import IsolatedNetwork
-from kube32_sim.kubelet.runtime.local.probes import Prober
+from kube32_sim.kubelet.runtime.local.probes import Prober, list_requests_to_node
 from kube32_sim.kubelet.runtime.local.process import LaunchError, SupervisedProcess
 from kube32_sim.kubelet.runtime.local.rules import LocalRule
 from kube32_sim.kubelet.runtime.local.services import (
@@ -171,6 +171,12 @@ class LocalProgram:
     def _report_limits(self) -> None:
         """Tell the user which probes are not sent, and which parts of its pod's view the program lacks."""
         self._owner.report_network_probes(self._record)
+        for subject in list_requests_to_node(self._owner.pod, self._spec):
+            self._add_notice(
+                f"host of the {subject}",
+                f"its {subject} would not reach it on a real node, where a loopback address leads to the node itself; "
+                "remove `host`",
+            )
         # Many programs need none of the view, so only `why` and pytest's report show this, and there is no Event.
         key = (self._spec["name"], "view")
         if not self._has_namespaces:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import socket
 from pathlib import Path
 from typing import Any
@@ -12,6 +13,8 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.kubelet.runtime.local import program
+from kube32_sim.kubelet.runtime.local.host_network import connect_socket
+from kube32_sim.kubelet.runtime.local.probes import Prober
 from kube32_sim.testing import Kube32
 from tests.support.local_programs import (
     IMAGE,
@@ -167,3 +170,38 @@ def test_program_that_survives_a_possible_clash_becomes_ready(
     for name in ("a", "b"):
         cluster.create(build_local_pod("exec sleep 600", name=name, container={"ports": [{"containerPort": port}]}))
     assert len(cluster.wait_for("pods", "condition=Ready")) == 2
+
+
+@pytest.mark.parametrize("has_host_network", [False, True])
+def test_probe_of_localhost_gets_the_event_unless_the_pod_shares_the_nodes_network(
+    cluster: Kube32, has_host_network: bool
+) -> None:
+    container = {"readinessProbe": build_probe(1, host="localhost")}
+    start(cluster, build_local_pod("echo; exec sleep 600", container=container, hostNetwork=has_host_network))
+    assert ("remove `host`" in str(list_messages(cluster, "pod/p", "NotSimulated"))) != has_host_network
+
+
+@pytest.mark.parametrize(
+    ("response", "success"),
+    [
+        pytest.param(b"", False, id="none"),
+        pytest.param(b"HTTP/1.1 101 Switching Protocols\r\n\r\n", False, id="below-200"),
+        pytest.param(b"HTTP/1.0 200 OK\r\nContent-Encoding: gzip\r\n\r\nplain", True, id="undecodable-body"),
+        pytest.param(b"HTTP/1.0 200 OK\r\nLink: " + b"a" * 9000 + b"\r\n\r\n", True, id="long-header"),
+    ],
+)
+async def test_probe_is_one_request_whose_status_decides(response: bytes, success: bool) -> None:
+    requests = []
+
+    async def respond(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        requests.append(await reader.readuntil(b"\r\n\r\n"))
+        writer.write(response)
+        writer.close()
+
+    async with await asyncio.start_server(respond, "127.0.0.1", 0) as server:
+        spec = {"livenessProbe": build_probe(server.sockets[0].getsockname()[1])}
+        prober = Prober(spec, lambda port: connect_socket(socket.socket(), "127.0.0.1", port))
+        prober.start()
+        assert (await prober.probe("liveness")).success == success
+    [request] = requests
+    assert b"Accept-Encoding" not in request
