@@ -24,15 +24,21 @@ class PortUser(NamedTuple):
     Attributes:
         pod: The pod's namespace and name, as `NAMESPACE/NAME`.
         controller: The UID of the pod's owner, or else its own.
-        program: The container's name and repository. Equal programs are likely to want the same ports.
+        workload: The namespace and the name prefix that the pod shares with those of its workload's other revisions.
+        program: The container's name and repository.
         ports: The TCP ports that the container's manifest mentions.
     """
 
     pod_uid: str
     pod: str
     controller: str
+    workload: tuple[str, str]
     program: tuple[str, str]
     ports: frozenset[int]
+
+    def is_twin(self, other: PortUser) -> bool:
+        """Return whether two containers are likely to want the same ports, even if they declare none."""
+        return self.program == other.program or self.workload == other.workload
 
 
 def describe_port_user(pod: JsonObject, spec: JsonObject) -> PortUser:
@@ -40,10 +46,13 @@ def describe_port_user(pod: JsonObject, spec: JsonObject) -> PortUser:
     ports = [port["containerPort"] for port in spec.get("ports") or () if port.get("protocol", "TCP") == "TCP"]
     for probe in (value for field, value in spec.items() if field.endswith("Probe") and value):
         ports += [probe[action].get("port") for action in ("httpGet", "tcpSocket", "grpc") if probe.get(action)]
+    prefix = metadata.get("generateName") or metadata["name"]
+    revision = (metadata.get("labels") or {}).get("pod-template-hash", "")
     return PortUser(
         pod_uid=metadata["uid"],
         pod=f"{metadata['namespace']}/{metadata['name']}",
         controller=(metadata.get("ownerReferences") or [metadata])[0]["uid"],
+        workload=(metadata["namespace"], prefix.removesuffix(f"{revision}-")),
         program=(spec["name"], re.sub(r"[:@][^/]*$", "", spec.get("image", ""))),
         ports=frozenset(port for port in ports if isinstance(port, int)),
     )
@@ -100,7 +109,7 @@ class HostNetwork:
     def may_clash(self, user: PortUser) -> bool:
         """Return whether a container that is starting may find one of its ports taken."""
         others = [other for other in self.users.values() if other.pod_uid != user.pod_uid]
-        twins = [other for other in others if other.program == user.program]
+        twins = [other for other in others if other.is_twin(user)]
         # Replicas often start together, so a port that is free now says nothing about them.
         if any(other.ports & user.ports for other in others) or user.controller in [twin.controller for twin in twins]:
             return True
@@ -116,7 +125,8 @@ class HostNetwork:
             return ""
         foreign = self._select_foreign(list_listeners(self.users), user.pod_uid)
         logged = {int(port) for line in complaints for port in _PORT.findall(_TIME_OF_DAY.sub("", line))}
-        # Python's error does not name the port, and a manifest need not declare it.
+        # Python's error does not name the port, and a manifest need not declare it. As a last resort, assume that the
+        # container wanted a port on which another copy of it listens.
         of_twins = {each.port for each in foreign if complaints and self._is_twin(each, user)}
         return next(filter(None, (self._describe_holder(foreign, each) for each in (logged, user.ports, of_twins))), "")
 
@@ -128,7 +138,7 @@ class HostNetwork:
 
     def _is_twin(self, listener: Listener, user: PortUser) -> bool:
         holder = self._find_user(listener)
-        return holder is not None and holder.program == user.program
+        return holder is not None and holder.is_twin(user)
 
     def _describe_holder(self, listeners: Iterable[Listener], ports: Collection[int]) -> str:
         listener = min((each for each in listeners if each.port in ports), key=lambda each: each.port, default=None)

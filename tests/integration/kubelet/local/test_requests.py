@@ -144,9 +144,9 @@ def test_webhook_reaches_only_a_ready_program_that_its_service_selects(
         cluster.create(secret)
 
 
-@pytest.mark.parametrize("is_declared", [True, False])
+@pytest.mark.parametrize(("is_declared", "image"), [(True, IMAGE), (False, IMAGE), (False, "example.com/renamed")])
 def test_rollout_does_not_succeed_with_a_pod_that_crashes_on_a_port(
-    cluster: Kube32, port: int, is_declared: bool, monkeypatch: pytest.MonkeyPatch
+    cluster: Kube32, port: int, is_declared: bool, image: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(program, "STARTUP_SECONDS", NEVER)
     deployment = build_deployment(IMAGE)
@@ -155,7 +155,10 @@ def test_rollout_does_not_succeed_with_a_pod_that_crashes_on_a_port(
     cluster.create(deployment)
     [old] = [pod["metadata"]["name"] for pod in cluster.wait_for("pods", "condition=Ready")]
     until(lambda: cluster.logs(old), "the first pod listens")
-    cluster.patch("deployment/operator", {"spec": {"template": {"metadata": {"labels": {"new": "yes"}}}}})
+    cluster.run_locally(image=image)
+    containers = [server["spec"]["containers"][0] | {"image": image}]
+    template = {"metadata": {"labels": {"new": "yes"}}, "spec": {"containers": containers}}
+    cluster.patch("deployment/operator", {"spec": {"template": template}})
     [new] = cluster.wait_for("pods", lambda pod: get_status(pod)["restartCount"], labels="new")
     assert "deletionTimestamp" not in cluster.get(f"pod/{old}")["metadata"]
     explanation = explain(cluster, new["metadata"]["name"])
