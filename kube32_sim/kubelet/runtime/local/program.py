@@ -275,10 +275,12 @@ class LocalProgram:
             ROOT_VARIABLE: str(own_files / "root"),
         }
         command = [*self._rule.command, *(expand_references(word, variables) for word in self._list_manifest_words())]
+        hostname = get_hostname(self._owner.pod)
         return Launch(
             command=command,
             cwd=self._rule.working_dir,
-            env={"HOSTNAME": get_hostname(self._owner.pod), **variables, **fixed, **self._rule.env},
+            hostname=hostname,
+            env={"HOSTNAME": hostname, **variables, **fixed, **self._rule.env},
             view=view.describe_view(self._rule, command[0], directory, mounts) if self._has_namespaces else None,
             network=network_holder,
         )

@@ -44,8 +44,8 @@ def find_namespace_obstacle() -> str:
 
 def format_missing_view(obstacle: str) -> str:
     return (
-        "its local program lacks volumes at their mount paths (they are only below $KUBE32_SIM_ROOT), the in-cluster "
-        f"configuration and Service names, because {obstacle}"
+        "its local program lacks volumes at their mount paths (they are only below $KUBE32_SIM_ROOT), its pod's host "
+        f"name, the in-cluster configuration and Service names, because {obstacle}"
     )
 
 

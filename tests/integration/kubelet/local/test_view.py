@@ -188,3 +188,8 @@ def test_daemon_without_variables_ends_when_its_supervisor_is_killed(cluster: Ku
     supervisor, daemon = start(cluster, build_local_pod(script))
     os.kill(int(supervisor), signal.SIGKILL)
     until(lambda: not is_alive(daemon), "the daemon has ended")
+
+
+def test_program_has_its_pods_host_name(cluster: Kube32) -> None:
+    assert run(cluster, build_local_pod("uname -n", name="replica-1")) == "replica-1\n"
+    assert socket.gethostname() != "replica-1"

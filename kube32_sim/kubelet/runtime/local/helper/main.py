@@ -23,7 +23,7 @@ def _run(role: str, *arguments: str) -> None:
     elif role == "check":
         try:
             namespaces.create_network()
-            namespaces.enter_mount_namespace()
+            namespaces.enter_container_namespaces("check")
             mounts.MountTree(*arguments)
         except OSError as error:
             sys.exit(str(error))

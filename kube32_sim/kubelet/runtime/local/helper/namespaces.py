@@ -12,10 +12,12 @@ from contextlib import suppress
 PARENT_POLL_SECONDS = 0.25  # A process that the server has forked can keep a socket open after the server's death.
 
 _CLONE_NEWNS = 0x20000
+_CLONE_NEWUTS = 0x4000000
 _CLONE_NEWUSER = 0x10000000
 _CLONE_NEWNET = 0x40000000
 _SIOCSIFFLAGS = 0x8914
 _IFF_UP = 1
+_MAX_HOSTNAME_LENGTH = 64
 _LIBC = ctypes.CDLL(None, use_errno=True)
 
 
@@ -26,13 +28,15 @@ def call_libc(function: str, *arguments: object) -> None:
         raise OSError(number, f"{function}: {os.strerror(number)}")
 
 
-def enter_mount_namespace() -> None:
-    """Give this process its own copy of the mounts, and the right to change them."""
+def enter_container_namespaces(hostname: str) -> None:
+    """Give this process its own host name, its own copy of the mounts, and the right to change those."""
     # Create a user namespace only if necessary. In one, root would lose its access to low ports and other users' files.
     try:
-        call_libc("unshare", _CLONE_NEWNS)
+        call_libc("unshare", _CLONE_NEWNS | _CLONE_NEWUTS)
     except PermissionError:
-        _enter_user_namespace(_CLONE_NEWNS)
+        _enter_user_namespace(_CLONE_NEWNS | _CLONE_NEWUTS)
+    # Leader election often uses the host name as the identity. If replicas shared it, each would think that it leads.
+    socket.sethostname(hostname[:_MAX_HOSTNAME_LENGTH])
 
 
 def create_network() -> None:

@@ -34,6 +34,7 @@ class Launch(TypedDict):
 
     command: list[str]
     cwd: str
+    hostname: str
     env: dict[str, str]
     view: mounts.View | None
     network: int | None
@@ -94,7 +95,7 @@ class _Supervisor:
             if launch["network"] is not None:
                 namespaces.join_network(launch["network"])
             if launch["view"] is not None:
-                namespaces.enter_mount_namespace()
+                namespaces.enter_container_namespaces(launch["hostname"])
                 mounts.build_view(launch["view"])
                 os.chdir(launch["cwd"])
         except OSError as error:
