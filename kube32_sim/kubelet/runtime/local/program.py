@@ -46,7 +46,7 @@ from kube32_sim.storage.logs import Stream
 
 STARTUP_SECONDS = 5.0  # real time that a server gets to start before the clock may run faster again
 LOST_PROCESS = "its process ended with the server that ran it"
-_OUTPUT_TAIL_BYTES = 16 << 10  # how much of a failed program's output is searched for a port clash
+_OUTPUT_TAIL_BYTES = 16 << 10  # how much of a failed program's output is searched for the cause
 # The pod must not set these, because its values may belong to a real cluster on the user's network.
 _IN_CLUSTER_VARIABLES = ("KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT")
 
@@ -222,7 +222,7 @@ class LocalProgram:
         if process.start_error:
             self._fail_to_start(process.start_error)
             return
-        process.ended.add_done_callback(self._report_exit)
+        process.ended.add_done_callback(partial(self._report_exit, launch))
         self.prober.start()
         if self._needs_probation():
             self._readiness_timer = asyncio.get_running_loop().call_later(STARTUP_SECONDS, self._allow_readiness)
@@ -325,12 +325,15 @@ class LocalProgram:
         if self._owner.record.new_notices:
             self._owner.wake()
 
-    def _report_exit(self, ended: asyncio.Future[int]) -> None:
+    def _report_exit(self, launch: Launch, ended: asyncio.Future[int]) -> None:
         code = ended.result()
         message = ""
-        if code and self._port_user is not None and self._record.is_running and self._record.sigterm_at is None:
+        if code and self._record.is_running and self._record.sigterm_at is None:
             output = self._output_tail.decode(errors="replace")
-            message = self._host.host_network.explain_failure(self._port_user, output)
+            if launch["view"] is not None:
+                message = view.explain_hidden_file(launch["command"], launch["view"], output)
+            if not message and self._port_user is not None:
+                message = self._host.host_network.explain_failure(self._port_user, output)
         self._listener.report_exit(ProgramExit(code, self._owner.clock.now(), message=message))
 
     def _fail_to_start(self, reason: str) -> None:

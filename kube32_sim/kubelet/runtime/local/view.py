@@ -90,6 +90,23 @@ def describe_view(rule: LocalRule, program: str, directory: Path, volumes: Seque
     )
 
 
+def explain_hidden_file(command: Sequence[str], view: View, output: str) -> str:
+    """Say which volume hides a file of the host that a failed program was given and has logged, or return ""."""
+    for path in command:
+        covering = [mount for mount in view["volumes"] if is_below(path, mount["target"])]
+        if not covering or path not in output or not os.path.isfile(path):
+            continue
+        innermost = covering[-1]
+        # A file that shows through has a mount point at the top level of the volume, so this also finds those.
+        entry = Path(path).relative_to(innermost["target"]).parts[:1]
+        if not os.path.lexists(os.path.join(innermost["source"], *entry)):
+            return (
+                f'the volume at "{innermost["target"]}" hides the host\'s file "{path}"; '
+                "if the program needs that file, name it in the rule's command"
+            )
+    return ""
+
+
 def _is_placeholder_for_file(mount: Mount) -> bool:
     is_on_file = os.path.exists(mount["target"]) and not os.path.isdir(mount["target"])
     return is_on_file and os.path.isdir(mount["source"]) and not os.listdir(mount["source"])

@@ -193,3 +193,12 @@ def test_daemon_without_variables_ends_when_its_supervisor_is_killed(cluster: Ku
 def test_program_has_its_pods_host_name(cluster: Kube32) -> None:
     assert run(cluster, build_local_pod("uname -n", name="replica-1")) == "replica-1\n"
     assert socket.gethostname() != "replica-1"
+
+
+def test_failure_names_the_volume_that_hides_the_containers_script(cluster: Kube32, tmp_path: Path) -> None:
+    script = tmp_path / "run"
+    script.touch()
+    pod = build_mounting_pod("", ("work", tmp_path))
+    pod["spec"]["containers"][0]["command"] = ["sh", str(script)]
+    cluster.create(pod)
+    assert f'the volume at "{tmp_path}" hides the host\'s file "{script}"' in wait_for_exit(cluster)["message"]
