@@ -32,7 +32,7 @@ class RuleBindings:
         self._clock = clock
         self._store = store
         self._rules: list[LocalRule] = []
-        # By UID. The values are functions, so that the pods stay encoded.
+        # Each pod as it was bound, by UID. The values decode it on demand, because decoded pods take much more memory.
         self._bound: dict[str, Callable[[], JsonObject]] = {
             stored.uid: stored.get_object for stored in store.list(PODS) if _is_bound(stored)
         }

@@ -88,7 +88,8 @@ class ContainerVolumes:
             target = get_mount_target(mount)
             sub_path = mount.get("subPath") or expand_references(mount.get("subPathExpr") or "", variables)
             path = join_inside(root, target)
-            # Other containers would see what is written into an outer volume. With namespaces, a mount avoids that.
+            # The path of a nested mount lies in the outer volume, which other containers may share. To keep its files
+            # from them, store those elsewhere if namespaces can mount them into place.
             if self._has_namespaces and any(is_below(target, outer["target"]) for outer in mounts):
                 path = root.with_name(f"mount-{len(mounts)}")
             if name in self._writable:

@@ -60,7 +60,8 @@ class Workspace:
                 pending += [(child, join_inside(path, name)) for name, child in node.children.items() if child]
             elif node.kind == "file" and node.data is not None:
                 self._write_file(path, bytes(node.data), 0o644 if node.mode is None else node.mode, node.size)
-            elif node.kind == "symlink":  # Its target would be a path on the host.
+            elif node.kind == "symlink":
+                # The link names a path in the script's container. A copy would lead to that path on the host instead.
                 raise LaunchError(f'a script has put the symbolic link "{path.name}" into a volume')
 
     def remove_volumes(self, volumes: Iterable[WritableVolume]) -> None:

@@ -27,7 +27,9 @@ class Janitor:
     def __init__(self, directory: Path) -> None:
         """Watch over a directory, which must still be empty."""
         self._lock = os.open(directory, os.O_RDONLY)
-        with suppress(OSError):  # If the file system has no locks, no other janitor can get this one either.
+        # The lock tells other servers that the directory is in use. If the file system has no locks, their attempts to
+        # take it fail too, so they still leave the directory alone.
+        with suppress(OSError):
             fcntl.flock(self._lock, fcntl.LOCK_EX)
         self._channel, other_end = socket.socketpair()
         _channels.add(self._channel)

@@ -133,13 +133,16 @@ class SupervisedProcess:
         self._watchdog.cancel()
         if self._kill_timer is not None:
             self._kill_timer.cancel()
-        self._process.kill()  # Its work is done, and the wait below would block the server if it were stopped.
+        # The supervisor has nothing left to do. Kill it, because waiting for one that has got SIGSTOP would block.
+        self._process.kill()
         self._loop.remove_reader(self._channel.fileno())
         with self._process:  # This closes the pipes, and waits for the supervisor.
             for stream, descriptor in self._pipes.items():
                 self._read_output(stream)
                 self._loop.remove_reader(descriptor)
-        self._channel.close()  # Any earlier, the supervisor would take the server for dead.
+        # Close the socket only now. A running supervisor would conclude that the server has died, and remove the files
+        # of all programs.
+        self._channel.close()
         if not self.started.done():
             self.started.set_result(None)
         self.ended.set_result(code)

@@ -76,7 +76,9 @@ def describe_view(rule: LocalRule, program: str, directory: Path, volumes: Seque
         mounts.append(Mount(source=str(directory / "empty"), target=TOKEN_MOUNT_PATH, read_only=True))
     required = {os.path.realpath(rule.working_dir): "the working directory"}
     executable = find_program(rule, program)
-    if executable and rule.command:  # The container's own command may be meant to come from a volume.
+    # A rule's command always names a program of the host. The container's own command may name one in a volume, which
+    # is then allowed to hide the host's.
+    if executable and rule.command:
         required[os.path.realpath(executable)] = "the program"
     search_paths = os.pathsep.join({"PATH": os.environ.get("PATH", ""), **rule.env}.values()).split(os.pathsep)
     named = [path for path in (rule.working_dir, executable or "", *rule.command, *search_paths) if os.path.isabs(path)]

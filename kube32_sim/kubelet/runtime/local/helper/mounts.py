@@ -130,7 +130,9 @@ class MountTree:
             self._is_own[f"/{name}"] = False
         _mount("", directory, _MS_PRIVATE)
         os.chdir(directory)
-        _mount(".", "/", _MS_MOVE)  # After only a `chroot`, the program could not create user namespaces itself.
+        # Linux forbids new user namespaces to a process whose root differs from that of its mount namespace. The
+        # program may need them, so move the mirror to the namespace's root before entering it.
+        _mount(".", "/", _MS_MOVE)
         os.chroot(".")
 
     def cover(self, source: str, target: str, kept_paths: Iterable[str]) -> list[str]:
@@ -174,7 +176,8 @@ class MountTree:
 
     def _mirror(self, directory: str) -> None:
         original = _pin(directory)
-        is_accessible = os.access(directory, os.X_OK)  # If not, as is usual for /root, there is nothing to preserve.
+        # If the user cannot enter the directory, as is usual for /root, the program loses nothing by an empty mirror.
+        is_accessible = os.access(directory, os.X_OK)
         self.mount_tmpfs(directory)
         for name in _bind_entries(original, directory) if is_accessible else ():
             self._is_own.setdefault(os.path.join(directory, name), False)

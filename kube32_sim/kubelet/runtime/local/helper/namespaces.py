@@ -9,7 +9,9 @@ import socket
 import struct
 from contextlib import suppress
 
-PARENT_POLL_SECONDS = 0.25  # A process that the server has forked can keep a socket open after the server's death.
+# How often a helper checks that the server is still its parent. Waiting for their socket to close is not enough,
+# because a process that the server has forked can keep that open after the server's death.
+PARENT_POLL_SECONDS = 0.25
 
 _CLONE_NEWNS = 0x20000
 _CLONE_NEWUTS = 0x4000000

@@ -148,6 +148,7 @@ def supervise(server: str, channel: str, directory: str, launch_file: str) -> No
     """Run the `Launch` in a JSON file, given the server's process ID, a socket and the cluster's directory."""
     supervisor = _Supervisor(int(server), int(channel))
     supervisor.run(launch_file)
-    # Every supervisor does this, because a program may write files until its own supervisor has killed it.
+    # A dead server cannot remove the cluster's directory. Every supervisor removes all of it, because other programs
+    # may still write there after the first one has done so.
     if supervisor.is_server_gone:
         remove_tree(directory)
