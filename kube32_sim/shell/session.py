@@ -140,12 +140,17 @@ class Session:
         return self._kernel.access.stale_volume
 
     @property
+    def has_written(self) -> bool:
+        """Whether the command has changed a file."""
+        return self._kernel.access.has_written
+
+    @property
     def is_repeatable(self) -> bool:
         """Whether running the command again would give the same result as long as `Container.version` is the same.
 
         It would not if the command has changed a file, waited, sent a signal, or used the time or a random number.
         """
-        return self._kernel.is_repeatable and not self._kernel.access.has_written
+        return self._kernel.is_repeatable and not self.has_written
 
     @property
     def assumptions(self) -> Mapping[AssumptionKind, Sequence[str]]:

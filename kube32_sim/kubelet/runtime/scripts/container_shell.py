@@ -241,6 +241,7 @@ class ContainerShell:
         if scheduled := self._scheduled.get(session):
             self._report_assumptions(scheduled)
             self._report_background_error(scheduled)
+            self._report_unseen_writes(scheduled)
         if session.is_main:
             self._record.last_turn = self._runner.turn_count
         if session.is_finished and self._record.shell is not None:
@@ -272,6 +273,15 @@ class ContainerShell:
         for location in self._owner.list_written_volumes(self._record.attempt.name):
             location.volume.forget()
         self._record.forget_files()
+
+    def _report_unseen_writes(self, scheduled: ScheduledSession) -> None:
+        """Report a change that a local program may be waiting for, as from the preStop hook `touch /tmp/drain`."""
+        session = scheduled.session
+        has_process = self._record.local_rule is not None and not self._record.obstacle
+        if has_process and session.has_written and not isinstance(session.result, NotSimulated):
+            subject = self._describe(scheduled)
+            notice = f"its {subject} is not run on the host, so its local program does not see the changes to files"
+            self._add_notice(f"files of the {subject}", notice)
 
     def _describe(self, scheduled: ScheduledSession) -> str:
         """Return what a session is to its container, such as "command" or "preStop hook"."""

@@ -208,3 +208,11 @@ async def test_probe_is_one_request_whose_status_decides(response: bytes, succes
         assert (await prober.probe("liveness")).success == success
     [request] = requests
     assert b"Accept-Encoding" not in request
+
+
+@pytest.mark.parametrize(("path", "is_reported"), [("/tmp/started", True), ("/dev/null", False)])
+def test_exec_hook_that_writes_a_file_gets_the_event(cluster: Kube32, path: str, is_reported: bool) -> None:
+    hook = {"exec": {"command": ["sh", "-c", f"echo >{path}"]}}
+    cluster.create(build_local_pod("exec sleep 600", container={"lifecycle": {"postStart": hook}}))
+    cluster.wait_for("pod/p", "condition=Ready")
+    assert ("does not see the changes" in str(list_messages(cluster, "pod/p", "NotSimulated"))) == is_reported
