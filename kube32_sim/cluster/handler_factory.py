@@ -29,7 +29,7 @@ from kube32_sim.client import SECRETS
 from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.cluster.dependencies import ClusterDependencies
 from kube32_sim.cluster.profile import Profile
-from kube32_sim.cluster.wiring import wrap_with_faults
+from kube32_sim.cluster.wiring import FaultMiddleware
 from kube32_sim.features.boards.external_faults import wrap_with_node_faults
 from kube32_sim.features.boards.overcommit import OvercommitDetector
 from kube32_sim.features.external_kubelets import ExternalKubelets
@@ -102,7 +102,7 @@ def build_handlers(
 
 
 def _list_middleware(profile: Profile, registry: Registry, faults: FaultScenarioResource) -> list[Middleware]:
-    middleware: list[Middleware] = [partial(wrap_with_faults, faults)]
+    middleware: list[Middleware] = [FaultMiddleware(faults, registry.store).wrap]
     if profile.api.warn_about_boards:
         middleware.append(partial(wrap_with_warnings, registry.blobs))
     return middleware

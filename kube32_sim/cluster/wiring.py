@@ -35,6 +35,7 @@ from kube32_sim.kubelet.restore.nodes import list_local_nodes
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.runtime.sources import may_exit_by_itself
 from kube32_sim.options import OptionError, ServeOptions
+from kube32_sim.storage.interface import Store
 
 if TYPE_CHECKING:
     from kube32_sim.features.fork.fork import Fork
@@ -118,20 +119,36 @@ def load_faults(options: ServeOptions, registry: Registry) -> FaultScenarioResou
     return faults
 
 
-def wrap_with_faults(
-    faults: FaultScenarioResource, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget
-) -> HandlerFunc:
-    """Wrap a request handler so that it injects the faults of the active scenario, if any."""
+class FaultMiddleware:
+    """Injects the faults of the active scenario, if any, into requests."""
 
-    # Not a coroutine function, so that requests pay for no extra coroutine while no scenario is active.
-    def handle(context: RequestContext, accept: str) -> Awaitable[Any]:
-        if faults.active is None:
-            return handler(context, accept)
-        from kube32_sim.features.faults.middleware import inject_faults
+    def __init__(self, faults: FaultScenarioResource, store: Store) -> None:
+        self._faults = faults
+        self._store = store
+        # An outage also ends the streams that were opened before its scenario was set, so they are always tracked.
+        self._open_streams: set[RequestContext] = set()
 
-        return inject_faults(faults.active, context, lambda: handler(context, accept))
+    def wrap(self, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget) -> HandlerFunc:
+        if endpoint.verb == "watch" or endpoint.subresource in ("log", "exec", "attach"):
+            handler = partial(self._track_stream, handler)
 
-    return handle
+        # Not a coroutine function, so that requests pay for no extra coroutine while no scenario is active.
+        def handle(context: RequestContext, accept: str) -> Awaitable[Any]:
+            scenario = self._faults.active
+            if scenario is None:
+                return handler(context, accept)
+            from kube32_sim.features.faults.middleware import inject_faults
+
+            return inject_faults(scenario, self._store, self._open_streams, context, lambda: handler(context, accept))
+
+        return handle
+
+    async def _track_stream(self, handler: HandlerFunc, context: RequestContext, accept: str) -> Any:
+        self._open_streams.add(context)
+        try:
+            return await handler(context, accept)
+        finally:
+            self._open_streams.discard(context)
 
 
 def register_virtual_resources(deps: SimApiDependencies) -> Sequence[Stoppable]:

@@ -86,9 +86,12 @@ def _build_rule_schemas() -> dict[str, JsonObject]:
         },
     )
     effect = describe_object(
-        "The effect on a request: a delay, a failure or a watch disruption.",
+        "The effect on a request: a delay, a failure, an outage or the disruption of a stream.",
         {
-            "status": describe_integer("HTTP status to return: 401, 403, 409, 410, 429, 500, 502, 503 or 504."),
+            "status": describe_integer(
+                "HTTP status to return: 401, 403, 409, 410, 429, 500, 502, 503 or 504. A 409 applies to creates only "
+                "if match.verbs names create, and is then a conflict over a ResourceQuota."
+            ),
             "retryAfter": describe_integer(
                 "Retry-After header of a 429 or 503, in seconds. If unset, a 429 uses 1 and a 503 has no such header."
             ),
@@ -99,18 +102,29 @@ def _build_rule_schemas() -> dict[str, JsonObject]:
             ),
             "latency": describe_string(f"Response delay, in real time. {_DURATION}"),
             "latencyMost": describe_string(f"If set, the delay is random between latency and this value. {_DURATION}"),
-            "watch": describe_sim_ref("FaultWatch", "The disruption to apply to a watch or a followed log."),
+            "outage": describe_string(
+                "Start an outage that lasts this much real time, for all clients that match.users and "
+                "match.userAgents select. Their streams are reset, and their requests are reset or get `status`. "
+                f"Afterward, their watches cannot resume from an older revision. {_DURATION}"
+            ),
+            "watch": describe_sim_ref("FaultWatch", "The disruption to apply to a watch, a followed log or a session."),
         },
     )
     watch = describe_object(
-        "A disruption of an established watch. If match.resources names pods/log, `after` with the ending Close or "
-        "Reset also ends a followed log.",
+        "A disruption of an established watch. If match.resources names pods/log, pods/exec or pods/attach, `after` "
+        "with the ending Close or Reset also ends a followed log or a session.",
         {
             "afterEvents": describe_integer("End the watch after this many events, excluding bookmarks."),
+            "beforeEvent": describe_integer(
+                "End the watch when its Nth event occurs, without sending that event. Initial events count."
+            ),
+            "eventType": describe_string(
+                "Count only events of this type for `beforeEvent` or `afterEvents`: ADDED, MODIFIED or DELETED."
+            ),
             "after": describe_string(f"End the watch after this much real time. {_DURATION}"),
             "silence": describe_string(
-                "Send nothing for this much real time before the watch ends. The silence begins at `after` or "
-                f"`afterEvents`, or else after the initial events. {_DURATION}"
+                "Send nothing for this much real time before the watch ends. The silence begins at `after`, "
+                f"`afterEvents` or `beforeEvent`, or else after the initial events. {_DURATION}"
             ),
             "delay": describe_string(f"Send each event at least this much later, in real time. {_DURATION}"),
             "ending": describe_string(
@@ -139,7 +153,7 @@ def _build_status_schemas() -> dict[str, JsonObject]:
         {
             "name": describe_string("Name of the rule."),
             "matched": describe_integer("Number of requests that matched the rule."),
-            "hit": describe_integer("Number of requests into which the fault was injected."),
+            "hit": describe_integer("Number of requests into which the fault was injected. An outage counts once."),
         },
     )
     injected = describe_object(

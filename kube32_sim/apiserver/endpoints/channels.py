@@ -55,6 +55,9 @@ class ChannelConnection:
     """The WebSocket of an exec or attach request. Implements `ProcessStreams`.
 
     With `tty`, stderr is merged into stdout. The terminal's size is ignored.
+
+    Attributes:
+        before_send: Called before output or the final Status is sent. It may call `mute`.
     """
 
     def __init__(self, context: RequestContext, options: StreamOptions, clock: Clock, streams: StreamTracker) -> None:
@@ -69,6 +72,8 @@ class ChannelConnection:
         self.socket = websockets.WebSocket(context, self._protocol)
         self.has_stdin = options.stdin
         self.tty = options.tty
+        self.before_send: Callable[[], None] = lambda: None
+        self._is_muted = False
         self._input: deque[bytes] = deque()
         self._input_bytes = 0
         self._input_closed = not options.stdin
@@ -159,12 +164,14 @@ class ChannelConnection:
 
     def write_status(self, status: JsonObject) -> None:
         """Send the result. Before version 4, only a failure is reported, as plain text."""
+        self.before_send()
         if self._protocol.startswith(("v4", "v5")):
             self._send(Channel.STATUS, orjson.dumps(status))
         elif status["status"] == "Failure":
             self._send(Channel.STATUS, status["message"].encode())
 
     def _write(self, channel: Channel, data: bytes) -> None:
+        self.before_send()
         for piece in websockets.split_data(data):
             self._send(channel, piece)
         unread = self.get_backlog_bytes()
@@ -173,9 +180,13 @@ class ChannelConnection:
         elif unread > SLOW_READER_BYTES:
             self._streams.record_backlog(self, unread)
 
+    def mute(self) -> None:
+        """Drop all further output, including the final Status."""
+        self._is_muted = True
+
     def _send(self, channel: Channel, data: bytes) -> None:
         transport = self._request.transport
-        if transport is None or transport.is_closing() or self.socket.closed:
+        if transport is None or transport.is_closing() or self.socket.closed or self._is_muted:
             return
         payload = b"%d%b" % (channel, b64encode(data)) if self._base64 else bytes((channel,)) + data
         transport.write(encode_websocket_message(payload, binary=not self._base64))

@@ -52,8 +52,8 @@ async def serve_log(
         if run is None:
             await stream.send_all()
         else:
-            if context.on_follow is not None:
-                context.on_follow(stream)
+            if context.on_container_stream is not None:
+                context.on_container_stream(stream)
             await stream.follow(run, broadcaster, registry)
     finally:
         streams.discard(stream)
@@ -66,11 +66,12 @@ def watch_attempt(
     context: RequestContext,
     run: AttemptIdentity,
     on_end: Callable[[], None],
+    on_unreachable: Callable[[], None],
 ) -> Watcher:
     """Call `on_end`, possibly more than once, when the requested pod is deleted or its status no longer shows `run`.
 
-    It is also called when the pod of an unreachable node is marked as not ready, which is about when a real API server
-    gives up on its connection to the kubelet.
+    Call `on_unreachable` when the pod of an unreachable node is marked as not ready, which is about when a real API
+    server gives up on its connection to the kubelet.
 
     The caller must not yield to the event loop between reading the pod and this call, or the end could be missed.
     """
@@ -82,8 +83,10 @@ def watch_attempt(
             if stored.revision <= read_at:
                 continue
             pod = stored.get_object()
-            if kind == "DELETED" or logs.has_run_ended(pod, run) or logs.is_kubelet_unreachable(registry, pod):
+            if kind == "DELETED" or logs.has_run_ended(pod, run):
                 on_end()
+            elif logs.is_kubelet_unreachable(registry, pod):
+                on_unreachable()
 
     selection = Selection(namespace=context.info.namespace, name=context.info.name)
     watcher = broadcaster.add_watcher(
@@ -160,7 +163,7 @@ class LogStream:
                 return
             self._append(chunk)
 
-        watcher = watch_attempt(registry, broadcaster, self._context, run, self._on_exit)
+        watcher = watch_attempt(registry, broadcaster, self._context, run, self._on_exit, self._on_exit)
         unfollow = registry.logs.follow(run.uid, run.container, on_output)
         try:
             await self._send_until_done()

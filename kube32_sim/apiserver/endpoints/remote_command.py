@@ -51,11 +51,13 @@ class RemoteCommandHandler:
         connection = ChannelConnection(context, options, self._registry.clock, self._streams)
         session = _Session(self._registry, self._commands, connection, pod, run)
         # Nothing is awaited between reading the pod and watching it, or the container's exit could be missed.
-        watcher = watch_attempt(self._registry, self._broadcaster, context, run, session.on_container_exit)
+        watcher = watch_attempt(self._registry, self._broadcaster, context, run, session.on_container_exit, session.end)
         self._streams.add(connection)
         command: asyncio.Task[None] | None = None
         try:
             await connection.open()
+            if context.on_container_stream is not None:
+                context.on_container_stream(session)
             if context.info.subresource == "exec":
                 command = session.start_command(context.query["command"])
                 self._streams.add_detached(command)
@@ -131,6 +133,20 @@ class _Session:
         self._status: JsonObject | None = None
         self._ended = asyncio.Event()
         self._container_exit: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        connection.before_send = self._end_if_node_is_unreachable
+
+    @property
+    def is_done(self) -> bool:
+        return self._ended.is_set()
+
+    def end(self) -> None:
+        """Close the session without a Status, as when the connection to the kubelet is lost. A command runs on."""
+        self._connection.mute()
+        self._ended.set()
+
+    def _end_if_node_is_unreachable(self) -> None:
+        if logs.is_kubelet_unreachable(self._registry, self._pod):
+            self.end()
 
     def on_container_exit(self) -> None:
         self._ended.set()

@@ -21,8 +21,8 @@ if TYPE_CHECKING:
     from kube32_sim.apiserver.endpoints.watch import WatchStream
 
 
-class FollowedLog(Protocol):
-    """The stream of a followed log, as middleware sees it."""
+class ContainerStream(Protocol):
+    """A followed log or an exec or attach session, as middleware sees it."""
 
     @property
     def is_done(self) -> bool: ...
@@ -40,7 +40,7 @@ class RequestContext:
         observed_revision: The newest revision that the response exposes, or 0 for the store's current revision.
         stale_reason: Why the data read may be out of date, if it is.
         stream: A factory that replaces `WatchStream` for this request, if set.
-        on_follow: Called with the stream if this request follows the log of a running container.
+        on_container_stream: Called with the stream if this request follows a log or opens an exec or attach session.
         strict: Whether `--strict` applies to this request.
     """
 
@@ -49,7 +49,7 @@ class RequestContext:
         "info",
         "input_size",
         "observed_revision",
-        "on_follow",
+        "on_container_stream",
         "query",
         "request",
         "resource_type",
@@ -79,7 +79,7 @@ class RequestContext:
         self.strict = False
         self.input_size = 0
         self.stream: Callable[..., WatchStream] | None = None
-        self.on_follow: Callable[[FollowedLog], None] | None = None
+        self.on_container_stream: Callable[[ContainerStream], None] | None = None
 
     def build_stream_headers(self) -> CIMultiDict[str]:
         """Return the headers for a streamed response, with a warning if the data may be stale."""

@@ -411,10 +411,13 @@ class ClusterOperations:
         Args:
             verb: A verb such as `create` or `watch`, or `*`.
             resource: A plural name such as `pods`, a subresource such as `pods/log`, or `*`.
-            fault: An HTTP status such as 500; `conflict`; `reset` (the connection); `lost-response` (the write is
-                applied first); or `slow:1s`. For a watch or a followed log, `close:0s` or `reset:2s` ends the stream
-                after that time. For a watch, `late:1s` delays its events, and `expire:1s` withholds them for that long
-                and then expires it. Apart from that of `reset`, the durations shown are the defaults.
+            fault: An HTTP status such as 500; `conflict` (for a create, over a ResourceQuota); `reset` (the
+                connection); `lost-response` (the write is applied first); `slow:1s`; or `outage:5s` (all streams end,
+                and all requests fail for that long). For a watch, a followed log or an exec session, `close:0s` or
+                `reset:2s` ends the stream after that time. For a watch, `late:1s` delays its events, and `expire:1s`
+                withholds them for that long and then expires it. `close-before:EVENT` and `expire-before:EVENT` wait
+                for an event, such as `3` or `DELETED`, and do not send it. Apart from that of `reset`, the durations
+                shown are the defaults.
             name: A glob pattern for the name in the request's URL.
             nth: Disrupt only the nth matching request from now on.
             times: How many requests to disrupt, or None for all.

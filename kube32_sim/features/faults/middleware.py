@@ -8,13 +8,13 @@ Delays use real time. A delayed request holds no in-flight slot, so it does not 
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from functools import partial
 
 from aiohttp import web
 
-from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery import errors, group_resources
 from kube32_sim.apimachinery.authorization import format_forbidden_message
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.paths import parse_bool_param
@@ -29,8 +29,9 @@ from kube32_sim.apiserver.registry.lists import (
     encode_continue_token,
 )
 from kube32_sim.features.faults.resource import ActiveScenario, InjectedFault
-from kube32_sim.features.faults.scenario import LOG, FaultEffect, RequestAttributes
-from kube32_sim.features.faults.streams import ExpiredStream, FaultyStream, interrupt_log, reset_connection
+from kube32_sim.features.faults.scenario import LOG, SESSIONS, FaultEffect, RequestAttributes, Rule
+from kube32_sim.features.faults.streams import ExpiredStream, FaultyStream, interrupt_stream, reset_connection
+from kube32_sim.storage.interface import Store
 
 FAULT_HEADER = "Sim-Kube32-Fault"  # response header that lists the rules that fired
 MAX_USER_AGENT_LENGTH = 256
@@ -39,25 +40,36 @@ CLI_USER_AGENT_PREFIX = "kube32-sim/"
 TOO_MANY_REQUESTS_MESSAGE = "Too many requests, please try again later."
 LEADER_CHANGED = "etcdserver: leader changed"
 UNAVAILABLE_MESSAGE = "the server is currently unable to handle the request"
+PLACEHOLDER_QUOTA = "injected-quota"  # named in a quota conflict if the namespace has no ResourceQuota
 
 NextHandler = Callable[[], Awaitable[web.StreamResponse]]
 
 
-async def inject_faults(scenario: ActiveScenario, context: RequestContext, handler: NextHandler) -> web.StreamResponse:
+async def inject_faults(
+    scenario: ActiveScenario,
+    store: Store,
+    open_streams: Iterable[RequestContext],
+    context: RequestContext,
+    handler: NextHandler,
+) -> web.StreamResponse:
     """Handle a request, applying the faults that the scenario selects for it.
 
-    Injected failures raise ApiError or ConnectionResetError.
+    Injected failures raise ApiError or ConnectionResetError. If the request starts an outage, the connections of the
+    affected `open_streams` are reset.
     """
-    if context.resource_type.group == GROUP or _get_user_agent(context).startswith(CLI_USER_AGENT_PREFIX):
+    if _is_exempt(context):
         return await handler()
-    fault = scenario.evaluate(_build_request_attributes(context), sanitize_text(context.info.path))
-    if _resumes_compacted_watch(scenario, context):
+    attributes = _build_request_attributes(context)
+    fault = scenario.evaluate(attributes, sanitize_text(context.info.path))
+    if fault.started_outage is not None:
+        _begin_outage(scenario, fault.started_outage, store, open_streams)
+    if _resumes_watch_before(context, scenario.get_oldest_watchable_revision(attributes)):
         context.stream = ExpiredStream
     if not fault.rules:
         return await handler()
     header = FAULT_HEADER, ", ".join(fault.rules)
     try:
-        response = await _apply_fault(scenario, fault, context, handler, header)
+        response = await _apply_fault(scenario, store, fault, context, handler, header)
     except ApiError as error:
         error.headers = (*error.headers, header)
         raise
@@ -66,9 +78,21 @@ async def inject_faults(scenario: ActiveScenario, context: RequestContext, handl
     return response
 
 
-def _resumes_compacted_watch(scenario: ActiveScenario, context: RequestContext) -> bool:
-    oldest = scenario.compacted.get(context.resource_type.group_resource)
-    if oldest is None or context.info.verb != "watch" or not _reads_history(context):
+def _is_exempt(context: RequestContext) -> bool:
+    return context.resource_type.group == GROUP or _get_user_agent(context).startswith(CLI_USER_AGENT_PREFIX)
+
+
+def _begin_outage(scenario: ActiveScenario, rule: Rule, store: Store, open_streams: Iterable[RequestContext]) -> None:
+    """Disconnect the streams of the rule's clients, and schedule the end of the outage."""
+    for context in open_streams:
+        if not _is_exempt(context) and rule.matches_client(_build_request_attributes(context)):
+            reset_connection(context.request)
+    real_clock = RealClock()
+    real_clock.call_at(real_clock.now() + rule.effect.outage, lambda: scenario.end_outage(rule, store.durable_revision))
+
+
+def _resumes_watch_before(context: RequestContext, oldest: int) -> bool:
+    if context.info.verb != "watch" or not _reads_history(context):
         return False
     version = _get_query_param(context, "resourceVersion")
     return version.isdecimal() and len(version) <= MAX_VERSION_DIGITS and int(version) < oldest
@@ -76,6 +100,7 @@ def _resumes_compacted_watch(scenario: ActiveScenario, context: RequestContext) 
 
 async def _apply_fault(
     scenario: ActiveScenario,
+    store: Store,
     fault: InjectedFault,
     context: RequestContext,
     handler: NextHandler,
@@ -89,27 +114,36 @@ async def _apply_fault(
         if effect.status == 410 and context.info.verb == "watch":  # A watch receives the error inside its stream.
             context.stream = ExpiredStream
         else:
-            return _fail(effect, context)
+            return _fail(effect, context, store)
     context.stream_headers.add(*header)
     if fault.watch_fault is not None and context.stream is None:
         context.stream = partial(FaultyStream, fault.watch_fault, scenario)
-        context.on_follow = partial(interrupt_log, fault.watch_fault, context.request)
+        context.on_container_stream = partial(interrupt_stream, fault.watch_fault, context.request)
     response = await handler()
     if fault.delay_after:
         await real_clock.sleep(fault.delay_after)
     if effect is not None and effect.after_request:
-        return _fail(effect, context)
+        return _fail(effect, context, store)
     return response
 
 
-def _fail(effect: FaultEffect, context: RequestContext) -> web.Response:
+def _fail(effect: FaultEffect, context: RequestContext, store: Store) -> web.Response:
     """Raise the error that `effect` specifies, or return a 502, which comes from a proxy and so has no Status."""
     if effect.reset:
         reset_connection(context.request)
         raise ConnectionResetError("injected connection reset")
     if effect.status == 502:
         return web.Response(status=502, text="Bad Gateway\n")
+    if effect.status == 409 and context.info.verb == "create":
+        raise _build_quota_conflict(store, context.info.namespace)
     raise _build_error(effect, context)
+
+
+def _build_quota_conflict(store: Store, namespace: str) -> ApiError:
+    """Build the error that quota admission returns when it keeps losing the race to update a ResourceQuota's usage."""
+    quotas = store.list(group_resources.QUOTAS, namespace)
+    name = quotas[0].name if quotas else PLACEHOLDER_QUOTA
+    return errors.conflict(*group_resources.QUOTAS, name, errors.OPTIMISTIC_LOCK_MSG)
 
 
 def _build_error(effect: FaultEffect, context: RequestContext) -> ApiError:
@@ -151,6 +185,7 @@ def _build_request_attributes(context: RequestContext) -> RequestAttributes:
     )
     agent = _get_user_agent(context)
     user = context.user.name
+    follows_log = resource == LOG and parse_bool_param(context.query.get("follow"))
     return RequestAttributes(
         info.verb,
         context.resource_type.group,
@@ -160,7 +195,7 @@ def _build_request_attributes(context: RequestContext) -> RequestAttributes:
         agent,
         user,
         _reads_history(context),
-        info.verb == "watch" or (resource == LOG and parse_bool_param(context.query.get("follow"))),
+        info.verb == "watch" or follows_log or resource in SESSIONS,
     )
 
 

@@ -6,8 +6,8 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 
 SYNTAX = (
-    "an HTTP status such as 500, conflict, reset[:AFTER], lost-response, slow[:DELAY], "
-    "close[:AFTER], late[:DELAY] or expire[:SILENCE]"
+    "an HTTP status such as 500, conflict, reset[:AFTER], lost-response, slow[:DELAY], outage[:DURATION], "
+    "close[:AFTER], close-before:EVENT, late[:DELAY], expire[:SILENCE] or expire-before:EVENT"
 )
 
 
@@ -28,6 +28,8 @@ def build_effect(fault: str) -> JsonObject:
             return {"reset": True, "when": "After"}
         case ["slow", *delay]:
             return {"latency": delay[0] if delay else "1s"}
+        case ["outage", *duration]:
+            return {"outage": duration[0] if duration else "5s"}
         case ["reset", after]:
             return {"watch": {"after": after, "ending": "Reset"}}
         case ["close", *after]:
@@ -36,7 +38,16 @@ def build_effect(fault: str) -> JsonObject:
             return {"watch": {"delay": delay[0] if delay else "1s"}}
         case ["expire", *silence]:
             return {"watch": {"silence": silence[0] if silence else "1s", "ending": "Expired"}}
+        case ["close-before", event]:
+            return {"watch": _select_event(event)}
+        case ["expire-before", event]:
+            return {"watch": {**_select_event(event), "silence": "1s", "ending": "Expired"}}
     raise UsageValueError(f"invalid fault {fault!r}: must be {SYNTAX}")
+
+
+def _select_event(event: str) -> JsonObject:
+    """Return the fields that select an event by its number, such as `3`, or the first of a type, such as `DELETED`."""
+    return {"beforeEvent": int(event)} if event.isdecimal() else {"beforeEvent": 1, "eventType": event}
 
 
 def build_rule(

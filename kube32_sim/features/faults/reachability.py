@@ -108,6 +108,8 @@ def _explain_mismatch(rule: Rule, endpoints: list[_Endpoint]) -> str:
         return "`names` is set, but these requests have no name in their URL"
     if _requires_value(rule, "namespace") and not any(endpoint.resource_type.namespaced for endpoint in selected):
         return "`namespaces` is set, but the resource is cluster-scoped"
+    if all(rule.is_quota_conflict(endpoint.verb) and not endpoint.resource_type.namespaced for endpoint in selected):
+        return "a create conflicts only over a ResourceQuota, but the resource is cluster-scoped"
     return ""
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import hashlib
 from collections import deque
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
 from itertools import count
 from typing import TYPE_CHECKING, NamedTuple
@@ -34,13 +34,18 @@ MAX_PATH_LENGTH = 512
 
 
 class InjectedFault(NamedTuple):
-    """The combined effect of the rules that fired for one request. Delays are in seconds."""
+    """The combined effect of the rules that fired for one request. Delays are in seconds.
+
+    Attributes:
+        started_outage: The rule whose outage began with this request. The caller must end it with `end_outage`.
+    """
 
     rules: tuple[str, ...] = ()
     delay_before: float = 0.0
     delay_after: float = 0.0
     failure: FaultEffect | None = None
     watch_fault: WatchFault | None = None
+    started_outage: Rule | None = None
 
 
 NO_INJECTION = InjectedFault()
@@ -86,6 +91,7 @@ class ActiveScenario:
 
     Attributes:
         compacted: For each resource whose watch expired after a silence, the oldest revision that can be watched.
+        on_stream_disrupted: Called at the moment when a watch fault stops the delivery of events.
     """
 
     def __init__(self, scenario: Scenario, clock: Clock) -> None:
@@ -97,6 +103,9 @@ class ActiveScenario:
         for rule in scenario.rules:
             self.add_rule(rule)
         self.compacted: dict[GroupResource, int] = {}
+        self.on_stream_disrupted: Callable[[], None] | None = None
+        self._outages: dict[str, Rule] = {}
+        self._revisions_after_outage: dict[str, tuple[Rule, int]] = {}
         self._transcript: deque[JsonObject] = deque(maxlen=MAX_TRANSCRIPT_ENTRIES)
         self._recorded = 0
 
@@ -112,11 +121,33 @@ class ActiveScenario:
             if not active.injected
         ]
 
+    @property
+    def has_outage(self) -> bool:
+        """Whether an outage is in progress."""
+        return bool(self._outages)
+
+    def end_outage(self, rule: Rule, revision: int) -> None:
+        """Serve the rule's clients again. `revision` is the store's current one."""
+        del self._outages[rule.name]
+        self._revisions_after_outage[rule.name] = (rule, revision)
+
+    def get_oldest_watchable_revision(self, request: RequestAttributes) -> int:
+        """Return the oldest revision from which past faults allow a watch to resume, or 0 if there is no limit.
+
+        A restarted API server fills its watch cache with a new list, so it has no events from before an outage ended.
+        """
+        limits = [revision for rule, revision in self._revisions_after_outage.values() if rule.matches_client(request)]
+        return max([self.compacted.get((request.group, request.resource), 0), *limits])
+
     def evaluate(self, request: RequestAttributes, path: str) -> InjectedFault:
         """Select the faults for a request and record them in the transcript."""
         self._requests += 1
         now = self._clock.now()
         elapsed = now - self._started_at
+        for rule in self._outages.values():
+            if rule.matches_client(request):
+                self._record(now, request, path, rule, latency=0.0)
+                return InjectedFault(rules=(rule.name,), failure=rule.effect)
         fault = NO_INJECTION
         for active_rule in self._rules:
             rule = active_rule.rule
@@ -131,6 +162,9 @@ class ActiveScenario:
                 else fault._replace(delay_before=fault.delay_before + latency)
             )
             self._record(now, request, path, rule, latency)
+            if effect.outage:
+                self._outages[rule.name] = rule
+                fault = fault._replace(started_outage=rule)
             if effect.is_failure:
                 fault = fault._replace(failure=effect)
                 break

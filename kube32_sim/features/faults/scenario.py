@@ -16,13 +16,17 @@ from kube32_sim.apis.sim import GROUP, VERSION
 
 WRITE_VERBS = ("create", "update", "patch", "delete", "deletecollection")
 VERBS = ("get", "list", "watch", *WRITE_VERBS)
-CONFLICT_VERBS = ("update", "patch", "delete")  # a real server rejects a create with AlreadyExists instead
+CONFLICT_VERBS = ("create", "update", "patch", "delete")
 EXPIRABLE_VERBS = ("list", "watch")
 STATUSES = (401, 403, 409, 410, 429, 500, 502, 503, 504)
 RETRY_AFTER_STATUSES = (429, 503)
 POST_WRITE_STATUSES = (500, 502, 503, 504)  # errors after which a client cannot know whether the write happened
+OUTAGE_STATUSES = (429, 500, 502, 503, 504)
 WATCH_ENDINGS = ("Close", "Reset", "Expired")
+EVENT_TYPES = ("ADDED", "MODIFIED", "DELETED")
 LOG = "pods/log"
+SESSIONS = ("pods/exec", "pods/attach")
+CONTAINER_STREAMS = (LOG, *SESSIONS)
 TIMINGS = ("Before", "After")
 MAX_RULES = 100
 MAX_PATTERNS = 100
@@ -38,7 +42,7 @@ class RequestAttributes(NamedTuple):
     Attributes:
         resource: The plural name and any subresource, such as `pods/status`.
         reads_history: The list or watch needs a past revision, so it can fail with 410.
-        is_stream: The request is a watch, or follows a log.
+        is_stream: The request is a watch, follows a log, or opens an exec or attach session.
     """
 
     verb: str
@@ -54,12 +58,14 @@ class RequestAttributes(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class WatchFault:
-    """A disruption of a watch or a followed log. Durations are in seconds of real time.
+    """A disruption of a watch, a followed log or an exec or attach session. Durations are in seconds of real time.
 
     Attributes:
         events, seconds: The stream ends when it reaches either limit.
         silence: Before it ends, the watch stays open for this long without sending anything.
         delay: How late the watch sends each event.
+        before_event: The watch ends instead of sending this event, counted from 1.
+        event_type: If set, `events` and `before_event` count only the events of this type.
     """
 
     events: int | None = None
@@ -68,20 +74,29 @@ class WatchFault:
     drops_bookmarks: bool = False
     silence: float = 0.0
     delay: float = 0.0
+    before_event: int | None = None
+    event_type: str = ""
 
     @property
-    def applies_to_logs(self) -> bool:
-        """Whether the fault makes sense for a log, which has no events and cannot expire."""
-        needs_watch = self.events or self.drops_bookmarks or self.silence or self.delay or self.ending == "Expired"
-        return not needs_watch
+    def counts_events(self) -> bool:
+        return self.events is not None or self.before_event is not None
+
+    @property
+    def applies_to_container_streams(self) -> bool:
+        """Whether the fault makes sense for a log or a session, which has no events and cannot expire."""
+        needs_events = self.counts_events or self.drops_bookmarks or self.silence or self.delay
+        return not needs_events and self.ending != "Expired"
 
     @property
     def summary(self) -> str:
         """A summary such as `Close after 3 events or 10s, no bookmarks`."""
-        ends = [f"{self.events} events"] if self.events is not None else []
-        ends += [f"{self.seconds:g}s"] if self.seconds is not None else []
+        event = f"{self.event_type} event".lstrip()
+        limits = [f"{self.events} {event}s"] if self.events is not None else []
+        limits += [f"{self.seconds:g}s"] if self.seconds is not None else []
+        ends = [f"before {event} {self.before_event}"] if self.before_event is not None else []
+        ends += [f"after {' or '.join(limits)}"] if limits else []
         parts = [f"{self.delay:g}s late"] if self.delay else []
-        parts += [f"{self.ending} after {' or '.join(ends)}"] if ends else []
+        parts += [f"{self.ending} {' or '.join(ends)}"] if ends else []
         parts += [f"silent for {self.silence:g}s first"] if self.silence else []
         return ", ".join(parts + ["no bookmarks"] * self.drops_bookmarks)
 
@@ -94,6 +109,7 @@ class FaultEffect:
         status: HTTP status to fail with, or 0.
         after_request: Apply the effect after the request has been processed.
         latency: Minimum and maximum delay in seconds.
+        outage: For this many seconds of real time, all requests of the rule's clients fail in the same way.
     """
 
     status: int = 0
@@ -102,6 +118,7 @@ class FaultEffect:
     after_request: bool = False
     latency: tuple[float, float] = (0.0, 0.0)
     watch_fault: WatchFault | None = None
+    outage: float = 0.0
 
     @property
     def summary(self) -> str:
@@ -113,6 +130,7 @@ class FaultEffect:
     def describe(self, latency: str) -> str:
         """Summarize the effect with an already formatted latency, which may be empty."""
         parts = [f"latency {latency}"] if latency else []
+        parts += [f"outage {self.outage:g}s"] if self.outage else []
         parts += [str(self.status)] if self.status else []
         parts += ["reset"] if self.reset else []
         parts += [f"watch {self.watch_fault.summary}"] if self.watch_fault is not None else []
@@ -125,7 +143,7 @@ class FaultEffect:
     def list_applicable_verbs(self) -> Sequence[str]:
         """Return the request verbs that this effect can apply to."""
         if self.watch_fault is not None:
-            return ("watch", "get") if self.watch_fault.applies_to_logs else ("watch",)
+            return ("watch", "get") if self.watch_fault.applies_to_container_streams else ("watch",)
         if self.status == 409:
             return CONFLICT_VERBS
         if self.status == 410:
@@ -170,18 +188,38 @@ class Rule:
             return False
         if self.effect.status == 410 and not request.reads_history:
             return False
+        if self.is_quota_conflict(request.verb) and not request.namespace:
+            return False
         if self.effect.watch_fault is not None and not request.is_stream:
             return False
         return all(_field_matches(name, getattr(request, name), patterns) for name, patterns in self.patterns.items())
 
+    def matches_client(self, request: RequestAttributes) -> bool:
+        """Return whether the rule selects the sender of a request, whatever the request is for."""
+        return all(
+            _field_matches(name, getattr(request, name), self.patterns.get(name, ("*",)))
+            for name in ("user", "user_agent")
+        )
+
+    def is_quota_conflict(self, verb: str) -> bool:
+        """Return whether the effect on this verb is a conflict over a ResourceQuota, which only a namespace has."""
+        return self.effect.status == 409 and verb == "create"
+
     def affects(self, verb: str, resource: str) -> bool:
-        """Return whether the effect can apply to a request. A watch effect applies to logs only if they are named."""
+        """Return whether the effect can apply to a request.
+
+        A wildcard selects only the usual targets of an effect. So a conflict applies to creates, and a watch effect to
+        logs and sessions, only if the rule names them.
+        """
         if verb not in self.effect.list_applicable_verbs():
             return False
+        if self.is_quota_conflict(verb):
+            return verb in self.patterns.get("verb", ()) and "/" not in resource
         if self.effect.watch_fault is None or verb == "watch":
             return True
         patterns = self.patterns.get("resource", ())
-        return resource == LOG and any(pattern != "*" and matches_resource(LOG, pattern) for pattern in patterns)
+        is_named = any(pattern != "*" and matches_resource(resource, pattern) for pattern in patterns)
+        return resource in CONTAINER_STREAMS and is_named
 
 
 @dataclass(frozen=True, slots=True)
@@ -333,8 +371,9 @@ class _ScenarioParser:
         after = effect.get("when") == "After"
         latency = self.parse_latency(path, effect)
         watch_fault = None if watch is None else self.parse_watch_fault(f"{path}.watch", watch)
-        if not (status or reset or latency[1] or watch is not None):
-            self.errors.append(errors.required(path, "must specify `status`, `reset`, `latency` or `watch`"))
+        outage = self.parse_outage(path, effect)
+        if not (status or reset or latency[1] or watch is not None or effect.get("outage") is not None):
+            self.errors.append(errors.required(path, "must specify `status`, `reset`, `latency`, `outage` or `watch`"))
         if status and reset:
             self.forbid(f"{path}.reset", "cannot be combined with `status`")
         if watch is not None and (status or reset):
@@ -344,7 +383,24 @@ class _ScenarioParser:
         retry_after = self.check_minimum(f"{path}.retryAfter", effect.get("retryAfter"), 0)
         if retry_after is not None and status not in RETRY_AFTER_STATUSES:
             self.forbid(f"{path}.retryAfter", f"requires `status` to be {' or '.join(map(str, RETRY_AFTER_STATUSES))}")
-        return FaultEffect(status or 0, retry_after, reset, after, latency, watch_fault)
+        if outage and not status:
+            reset = True
+        return FaultEffect(status or 0, retry_after, reset, after, latency, watch_fault, outage)
+
+    def parse_outage(self, path: str, effect: JsonObject) -> float:
+        seconds = self.parse_duration(f"{path}.outage", effect.get("outage"))
+        if seconds is None:
+            return 0.0
+        if seconds <= 0:
+            self.errors.append(errors.invalid_value(f"{path}.outage", effect["outage"], "must be longer than 0s"))
+        for name in ("latency", "watch"):
+            if effect.get(name) is not None:
+                self.forbid(f"{path}.{name}", "cannot be combined with `outage`")
+        if effect.get("when") == "After":
+            self.forbid(f"{path}.when", "'After' cannot be combined with `outage`")
+        if effect.get("status") not in (None, *OUTAGE_STATUSES):
+            self.forbid(f"{path}.status", f"must be one of {', '.join(map(str, OUTAGE_STATUSES))} in an outage")
+        return seconds
 
     def validate_post_write_effect(self, path: str, status: int | None, watch: JsonObject | None) -> None:
         if status in STATUSES and status not in POST_WRITE_STATUSES:
@@ -380,16 +436,33 @@ class _ScenarioParser:
         self.check_supported(f"{path}.ending", ending, WATCH_ENDINGS)
         silence = self.parse_duration(f"{path}.silence", watch.get("silence"))
         delay = self.parse_duration(f"{path}.delay", watch.get("delay"))
-        ends = any(watch.get(name) is not None for name in ("afterEvents", "after", "silence"))
+        before_event = self.check_minimum(f"{path}.beforeEvent", watch.get("beforeEvent"), 1)
+        if before_event is not None and events is not None:
+            self.forbid(f"{path}.beforeEvent", "cannot be combined with `afterEvents`")
+        counts_events = before_event is not None or events is not None
+        event_type = watch.get("eventType")
+        self.check_supported(f"{path}.eventType", event_type, EVENT_TYPES)
+        if event_type is not None and not counts_events:
+            self.forbid(f"{path}.eventType", "requires `beforeEvent` or `afterEvents`")
+        ends = counts_events or any(watch.get(name) is not None for name in ("after", "silence"))
         if ending is not None and not ends:
-            reason = "must specify `after`, `afterEvents` or `silence` if `ending` is set"
+            reason = "must specify `after`, `beforeEvent`, `afterEvents` or `silence` if `ending` is set"
             self.errors.append(errors.required(f"{path}.after", reason))
         elif not (ends or delay or drop_bookmarks):
-            reason = "must specify `afterEvents`, `after`, `silence`, `delay` or `dropBookmarks`"
+            reason = "must specify `beforeEvent`, `afterEvents`, `after`, `silence`, `delay` or `dropBookmarks`"
             self.errors.append(errors.required(path, reason))
-        if silence is not None and events is None and seconds is None:
+        if silence is not None and not counts_events and seconds is None:
             seconds = 0.0
-        return WatchFault(events, seconds, ending or "Close", drop_bookmarks, silence or 0.0, delay or 0.0)
+        return WatchFault(
+            events=events,
+            seconds=seconds,
+            ending=ending or "Close",
+            drops_bookmarks=drop_bookmarks,
+            silence=silence or 0.0,
+            delay=delay or 0.0,
+            before_event=before_event,
+            event_type=event_type or "",
+        )
 
 
 _MATCH_FIELDS = {

@@ -1,4 +1,4 @@
-"""Disrupt established watches and followed logs."""
+"""Disrupt established watches, followed logs, and exec and attach sessions."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apiserver.endpoints.formats import WatchEncoder
-from kube32_sim.apiserver.endpoints.request_context import FollowedLog
+from kube32_sim.apiserver.endpoints.request_context import ContainerStream
 from kube32_sim.apiserver.endpoints.watch import WatchStream
 from kube32_sim.features.faults.resource import ActiveScenario
 from kube32_sim.features.faults.scenario import WatchFault
@@ -48,15 +48,16 @@ class ExpiredStream(WatchStream):
 
 
 class _LimitedEncoder:
-    """A watch encoder that calls `on_limit` after `max_events` events and drops all later ones."""
+    """A watch encoder that calls `on_limit` at the event that a fault selects, and drops all later ones."""
 
-    def __init__(self, encoder: WatchEncoder, max_events: int, on_limit: Callable[[], None]) -> None:
+    def __init__(self, encoder: WatchEncoder, fault: WatchFault, on_limit: Callable[[], None]) -> None:
         self._encoder = encoder
-        self._remaining = max_events
+        self._fault = fault
+        self._remaining = fault.before_event or fault.events or 0
+        self._has_dropped_event = False
         self._on_limit = on_limit
         self.key: Any = (encoder.key, id(self))
         self.frame = encoder.frame
-        self.encode_bookmark = encoder.encode_bookmark
         self.mark_caught_up = encoder.mark_caught_up
 
     def encode(self, kind: str, stored: StoredObject) -> bytes:
@@ -65,15 +66,21 @@ class _LimitedEncoder:
     def encode_first(self, kind: str, stored: StoredObject) -> bytes:
         return self._encode_within_limit(self._encoder.encode_first, kind, stored)
 
+    def encode_bookmark(self, metadata: JsonObject) -> bytes:
+        """Encode a bookmark, unless it would tell the client that it has seen an event that was dropped."""
+        return b"" if self._has_dropped_event else self._encoder.encode_bookmark(metadata)
+
     def _encode_within_limit(
         self, encode: Callable[[str, StoredObject], bytes], kind: str, stored: StoredObject
     ) -> bytes:
         if self._remaining == 0:
-            return b""
-        self._remaining -= 1
-        if self._remaining == 0:
-            self._on_limit()
-        return encode(kind, stored)
+            self._has_dropped_event = True
+        elif self._fault.event_type in ("", kind):
+            self._remaining -= 1
+            if self._remaining == 0:
+                self._has_dropped_event = self._fault.before_event is not None
+                self._on_limit()
+        return b"" if self._has_dropped_event else encode(kind, stored)
 
     def join(self, frames: Sequence[bytes]) -> bytes:
         """Join frames, but never produce an empty chunk, which would terminate the response."""
@@ -83,8 +90,7 @@ class _LimitedEncoder:
 class FaultyStream(WatchStream):
     """A watch that is late, falls silent or ends as a `WatchFault` specifies.
 
-    As on a real server, a client never receives an event after one that it has missed, and the bookmark that ends the
-    initial events is always sent.
+    As on a real server, a client never receives an event or a bookmark after an event that it has missed.
     """
 
     def __init__(self, fault: WatchFault, scenario: ActiveScenario, *args: Any) -> None:
@@ -96,8 +102,8 @@ class FaultyStream(WatchStream):
         self._delayed: deque[bytes] = deque()
         if fault.drops_bookmarks:
             self._options = replace(self._options, bookmarks=False)
-        if fault.events is not None:
-            self._encoder = _LimitedEncoder(self._encoder, fault.events, self._on_limit)  # type: ignore[assignment]
+        if fault.counts_events:
+            self._encoder = _LimitedEncoder(self._encoder, fault, self._on_limit)  # type: ignore[assignment]
 
     def _on_limit(self) -> None:
         self._limit_reached = True
@@ -144,6 +150,8 @@ class FaultyStream(WatchStream):
             return
         self._broadcaster.flush()  # deliver pending events first
         self._is_ending = True
+        if self._scenario.on_stream_disrupted is not None:
+            self._scenario.on_stream_disrupted()
         self._schedule(self._fault.delay + self._fault.silence, self._finish_ending)
 
     def _finish_ending(self) -> None:
@@ -159,8 +167,8 @@ class FaultyStream(WatchStream):
         self.end()
 
 
-def interrupt_log(fault: WatchFault, request: web.BaseRequest, stream: FollowedLog) -> None:
-    """End or reset a followed log after the time that the fault specifies."""
+def interrupt_stream(fault: WatchFault, request: web.BaseRequest, stream: ContainerStream) -> None:
+    """End or reset a followed log or a session after the time that the fault specifies."""
 
     def interrupt() -> None:
         if stream.is_done:  # The connection may be serving another request by now.
@@ -169,5 +177,9 @@ def interrupt_log(fault: WatchFault, request: web.BaseRequest, stream: FollowedL
             reset_connection(request)
         stream.end()
 
-    real_clock = RealClock()
-    real_clock.call_at(real_clock.now() + (fault.seconds or 0.0), interrupt)
+    if fault.seconds:
+        real_clock = RealClock()
+        real_clock.call_at(real_clock.now() + fault.seconds, interrupt)
+    else:
+        # A timer could fire after a short command has already finished, and the fault would then have no effect.
+        asyncio.get_running_loop().call_soon(interrupt)

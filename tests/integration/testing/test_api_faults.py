@@ -60,6 +60,28 @@ def test_api_fault_does_not_rearm_earlier_rules(kube32: Kube32, http: httpx.Clie
     assert [rule["hit"] for rule in kube32.get("faultscenario/cluster")["status"]["rules"]] == [1, 1]
 
 
+def test_create_conflicts_over_the_quota_and_stores_nothing(kube32: Kube32, http: httpx.Client) -> None:
+    """Field case 60."""
+    http.post("/resourcequotas", json={"metadata": {"name": "team"}, "spec": {"hard": {"pods": "1000"}}})
+    kube32.api_fault("create", "pods", 409)
+    pod = {"metadata": {"name": "task"}, "spec": {"containers": [{"name": "task", "image": "busybox"}]}}
+    status = http.post("/pods", json=pod).json()
+    assert (status["code"], status["reason"]) == (409, "Conflict")
+    assert status["details"] == {"name": "team", "kind": "resourcequotas"}
+    assert status["message"].startswith('Operation cannot be fulfilled on resourcequotas "team": the object has been')
+    assert kube32.list("pods") == []
+    assert http.post("/pods", json=pod).status_code == 201
+
+
+def test_quota_conflict_needs_a_namespace_but_no_quota(kube32: Kube32, http: httpx.Client) -> None:
+    with pytest.raises(ApiError, match="the resource is cluster-scoped"):
+        kube32.api_fault("create", "namespaces", "conflict")
+    kube32.api_fault("create", "*", "conflict")
+    named = {"metadata": {"name": "a"}}
+    assert http.post(f"{kube32.url}/api/v1/namespaces", json=named).status_code == 201
+    assert http.post("/secrets", json=named).json()["details"]["name"] == "injected-quota"
+
+
 def test_invalid_api_fault_changes_nothing(kube32: Kube32) -> None:
     with pytest.raises(ValueError, match="invalid fault 'lost': must be an HTTP status"):
         kube32.api_fault("create", "pods", "lost")

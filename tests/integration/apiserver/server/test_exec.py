@@ -24,8 +24,9 @@ from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync.operations import ClusterOperations
 from kube32_sim.testing import ExecResult
+from tests.support.loop_time import skip_time
 from tests.support.objects import container, node, pod
-from tests.support.waiting import WAIT_TIMEOUT, eventually
+from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually
 from tests.support.wire import connected
 
 V4 = "v4.channel.k8s.io"
@@ -301,6 +302,38 @@ async def test_command_outlives_its_client_but_not_its_container_or_cluster(clus
     assert list_commands() == ["exec in p"]
     await cluster.stop()
     await eventually(lambda: not list_commands(), "the command ends")
+
+
+SLOW_COMMAND = ("sh", "-c", "echo first; sleep $0; echo second; echo ok > /tmp/done; exit 4")
+
+
+async def test_fault_cuts_the_session_but_not_its_command(cluster, http) -> None:
+    """Field case 68."""
+    await ClusterOperations(cluster).api_fault("*", "pods/exec", f"close:{NEVER}s")
+    async with http.ws_connect(build_path(*SLOW_COMMAND, "5"), protocols=[V4]) as socket:
+        assert [await socket.receive_bytes() for _ in range(2)] == [b"\x01", b"\x01first\n"]
+        await skip_time(NEVER)
+        assert await read_output(socket) == Output()
+    await cluster.advance("5s")
+    assert (await run(http, "cat", "/tmp/done")).stdout == b"ok\n"
+
+
+async def test_fault_without_a_delay_cuts_even_an_instant_command(cluster, http) -> None:
+    await ClusterOperations(cluster).api_fault("get", "pods/exec", "close")
+    assert await run(http, "echo", "hi") == Output()
+
+
+@pytest.mark.parametrize("seconds", ["5", "100"], ids=["writes-during-partition", "silent-until-not-ready"])
+async def test_partition_cuts_the_session_but_not_its_command(cluster, http, seconds) -> None:
+    operations = ClusterOperations(cluster)
+    async with http.ws_connect(build_path(*SLOW_COMMAND, seconds), protocols=[V4]) as socket:
+        assert [await socket.receive_bytes() for _ in range(2)] == [b"\x01", b"\x01first\n"]
+        await operations.fault("linux-0", "partitioned")
+        await cluster.advance("90s")
+        assert await read_output(socket) == Output()
+    await operations.heal("linux-0")
+    await cluster.advance("20s")
+    assert (await run(http, "cat", "/tmp/done")).stdout == b"ok\n"
 
 
 async def test_disconnecting_ends_the_session(cluster, http) -> None:

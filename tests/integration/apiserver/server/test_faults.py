@@ -15,6 +15,7 @@ from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.client import PODS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.features.faults.named import build_effect
 from kube32_sim.kubelet.kubelet import Kubelet
 from kube32_sim.kubelet.node.types import get_builtin_node_types
 from kube32_sim.options import HeartbeatConfig, OptionError
@@ -191,7 +192,7 @@ async def test_injected_502_is_not_a_status(wire: RawConnection) -> None:
         ({"verbs": ["list", "watch"], "names": ["web"]}, None, "no name in their URL"),
         ({"resources": ["pods"], "verbs": ["create"], "names": ["web"]}, None, "no name in their URL"),
         ({"resources": ["nodes"], "namespaces": ["default"]}, None, "cluster-scoped"),
-        ({"resources": ["pods/exec"]}, {"watch": {"after": "1s"}}, "the effect applies to no request"),
+        ({"resources": ["pods/status"]}, {"watch": {"after": "1s"}}, "the effect applies to no request"),
         ({"resources": ["pods/log"]}, {"watch": {"afterEvents": 1}}, "the effect applies to no request"),
         ({"resources": ["pods"], "verbs": ["get"]}, {"watch": {"after": "1s"}}, "the possible verbs are: watch"),
     ],
@@ -376,6 +377,76 @@ async def test_silent_watch_expires_and_cannot_be_resumed(wire: RawConnection, o
     await create(wire, "b")
     event = await anext(await wire.watch(f"{MAPS_PATH}?watch=1&resourceVersion={listed_revision}"))
     assert event["object"]["metadata"]["name"] == "b"
+
+
+async def test_watch_that_closes_before_an_event_can_be_resumed(wire: RawConnection, other: RawConnection) -> None:
+    await create(wire, "a")
+    await set_faults(wire, rule("cut", build_effect("close-before:3"), times=1))
+    watch = await other.watch(f"{MAPS_PATH}?watch=1")
+    for name in ("b", "missed"):
+        await create(wire, name)
+    seen = [event["object"]["metadata"] async for event in watch]
+    assert [metadata["name"] for metadata in seen] == ["a", "b"]
+    event = await anext(await wire.watch(f"{MAPS_PATH}?watch=1&resourceVersion={seen[-1]['resourceVersion']}"))
+    assert event["object"]["metadata"]["name"] == "missed"
+
+
+async def test_watch_that_expires_before_a_deletion_cannot_get_it(wire: RawConnection, other: RawConnection) -> None:
+    await set_faults(wire, rule("gone", build_effect("expire-before:DELETED"), times=1))
+    watch = await other.watch(f"{MAPS_PATH}?watch=1")
+    await skip_time(2)  # The second of silence must not begin before the event.
+    seen_revision = (await create(wire, "a")).json()["metadata"]["resourceVersion"]
+    await wire("DELETE", f"{MAPS_PATH}/a")
+    await create(wire, "b")
+    await skip_time(2)
+    assert [event["type"] async for event in watch] == ["ADDED", "ERROR"]
+    resumed = await wire("GET", f"{MAPS_PATH}?watch=1&resourceVersion={seen_revision}")
+    assert resumed.json()["object"]["code"] == 410
+
+
+@pytest.mark.parametrize("limit", [{"beforeEvent": 2}, {"afterEvents": 1}])
+async def test_incomplete_initial_events_get_no_end_bookmark(wire: RawConnection, limit: JsonObject) -> None:
+    for name in ("a", "b"):
+        await create(wire, name)
+    await set_faults(wire, rule("cut", {"watch": limit}))
+    query = "&allowWatchBookmarks=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan"
+    assert [event["type"] for event in await collect_events(wire, query)] == ["ADDED"]
+
+
+async def test_outage_ends_streams_and_fails_requests_until_it_is_over(
+    bare: Cluster, wire: RawConnection, other: RawConnection
+) -> None:
+    seen_revision = (await wire("GET", MAPS_PATH)).json()["metadata"]["resourceVersion"]
+    watch = await other.watch(f"{MAPS_PATH}?watch=1")
+    await set_faults(wire, rule("restart", {"outage": f"{NEVER}s", "status": 503}, {"verbs": ["create"]}, times=1))
+    assert (await wire("GET", "/api/v1/secrets")).status == 200
+    assert (await create(wire, "a")).status == 503
+    assert (await wire("GET", "/api/v1/secrets")).status == 503
+    with pytest.raises(ConnectionError):
+        await anext(watch)
+    await bare.client.create(MAPS, "default", {"metadata": {"name": "missed"}})
+
+    await skip_time(NEVER)
+    async with connected(bare.port) as later:
+        resumed = await later("GET", f"{MAPS_PATH}?watch=1&resourceVersion={seen_revision}")
+        assert resumed.json()["object"]["code"] == 410
+        listed_revision = (await later("GET", MAPS_PATH)).json()["metadata"]["resourceVersion"]
+        assert (await create(later, "a")).status == 201
+        event = await anext(await later.watch(f"{MAPS_PATH}?watch=1&resourceVersion={listed_revision}"))
+        assert event["object"]["metadata"]["name"] == "a"
+
+
+async def test_outage_spares_clients_that_its_rule_does_not_select(
+    bare: Cluster, wire: RawConnection, other: RawConnection
+) -> None:
+    await set_faults(wire, rule("restart", build_effect(f"outage:{NEVER}s"), {"userAgents": ["unlucky"]}, times=1))
+    watch = await other.watch(f"{MAPS_PATH}?watch=1")
+    for _ in range(2):
+        async with connected(bare.port) as unlucky:
+            with pytest.raises(ConnectionError):
+                await unlucky("GET", MAPS_PATH, User_Agent="unlucky")
+    assert (await create(wire, "a")).status == 201
+    assert (await anext(watch))["type"] == "ADDED"
 
 
 async def test_drop_bookmarks_keeps_initial_events_end_bookmark(wire: RawConnection, other: RawConnection) -> None:

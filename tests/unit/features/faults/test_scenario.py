@@ -37,7 +37,7 @@ def request(verb: str = "get", resource: str = "pods", **overrides: Any) -> Requ
 @pytest.mark.parametrize(
     ("effect", "field", "message"),
     [
-        ({}, "", "Required value: must specify `status`, `reset`, `latency` or `watch`"),
+        ({}, "", "Required value: must specify `status`, `reset`, `latency`, `outage` or `watch`"),
         ({"status": 418}, ".status", 'values: "401", "403", "409", "410", "429", "500", "502", "503", "504"'),
         ({"status": 503, "reset": True}, ".reset", "cannot be combined with `status`"),
         ({"status": 503, "watch": {"after": "1s"}}, ".watch", "cannot be combined with `status`"),
@@ -51,10 +51,19 @@ def request(verb: str = "get", resource: str = "pods", **overrides: Any) -> Requ
         ({"latency": "11m"}, ".latency", "no longer than 600s"),
         ({"latencyMost": "1s"}, ".latency", "Required value"),
         ({"latency": "2s", "latencyMost": "1s"}, ".latencyMost", "less than `latency`"),
-        ({"watch": {}}, ".watch", "must specify `afterEvents`, `after`, `silence`, `delay` or `dropBookmarks`"),
+        ({"watch": {}}, ".watch", "`beforeEvent`, `afterEvents`, `after`, `silence`, `delay` or `dropBookmarks`"),
         ({"watch": {"ending": "Reset"}}, ".watch.after", "`afterEvents` or `silence` if `ending` is set"),
         ({"watch": {"after": "1s", "ending": "Loudly"}}, ".watch.ending", '"Close", "Reset", "Expired"'),
         ({"watch": {"afterEvents": 0}}, ".watch.afterEvents", "must be at least 1"),
+        ({"watch": {"beforeEvent": 0}}, ".watch.beforeEvent", "must be at least 1"),
+        ({"watch": {"beforeEvent": 2, "afterEvents": 1}}, ".watch.beforeEvent", "combined with `afterEvents`"),
+        ({"watch": {"beforeEvent": 1, "eventType": "Gone"}}, ".watch.eventType", '"ADDED", "MODIFIED", "DELETED"'),
+        ({"watch": {"after": "1s", "eventType": "ADDED"}}, ".watch.eventType", "requires `beforeEvent`"),
+        ({"outage": "0s"}, ".outage", "must be longer than 0s"),
+        ({"outage": "5s", "status": 409}, ".status", "429, 500, 502, 503, 504 in an outage"),
+        ({"outage": "5s", "when": "After"}, ".when", "cannot be combined with `outage`"),
+        ({"outage": "5s", "latency": "1s"}, ".latency", "cannot be combined with `outage`"),
+        ({"outage": "5s", "watch": {"after": "1s"}}, ".watch", "cannot be combined with `outage`"),
     ],
 )
 def test_invalid_effect_is_rejected(effect: JsonObject, field: str, message: str) -> None:
@@ -79,7 +88,7 @@ def test_invalid_effect_is_rejected(effect: JsonObject, field: str, message: str
         ({"match": {"from": "x"}}, "match.from", "invalid duration"),
         ({"match": {"from": "2s", "until": "1s"}}, "match.until", "later than `match.from`"),
         ({"match": {"verbs": ["get", "post"]}}, "match.verbs[1]", "Unsupported value"),
-        ({"match": {"verbs": ["create"]}, "effect": {"status": 409}}, "match.verbs[0]", "update, patch, delete"),
+        ({"match": {"verbs": ["get"]}, "effect": {"status": 409}}, "match.verbs[0]", "create, update, patch, delete"),
         ({"match": {"verbs": ["get"]}, "effect": {"status": 410}}, "match.verbs[0]", "verbs: list, watch"),
         ({"match": {"verbs": ["list"]}, "effect": {"watch": {"after": "1s"}}}, "match.verbs[0]", "verbs: watch"),
         ({"match": {"verbs": ["get"]}, "effect": {"reset": True, "when": "After"}}, "match.verbs[0]", "verbs: create"),
