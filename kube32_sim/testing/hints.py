@@ -8,7 +8,7 @@ from functools import partial
 from kube32_sim.options import SERVE_OPTIONS
 from kube32_sim.options.declaration import Option, get_options
 from kube32_sim.options.values import Boolean, Choice, Group, TextList
-from kube32_sim.testing.options import FIXTURE
+from kube32_sim.testing.options import FIXTURE, SESSION_FIXTURE
 
 _FLAG = r"--[a-z][a-z-]*"
 # Reports also quote the logs and commands of containers, whose flags must stay as they are.
@@ -17,6 +17,7 @@ _REMEDY = re.compile(
     rf"{_QUOTATION}|\b(?:use|start the (?:simulator|server) with) (?P<flag>{_FLAG}) (?P<value>[^\s;,]+)", re.MULTILINE
 )
 _MENTION = re.compile(rf"{_QUOTATION}|(?<![\w/-])(?P<flag>{_FLAG})(?: (?P<value>\w+))?", re.MULTILINE)
+_MARKER = re.compile(rf"@pytest\.mark\.{FIXTURE}\((\w+)=True\)")
 _BOARD_FLAGS = "with --nodes or --board-file"
 
 
@@ -26,9 +27,13 @@ def reword_hints(text: str, fixture: str = FIXTURE) -> str:
     return text.replace(_BOARD_FLAGS, "with the option nodes or board_file")
 
 
-def replace_flags(text: str) -> str:
-    """Replace the flags in an option's error with keywords, so that `--clock virtual` becomes `clock="virtual"`."""
-    return _MENTION.sub(_reword_mention, text)
+def replace_flags(text: str, fixture: str = FIXTURE) -> str:
+    """Replace the flags in an option's error with keywords, so that `--clock virtual` becomes `clock="virtual"`.
+
+    Markers do not apply to `kube32_session`, so its errors suggest the setting instead.
+    """
+    text = _MENTION.sub(_reword_mention, text)
+    return _MARKER.sub(rf"-o {FIXTURE}_\1=true", text) if fixture == SESSION_FIXTURE else text
 
 
 def _reword_remedy(fixture: str, match: re.Match[str]) -> str:
@@ -36,7 +41,7 @@ def _reword_remedy(fixture: str, match: re.Match[str]) -> str:
         return match[0]
     name, option = found
     value = match["value"]
-    if fixture == f"{FIXTURE}_session":
+    if fixture == SESSION_FIXTURE:
         return f"use the pytest setting {FIXTURE}_{name} = {value}"
     literal = value if value.isdecimal() else f'"{value}"'
     if isinstance(option.type, TextList):

@@ -15,8 +15,10 @@ from kube32_sim.options.declaration import check_option_names
 from kube32_sim.options.values import Group
 
 FIXTURE = "kube32"
+SESSION_FIXTURE = "kube32_session"
 ACCEPT_MARKER = "kube32_accept"
 RUN_PLUGIN = "kube32-run"  # registered only in the process of an exploration's run
+SUITE_PLUGIN = "kube32-suite"  # registered only with --kube32-cluster
 RESERVED_OPTIONS = {
     "kubeconfig": "the fixture writes its own file; read the path from its kubeconfig attribute",
     "host": "the fixture listens on 127.0.0.1",
@@ -63,8 +65,14 @@ def _parse_setting(name: str, text: str) -> Any:
         raise OptionError(format_invalid_value(f"kube32_{name}", text, str(error))) from None
 
 
-def add_exploration_options(parser: pytest.Parser) -> None:
-    group = parser.getgroup("kube32-sim", "fault exploration (kube32-sim)")
+def add_options(parser: pytest.Parser) -> None:
+    group = parser.getgroup("kube32-sim", "simulated Kubernetes clusters (kube32-sim)")
+    group.addoption(
+        "--kube32-cluster",
+        action="store_true",
+        help="Start the kube32_session cluster and set KUBECONFIG before any conftest.py is imported, so that a suite "
+        "written for kind runs unchanged. Configure it with settings, as in -o kube32_profile=kubernetes.",
+    )
     group.addoption(
         "--kube32-explore",
         action="store_true",

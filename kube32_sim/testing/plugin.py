@@ -13,7 +13,6 @@ import sys
 import warnings
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass
 from functools import partial
 from importlib.machinery import ModuleSpec, PathFinder
 from pathlib import Path
@@ -21,34 +20,22 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kube32_sim.options import OptionError
 from kube32_sim.testing import ApiWarning
 from kube32_sim.testing.clients import use_kubeconfig
+from kube32_sim.testing.clusters import CLUSTERS, raise_background_errors, start_cluster
 from kube32_sim.testing.options import (
     ACCEPT_MARKER,
     FIXTURE,
-    RUN_PLUGIN,
     SETTINGS,
-    add_exploration_options,
-    build_options,
+    SUITE_PLUGIN,
+    add_options,
 )
+from kube32_sim.testing.suite import SuiteCluster
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.sync import BlockingCluster
 
 NAME = FIXTURE
-
-
-@dataclass(slots=True)
-class _FixtureCluster:
-    """A cluster that a fixture started, and the count of its request log when the current test began."""
-
-    fixture: str
-    cluster: BlockingCluster
-    first_request: int = 0
-
-
-_CLUSTERS = pytest.StashKey[list[_FixtureCluster]]()
 _FAILURE = pytest.StashKey[str]()  # the text of a failed test's report
 
 
@@ -65,17 +52,19 @@ class _PlainImporter:
         return None
 
 
-@pytest.hookimpl(tryfirst=True)  # A conftest.py may import the simulator.
+@pytest.hookimpl(tryfirst=True)  # Run before any conftest.py, which may import the simulator or create a client.
 def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
     importer = _PlainImporter()
     sys.meta_path.insert(0, importer)
     early_config.add_cleanup(partial(sys.meta_path.remove, importer))
+    if early_config.known_args_namespace.kube32_cluster:
+        early_config.pluginmanager.register(SuiteCluster(early_config), SUITE_PLUGIN)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     for name, option in SETTINGS.items():
         parser.addini(f"{NAME}_{name}", f"kube32-sim: {option.help}", default="")
-    add_exploration_options(parser)
+    add_options(parser)
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -83,9 +72,15 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", text)
     text = f"{ACCEPT_MARKER}(*patterns, reason=''): accept the findings of --kube32-explore whose fault IDs match"
     config.addinivalue_line("markers", text)
-    config.stash[_CLUSTERS] = []
+    config.stash.setdefault(CLUSTERS, [])
+    if config.option.kube32_cluster and not config.pluginmanager.has_plugin(SUITE_PLUGIN):
+        raise pytest.UsageError(
+            "--kube32-cluster must set KUBECONFIG before any conftest.py is imported, but the plugin was loaded later; "
+            f"add -p {__name__}"
+        )
     if config.option.kube32_explore or config.option.kube32_fault is not None:
-        from kube32_sim.testing.exploration.explorer import Explorer  # This imports the simulator.
+        # Import this only on request, because it loads the whole simulator, which would slow down every pytest run.
+        from kube32_sim.testing.exploration.explorer import Explorer
 
         config.pluginmanager.register(Explorer(config), "kube32-explorer")
 
@@ -104,8 +99,12 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     report: pytest.TestReport = (yield).get_result()
     if not report.failed:
         return
-    for entry in item.config.stash[_CLUSTERS]:
-        if entry.cluster.is_closed or entry.fixture not in getattr(item, "fixturenames", ()):
+    for entry in item.config.stash[CLUSTERS]:
+        has_requests = entry.cluster.cluster.log_requests().count > entry.first_request
+        is_used = entry.fixture in getattr(item, "fixturenames", ()) or (
+            item.config.option.kube32_cluster and has_requests
+        )
+        if entry.cluster.is_closed or not is_used:
             continue
         from kube32_sim.testing.report import describe_cluster
 
@@ -122,17 +121,19 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
 @pytest.hookimpl(trylast=True)
 def pytest_runtest_teardown(item: pytest.Item) -> None:
     """Show the API's warnings in pytest's summary, because most clients hide them."""
-    clusters = item.config.stash[_CLUSTERS]
+    clusters = item.config.stash[CLUSTERS]
     texts: list[str] = []
     for entry in clusters:
         request_log = entry.cluster.cluster.log_requests()
         entry.first_request = request_log.count
         texts += map(entry.cluster.operations.reword_hints, request_log.pop_warnings())
-        if entry.cluster.is_closed:  # A test whose fault was never injected passes for the wrong reason.
+        if entry.cluster.is_closed:
+            # If a fault rule matched no request, the test has passed without exercising the failure that it is about.
             texts += entry.cluster.cluster.faults.describe_unused_rules()
     clusters[:] = [entry for entry in clusters if not entry.cluster.is_closed]
     for text in texts:
-        # The report of a failure already says which commands were not run. A warning starts with its subject.
+        # Do not warn that a command was not run if the test's failure report already says so. A warning has the form
+        # "subject: message", and the report contains only the message.
         _, _, message = text.partition(": ")
         if " is not run: " not in message or message not in item.stash.get(_FAILURE, ""):
             _issue_warning(item, text)
@@ -144,7 +145,8 @@ def _issue_warning(item: pytest.Item, text: str) -> None:
     try:
         issue()
     except ApiWarning:
-        # A blanket `-W error` is meant for Python's warnings. The same test would pass against a real cluster.
+        # A filter has turned the warning into an error. Fail only if that filter names ApiWarning, because a suite
+        # that uses a blanket `-W error` passes on a real cluster, and should pass here too.
         if any(action == "error" and category is ApiWarning for action, _, category, *_ in warnings.filters):
             raise
         with warnings.catch_warnings():
@@ -162,29 +164,16 @@ def _read_marker_options(request: pytest.FixtureRequest) -> list[Mapping[str, An
 def _start_cluster(
     request: pytest.FixtureRequest, markers: list[Mapping[str, Any]], kubeconfig: Path
 ) -> BlockingCluster:
-    from kube32_sim.cluster.cluster import Cluster
-    from kube32_sim.storage.interface import StoreError
-    from kube32_sim.testing.hints import replace_flags, reword_hints
-
-    settings = {name: str(request.config.getini(f"{NAME}_{name}")) for name in SETTINGS}
-    run = request.config.pluginmanager.get_plugin(RUN_PLUGIN) if request.fixturename == NAME else None
     try:
-        options = build_options(settings, markers, kubeconfig)
-        cluster: BlockingCluster = Cluster(options).__enter__() if run is None else run.start_cluster(options)
-    except (OptionError, StoreError) as error:
-        reason = replace_flags(str(error))
-    else:
-        cluster.operations.reword_hints = partial(reword_hints, fixture=request.fixturename or NAME)
-        request.config.stash[_CLUSTERS].append(_FixtureCluster(request.fixturename or NAME, cluster))
-        return cluster
-    pytest.fail(reason, pytrace=False)
+        return start_cluster(request.config, request.fixturename or NAME, markers, kubeconfig)
+    except pytest.UsageError as error:
+        reason = str(error)
+    pytest.fail(reason, pytrace=False)  # Outside the handler, so that pytest does not print the message twice.
 
 
 def _close_cluster(cluster: BlockingCluster) -> None:
-    """Stop a cluster, and raise `BackgroundTaskError` if a crash makes the test's result unreliable."""
     cluster.close()
-    cluster.cluster.clock.crashes.raise_if_crashed()
-    cluster.cluster.executor.raise_function_error()
+    raise_background_errors(cluster)
 
 
 @pytest.fixture(scope="session")
@@ -219,8 +208,12 @@ def kube32_session(
 ) -> Iterator[BlockingCluster]:
     """Start one cluster for the whole session, configured by the pytest settings.
 
-    $KUBECONFIG points at this cluster, except in tests that also use the `kube32` fixture.
+    $KUBECONFIG points at this cluster, except in tests that also use the `kube32` fixture. With `--kube32-cluster`,
+    this is the cluster that the option has started.
     """
+    if (suite := request.config.pluginmanager.get_plugin(SUITE_PLUGIN)) is not None:
+        yield suite.cluster
+        return
     cluster = _start_cluster(request, [], tmp_path_factory.mktemp(NAME) / "kubeconfig")
     try:
         with pytest.MonkeyPatch.context() as monkeypatch:

@@ -1,0 +1,61 @@
+"""Start the clusters of a pytest session, and keep a list of them for reports."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from kube32_sim.options import OptionError
+from kube32_sim.testing.options import FIXTURE, RUN_PLUGIN, SETTINGS, build_options
+
+if TYPE_CHECKING:
+    from kube32_sim.cluster.sync import BlockingCluster
+
+
+@dataclass(slots=True)
+class FixtureCluster:
+    """The cluster of a fixture, and the count of its request log when the current test began."""
+
+    fixture: str
+    cluster: BlockingCluster
+    first_request: int = 0
+
+
+CLUSTERS = pytest.StashKey[list[FixtureCluster]]()
+
+
+def start_cluster(
+    config: pytest.Config, fixture: str, markers: Iterable[Mapping[str, Any]], kubeconfig: Path
+) -> BlockingCluster:
+    """Start a fixture's cluster with the pytest settings and the markers' options, and add it to `CLUSTERS`.
+
+    Raises:
+        pytest.UsageError: An option is invalid, or the store cannot be opened.
+    """
+    # Import the simulator only now, because pytest loads this module even in projects that start no cluster.
+    from kube32_sim.cluster.cluster import Cluster
+    from kube32_sim.storage.interface import StoreError
+    from kube32_sim.testing.hints import replace_flags, reword_hints
+
+    settings = {name: str(config.getini(f"{FIXTURE}_{name}")) for name in SETTINGS}
+    run = config.pluginmanager.get_plugin(RUN_PLUGIN)
+    is_explored = run is not None and fixture == FIXTURE
+    try:
+        options = build_options(settings, markers, kubeconfig)
+        cluster: BlockingCluster = run.start_cluster(options) if run and is_explored else Cluster(options).__enter__()
+    except (OptionError, StoreError) as error:
+        raise pytest.UsageError(replace_flags(str(error), fixture)) from None
+    cluster.operations.reword_hints = partial(reword_hints, fixture=fixture)
+    config.stash.setdefault(CLUSTERS, []).append(FixtureCluster(fixture, cluster))
+    return cluster
+
+
+def raise_background_errors(cluster: BlockingCluster) -> None:
+    """Raise the error of a crashed component or `on_exec` function, which makes the tests' results unreliable."""
+    cluster.cluster.clock.crashes.raise_if_crashed()
+    cluster.cluster.executor.raise_function_error()

@@ -1,0 +1,72 @@
+"""The pytest plugin that `--kube32-cluster` registers, which runs a suite written for kind on a simulated cluster."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import sys
+import tempfile
+from collections.abc import Generator
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kube32_sim.testing.clients import use_kubeconfig
+from kube32_sim.testing.clusters import CLUSTERS, raise_background_errors, start_cluster
+from kube32_sim.testing.options import SESSION_FIXTURE
+
+# The name of an attribute of a test's report. Reports are what xdist workers and exploration's runs send back.
+HAS_REQUESTS = "kube32_has_requests"
+NO_REQUESTS = (
+    "kube32-sim: no request arrived at the cluster of --kube32-cluster. If these tests use Kubernetes, they load "
+    "another kubeconfig and may have reached another cluster; make them read the file that $KUBECONFIG names."
+)
+
+
+class SuiteCluster:
+    """Runs the `kube32_session` cluster from before the first conftest.py is imported until pytest exits.
+
+    Attributes:
+        environment: The environment variables before any conftest.py could change them.
+        import_path: The value of `sys.path` at that time.
+    """
+
+    def __init__(self, config: pytest.Config) -> None:
+        """Start the cluster. Raise `pytest.UsageError` if its settings are invalid."""
+        directory = tempfile.mkdtemp(prefix="kube32-")
+        config.add_cleanup(partial(shutil.rmtree, directory, ignore_errors=True))
+        try:
+            self.cluster = start_cluster(config, SESSION_FIXTURE, [], Path(directory, "kubeconfig"))
+        except (pytest.UsageError, OSError) as error:
+            raise pytest.UsageError(f"--kube32-cluster: {error}") from None
+        config.add_cleanup(self.cluster.close)
+        # This is never undone. Otherwise, a suite that cleans up in an `atexit` handler would delete objects from the
+        # cluster in the user's own kubeconfig.
+        use_kubeconfig(self.cluster.kubeconfig, pytest.MonkeyPatch())
+        self.environment = dict(os.environ)
+        self.import_path = list(sys.path)
+        self._has_run_tests = False
+        self._has_requests = False
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_runtest_makereport(self, item: pytest.Item) -> Generator[None, Any, None]:
+        report = (yield).get_result()
+        times = (entry.cluster.cluster.get_last_request_time() for entry in item.config.stash[CLUSTERS])
+        setattr(report, HAS_REQUESTS, any(time >= 0 for time in times))
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        self._has_run_tests |= hasattr(report, HAS_REQUESTS)
+        self._has_requests |= getattr(report, HAS_REQUESTS, False)
+
+    @pytest.hookimpl(trylast=True)
+    def pytest_runtest_teardown(self, nextitem: pytest.Item | None) -> None:
+        if nextitem is None:
+            raise_background_errors(self.cluster)
+
+    def pytest_terminal_summary(self, terminalreporter: Any) -> None:
+        has_failed_to_collect = not self._has_run_tests and "error" in terminalreporter.stats
+        has_requests = self._has_requests or self.cluster.cluster.get_last_request_time() >= 0
+        if (self._has_run_tests or has_failed_to_collect) and not has_requests:
+            terminalreporter.write_line(NO_REQUESTS, yellow=True)
