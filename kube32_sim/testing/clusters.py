@@ -44,7 +44,7 @@ def start_cluster(
 
     settings = {name: str(config.getini(f"{FIXTURE}_{name}")) for name in SETTINGS}
     run = config.pluginmanager.get_plugin(RUN_PLUGIN)
-    is_explored = run is not None and fixture == FIXTURE
+    is_explored = run is not None and fixture == run.fixture
     try:
         options = build_options(settings, markers, kubeconfig)
         cluster: BlockingCluster = run.start_cluster(options) if run and is_explored else Cluster(options).__enter__()

@@ -76,8 +76,8 @@ def add_options(parser: pytest.Parser) -> None:
     group.addoption(
         "--kube32-explore",
         action="store_true",
-        help="Rerun each test that uses the kube32 fixture once for each fault, and report hangs, abandoned work, "
-        "leaks, duplicates and wrong results. With -v, list the verdict of each fault.",
+        help="Rerun each test that uses the kube32 fixture or --kube32-cluster once for each fault, and report hangs, "
+        "crashes, abandoned work, leaks, duplicates and wrong results. With -v, list the verdict of each fault.",
     )
     group.addoption("--kube32-fault", metavar="ID", help="Repeat the run with one fault. Works with -s and --pdb.")
     group.addoption(
@@ -97,7 +97,7 @@ def add_options(parser: pytest.Parser) -> None:
         type=_parse_timeout,
         metavar="DURATION",
         help="Time after which a run counts as hung, such as 90s, or 0 for no limit. "
-        "Default: 15s more than twice the time without faults.",
+        "Default: 15s more than twice the time without faults, and 65s more in the run that confirms a finding.",
     )
 
 

@@ -26,6 +26,7 @@ from kube32_sim.testing.clusters import CLUSTERS, raise_background_errors, start
 from kube32_sim.testing.options import (
     ACCEPT_MARKER,
     FIXTURE,
+    RUN_PLUGIN,
     SETTINGS,
     SUITE_PLUGIN,
     add_options,
@@ -70,7 +71,10 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     text = "kube32(**options): configure the kube32 fixture's cluster with fields of kube32_sim.ServeOptions"
     config.addinivalue_line("markers", text)
-    text = f"{ACCEPT_MARKER}(*patterns, reason=''): accept the findings of --kube32-explore whose fault IDs match"
+    text = (
+        f"{ACCEPT_MARKER}(*patterns, fields=(), reason=''): accept the findings of --kube32-explore whose fault IDs "
+        "match, and ignore fields such as status.retries in the final state"
+    )
     config.addinivalue_line("markers", text)
     config.stash.setdefault(CLUSTERS, [])
     if config.option.kube32_cluster and not config.pluginmanager.has_plugin(SUITE_PLUGIN):
@@ -78,7 +82,8 @@ def pytest_configure(config: pytest.Config) -> None:
             "--kube32-cluster must set KUBECONFIG before any conftest.py is imported, but the plugin was loaded later; "
             f"add -p {__name__}"
         )
-    if config.option.kube32_explore or config.option.kube32_fault is not None:
+    explores = config.option.kube32_explore or config.option.kube32_fault is not None
+    if explores and not config.pluginmanager.has_plugin(RUN_PLUGIN):
         # Import this only on request, because it loads the whole simulator, which would slow down every pytest run.
         from kube32_sim.testing.exploration.explorer import Explorer
 

@@ -1,4 +1,4 @@
-"""The cluster behind the `kube32` fixture during a run."""
+"""The cluster of a run, which is recorded and gets the fault."""
 
 from __future__ import annotations
 
@@ -8,24 +8,31 @@ from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from datetime import timedelta
 from functools import partial
+from math import inf
 from typing import Any, NamedTuple, TypeVar
 
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync import BlockingCluster
-from kube32_sim.cluster.sync.operations import ClientRequests, ClusterOperations, Objects
+from kube32_sim.cluster.sync.event_loop import THREAD_NAME
+from kube32_sim.cluster.sync.operations import ClusterOperations, Objects
 from kube32_sim.options import ServeOptions
+from kube32_sim.testing.exploration import damage, reactions
+from kube32_sim.testing.exploration.baseline import Baseline
+from kube32_sim.testing.exploration.errors import ErrorRecorder
 from kube32_sim.testing.exploration.injector import Injector
 from kube32_sim.testing.exploration.observer import TestObserver
 from kube32_sim.testing.exploration.outcome import Fault, Outcome
 from kube32_sim.testing.exploration.pacer import SLOW_TICK, Pacer, pause
 from kube32_sim.testing.exploration.recorder import Recorder
-from kube32_sim.testing.exploration.verdicts import may_recover_from_lost_pod
 
 T = TypeVar("T")
 
 RETRY_WINDOW = 3.0  # real seconds after a fault within which a client is expected to try again
+MAX_QUIET_WINDOWS = 3  # after this many retry windows with writes, a client is taken to write periodically
+RECOVERY_POLL = 1.0  # real seconds between two comparisons of the final state
+MIN_IDLE_SKIP = 900.0  # seconds on the cluster's clock; more than the longest back-off and the eviction delay
 CLEANUP_TIME = 120.0  # seconds on the cluster's clock for grace periods and garbage collection
 
 
@@ -33,15 +40,19 @@ class RunPlan(NamedTuple):
     """How to run a test.
 
     Attributes:
-        baseline: The outcome without faults, if `fault` is set.
+        baseline: The runs without faults, if `fault` is set.
         skip_after: The real seconds after which cluster time may be skipped, or None to leave the clock alone.
         is_shown: The user sees this run's output and reports, and may debug it.
+        spares_fixtures: Faults begin and end with the test function.
+        patience: The real seconds for which a client may be silent after the test and still be expected to recover.
     """
 
     fault: Fault | None = None
-    baseline: Outcome | None = None
+    baseline: Baseline | None = None
     skip_after: float | None = 0.0
     is_shown: bool = False
+    spares_fixtures: bool = False
+    patience: float = RETRY_WINDOW
 
 
 class ExploredCluster(Cluster):
@@ -49,7 +60,6 @@ class ExploredCluster(Cluster):
 
     Attributes:
         current_wait: Describes the wait of the fixture that is in progress, or is "".
-        last_wait_ended_at: When such a wait last ended, as the pacer counts time.
     """
 
     def __init__(
@@ -58,6 +68,7 @@ class ExploredCluster(Cluster):
         plan: RunPlan,
         outcome: Outcome,
         test: TestObserver,
+        errors: ErrorRecorder,
         extend_limit: Callable[[float], None],
     ) -> None:
         """Create a cluster. `extend_limit` gives the run more seconds before it counts as hung."""
@@ -67,35 +78,37 @@ class ExploredCluster(Cluster):
         self.test = test
         self.extend_limit = extend_limit
         self.current_wait = ""
-        self.last_wait_ended_at = 0.0
+        self._errors = errors
         self._pacing: asyncio.Task[None] | None = None
         self._threads_at_start = set(threading.enumerate())
 
     async def start(self) -> None:
         await super().start()
-        self.recording = Recorder(self, self.outcome, self.test)
+        plan = self.plan
+        self.recording = Recorder(self, self.outcome, self.test, self._errors, spares_fixtures=plan.spares_fixtures)
         self.recording.start()
-        injector = None if self.plan.fault is None else Injector(self.plan.fault, self.recording)
-        self.recording.listener = injector
-        self.pacer = Pacer(self.recording, injector, self.plan.skip_after or 0.0)
-        if self.plan.skip_after is not None:
-            self._pacing = asyncio.create_task(self.pacer.run(), name="exploration pacer")
-            self.clock.crashes.watch(self._pacing)
+        self._injector = None if plan.fault is None else Injector(plan.fault, self.recording)
+        self.recording.listener = self._injector
+        self.pacer = Pacer(self.recording, self._injector, plan.skip_after)
+        if plan.baseline is not None:
+            # Otherwise, hours would pass while a run hangs, until a pod that was meant to outlast the test finished.
+            self.pacer.max_idle_skip = MIN_IDLE_SKIP + max(
+                (time for time, _ in plan.baseline.first.timeline), default=0
+            )
+        self._pacing = asyncio.create_task(self.pacer.run(), name="exploration pacer")
+        self.clock.crashes.watch(self._pacing)
 
     async def stop(self) -> None:
         if self._pacing is not None:
             self._pacing.cancel()
             await asyncio.gather(self._pacing, return_exceptions=True)
-        if self._ready:
+        if self._ready and not self.plan.spares_fixtures:
             self.outcome.end_step = len(self.outcome.timeline)
             self.recording.listener = None
-            if isinstance(self.clock, VirtualClock) and self._count_objects():
-                with suppress(BackgroundTaskError):  # The fixture reports it.
+            if isinstance(self.clock, VirtualClock) and any(record.state != "Gone" for record in self.outcome.objects):
+                with suppress(BackgroundTaskError):  # The fixture's teardown raises this error again.
                     await self.clock.advance(CLEANUP_TIME)
         await super().stop()
-
-    def _count_objects(self) -> int:
-        return sum(record.state != "Gone" for record in self.outcome.objects)
 
     def note_active_client(self) -> None:
         """Record whether a client has used the API in the second half of the time since the fault."""
@@ -103,31 +116,102 @@ class ExploredCluster(Cluster):
         self.outcome.has_active_client = pacer.client_seen_at >= (pacer.fault_at + pacer.elapsed) / 2
 
     async def finish_test(self) -> None:
-        """Note the end of the test function, and let a client that is still recovering from the fault finish."""
+        """Let the clients and the cluster finish their work after the test function has ended, and take the final state."""
         outcome = self.outcome
-        pacer = self.pacer
         baseline = self.plan.baseline
-        self.note_active_client()
-        if baseline is not None and outcome.fault_step is not None and self._has_background_work():
-            ended_at = pacer.elapsed
-            changes = self.recording.client_changes
-            self.extend_limit(RETRY_WINDOW)
-            await pacer.wait_until(partial(self._has_caught_up, baseline), RETRY_WINDOW)
-            outcome.was_still_working = self.recording.client_changes != changes
+        outcome.quiet_step = self.recording.add_to_timeline("the test function ends")
+        outcome.has_active_client = False
+        await self._finish_deletions()
+        if self._has_background_work():
+            ended_at = self.pacer.elapsed
+            await (self._wait_until_quiet() if baseline is None else self._wait_for_recovery(baseline))
+            outcome.has_active_client = self.pacer.client_seen_at > ended_at + RETRY_WINDOW / 4
+            await self._finish_deletions()
+        self._take_final_state()
+        if self.plan.spares_fixtures:
+            outcome.end_step = len(outcome.timeline)
+        if self._injector is not None:
+            await self._injector.end_lasting_fault()
 
-            # An assertion that fails late, while the client carries on, is a timeout, as after `thread.join(10)`.
-            has_waited = ended_at - max(pacer.fault_at, self.last_wait_ended_at) > RETRY_WINDOW
-            carries_on = pacer.client_seen_at > ended_at + RETRY_WINDOW / 2
-            if outcome.failure is not None and outcome.failure.kind == "check" and has_waited and carries_on:
-                outcome.failure = outcome.failure._replace(kind="timeout")
-        outcome.objects_after_test = self._count_objects()
+    def _take_final_state(self) -> None:
+        outcome = self.outcome
+        usual = set() if self.plan.baseline is None else self.plan.baseline.first.written_resources
+        self.recording.objects.take_final_state(outcome.written_resources | usual)
+        if outcome.writes:
+            outcome.quiet_step = max(outcome.quiet_step, outcome.writes[-1].step)
 
     def _has_background_work(self) -> bool:
-        new_threads = set(threading.enumerate()) - self._threads_at_start - {threading.current_thread()}
-        return bool(new_threads or self.recording.open_streams or self.pacer.has_child_process())
+        """Return whether the code under test may still be running, now that the test function has ended."""
+        new_threads = set(threading.enumerate()) - self._threads_at_start
+        has_thread = any(not thread.name.startswith(THREAD_NAME) for thread in new_threads)
+        return has_thread or self.pacer.has_child_process()
 
-    def _has_caught_up(self, baseline: Outcome) -> bool:
-        return self.outcome.failure is None and self._count_objects() <= baseline.objects_after_test
+    async def _finish_deletions(self) -> None:
+        """Skip ahead until no object is terminating, so that the final state does not depend on grace periods."""
+        if not isinstance(self.clock, VirtualClock) or self.external_kubelets.list_live_nodes():
+            return
+        until = self.clock.now() + CLEANUP_TIME
+        with suppress(BackgroundTaskError):  # The fixture's teardown raises this error again.
+            await self.clock.settle()
+            while any(record.state == "Terminating" for record in self.outcome.objects):
+                if not await self.clock.step(until, skip_idle=True):
+                    return
+
+    async def _wait(self, condition: Callable[[], bool], seconds: float) -> None:
+        """Wait until a condition holds or the time is up. The wait does not count toward the run's limit."""
+        deadline = self.pacer.elapsed + seconds
+        while not condition() and self.pacer.elapsed < deadline:
+            self.extend_limit(1.0)
+            await self.pacer.wait_until(condition, min(1.0, deadline - self.pacer.elapsed))
+
+    async def wait_for_retries(self) -> bool:
+        """Wait until a client that backs off after the fault has had time to retry. Return whether that took any time."""
+        pacer = self.pacer
+        started_at = pacer.elapsed
+        if self.outcome.fault_step is not None:
+            await self._wait(lambda: pacer.elapsed >= pacer.fault_at + RETRY_WINDOW, inf)
+        return pacer.elapsed > started_at
+
+    async def _wait_until_quiet(self) -> None:
+        """Wait until clients have stopped writing, or else note the fields that they keep changing."""
+        writes = self.outcome.writes
+        for _ in range(MAX_QUIET_WINDOWS):
+            count = len(writes)
+            await self._wait(lambda: False, RETRY_WINDOW)
+            if len(writes) == count:
+                return
+        self.outcome.periodic_fields = {(write.resource, write.path) for write in writes[count:]}
+
+    async def _wait_for_recovery(self, baseline: Baseline) -> None:
+        """Wait until more time could not change the verdict, or clients have made no progress for too long."""
+        pacer = self.pacer
+        # Even a state that looks right may yet be spoiled, as when a lost response makes the client repeat its write.
+        await self.wait_for_retries()
+        if self.outcome.failure is not None:
+            await self._wait(lambda: False, RETRY_WINDOW)  # This shows whether a client is still polling.
+        progress = -1
+        deadline = inf
+        while self._may_still_recover(baseline):
+            if (current := len(baseline.list_progress(self.outcome))) > progress:
+                progress = current
+                deadline = pacer.elapsed + self.plan.patience
+            if pacer.elapsed >= deadline:
+                self.outcome.was_cut_short = True
+                return
+            if not self._has_background_work():
+                return
+            await self._wait(lambda: False, RECOVERY_POLL)
+
+    def _may_still_recover(self, baseline: Baseline) -> bool:
+        outcome = self.outcome
+        failure = outcome.failure
+        if failure is None:
+            self._take_final_state()
+            has_more_objects = outcome.objects_after_test > baseline.first.objects_after_test
+            return has_more_objects or bool(damage.compare_final_state(baseline, outcome))
+        if not failure.is_in_test_code or reactions.was_still_recovering(baseline, outcome, failure):
+            return False
+        return baseline.has_work_left(outcome) or any(request.retry_step is None for request in outcome.disrupted)
 
 
 class PatientOperations(ClusterOperations):
@@ -146,6 +230,7 @@ class PatientOperations(ClusterOperations):
         cluster = self.cluster
         arguments = ", ".join(repr(argument) if isinstance(argument, str) else "..." for argument in wait.args)
         cluster.current_wait = f"{wait.func.__name__}({arguments}) did not end in time"
+        cluster.pacer.fixture_waits += 1
         try:
             return await wait(timeout=timeout)
         except TimeoutError as error:
@@ -158,10 +243,11 @@ class PatientOperations(ClusterOperations):
             raise
         finally:
             cluster.current_wait = ""
-            cluster.last_wait_ended_at = cluster.pacer.elapsed
+            cluster.pacer.fixture_waits -= 1
 
     def _repeats_waits(self) -> bool:
-        # A full minute of real time would outlast the run's limit, so code that has given up would seem to hang.
+        # An ordinary wait gives other programs up to a minute of real time, which is more than a run's limit. After
+        # the fault, each wait is short instead, and `_wait_patiently` repeats it while the code may still recover.
         return self.cluster.outcome.fault_step is not None
 
     def _may_succeed_later(self) -> bool:
@@ -170,30 +256,29 @@ class PatientOperations(ClusterOperations):
         baseline = cluster.plan.baseline
         if fault is None or baseline is None or cluster.outcome.fault_step is None:
             return False
-        if cluster.test.get_line() in baseline.expected_timeouts:
+        if cluster.test.get_line() in baseline.first.expected_timeouts:
             return False
         cluster.note_active_client()
-        return not fault.is_pod_fault or may_recover_from_lost_pod(cluster.outcome)
+        # Code that has reported a failure may still retry, as an operator does after it has set a condition.
+        has_reported = bool(reactions.find_final_report(fault, baseline, cluster.outcome))
+        if has_reported and cluster.pacer.elapsed > cluster.pacer.fault_at + cluster.plan.patience:
+            return False
+        return not fault.is_pod_fault or cluster.outcome.has_active_client
 
     async def settle(
         self, *, quiet: str | float | timedelta | None = None, timeout: str | float | timedelta | None = None
     ) -> None:
         pacer = self.cluster.pacer
-        pacer.holds += 1  # The test is waiting for the client here, not the client for the cluster.
+        # The pacer skips ahead when clients are idle, but a test that calls `settle` does not expect time to jump.
+        pacer.holds += 1
+        pacer.fixture_waits += 1
         try:
             await super().settle(quiet=quiet, timeout=timeout)
-            remaining = pacer.fault_at + RETRY_WINDOW - pacer.elapsed
-            if quiet is not None and self.cluster.outcome.fault_step is not None and remaining > 0:
-                self.cluster.extend_limit(remaining)
-                await pacer.wait_until(lambda: False, remaining)  # A client that backs off only seems quiet.
+            if quiet is not None and await self.cluster.wait_for_retries():
                 await super().settle(quiet=quiet, timeout=timeout)
         finally:
             pacer.holds -= 1
-            self.cluster.last_wait_ended_at = pacer.elapsed
-
-    async def requests(self, verb: str = "", reference: str = "", namespace: str | None = None) -> ClientRequests:
-        self.cluster.outcome.inspected_requests = True
-        return await super().requests(verb, reference, namespace)
+            pacer.fixture_waits -= 1
 
 
 class PatientFixture(BlockingCluster):

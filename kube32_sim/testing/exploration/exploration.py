@@ -2,83 +2,92 @@
 
 from __future__ import annotations
 
-import importlib
-import sys
-import warnings
-from collections.abc import Callable, Iterable, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Sequence
 from fnmatch import fnmatchcase
 from functools import partial
 from math import inf
+from typing import NamedTuple
 
+from kube32_sim.testing.exploration.baseline import Baseline
 from kube32_sim.testing.exploration.child import RunResult
 from kube32_sim.testing.exploration.cluster import RunPlan
 from kube32_sim.testing.exploration.faults import derive_faults, select_stable_faults
-from kube32_sim.testing.exploration.observer import CLIENT_LIBRARIES
 from kube32_sim.testing.exploration.outcome import Fault, Outcome
 from kube32_sim.testing.exploration.pool import RunPool
-from kube32_sim.testing.exploration.verdicts import Judgment, find_variation, judge
+from kube32_sim.testing.exploration.verdicts import Judgment, Verdict, confirm, find_variation, judge
 
 BASELINE_LIMIT = 120.0  # seconds
 RETRY_ALLOWANCE = 15.0  # seconds; enough for waits of 1, 2, 4 and 8 seconds
 OVERDUE_MARGIN = 2.0  # seconds
-CONTROL_RUNS = 2
-PRELOADED_PACKAGES = {
-    "kube32_sim",
-    "kube32_controllers",
-    "uvloop",
-    "yaml",
-    "jwt",
-    "cryptography",
-    *CLIENT_LIBRARIES,
-    *sys.stdlib_module_names,
-}
+INITIAL_RUNS = 2  # without faults, before the first fault
+CONTROL_RUNS = 2  # without faults, after the first suspected finding
+CLIENT_TIMEOUT = 65.0  # seconds; kopf retries a handler, and KubeSpawner gives up on a pod, after 60
+OUTAGE_ALLOWANCE = 5.0  # seconds; the duration of an outage
+
+
+class Accepted(NamedTuple):
+    """The patterns of a test's `kube32_accept` markers."""
+
+    faults: Sequence[str] = ()
+    fields: Sequence[str] = ()
+
+    def covers(self, judgment: Judgment) -> bool:
+        is_reported = judgment.verdict.is_finding or judgment.verdict == Verdict.NOT_RETRIED
+        return is_reported and any(fnmatchcase(judgment.fault.id, pattern) for pattern in self.faults)
 
 
 class Exploration:
     """The runs of one test.
 
     Attributes:
-        shown: The run without faults that gives the test's own result.
+        shown: The first run without faults, which has pytest's reports.
         faults: The faults to inject, most promising first.
         variation: Why the test is too unreliable to be explored, or "".
-        limit: The seconds after which a run with a fault hangs.
-        judgments: The results so far by fault ID. A finding is only listed once a second run has confirmed it.
-        suspected: The findings that await their second run.
-        unconfirmed: The findings that their second run did not confirm.
+        limit: The seconds after which a run that confirms or repeats a finding hangs.
+        judgments: The final results so far by fault ID.
+        suspected: The runs of each fault whose finding has not been confirmed yet.
     """
 
-    def __init__(self, pool: RunPool, timeout: float | None) -> None:
-        """Create an exploration. `timeout` replaces the derived limit of a run, and 0 removes it."""
+    def __init__(self, pool: RunPool, timeout: float | None, accepted: Accepted, *, spares_fixtures: bool) -> None:
+        """Create an exploration. `timeout` replaces the derived limits of all runs, and 0 removes them."""
+        self.accepted = accepted
         self.shown = RunResult(Outcome())
         self.faults: list[Fault] = []
         self.variation = ""
         self.limit = BASELINE_LIMIT
         self.judgments: dict[str, Judgment] = {}
-        self.suspected: dict[str, Judgment] = {}
-        self.unconfirmed: list[Judgment] = []
+        self.suspected: dict[Fault, list[Judgment]] = {}
         self.baseline_limit = inf if timeout == 0 else max(BASELINE_LIMIT, timeout or 0)
         self._pool = pool
         self._timeout = timeout
-        self._plan = RunPlan()
+        self._first_limit = BASELINE_LIMIT
+        self._plan = RunPlan(spares_fixtures=spares_fixtures)
+        self._baseline = Baseline([self.shown.outcome])
         self._has_control_runs = False
+        self._awaiting_control_runs: list[Fault] = []
 
     def run_without_faults(self, clock: str) -> bool:
         """Run the test at least twice, derive its faults, and return whether it passed."""
         skips_time = clock != "virtual"  # A test that chooses a virtual clock wants to decide when time passes.
-        self.shown = self._run_baseline(RunPlan(skip_after=0.0 if skips_time else None, is_shown=True))
+        self.shown = self._run_baseline(self._plan._replace(skip_after=0.0 if skips_time else None, is_shown=True))
         if skips_time and any(report["outcome"] == "failed" for report in self.shown.reports):
-            skips_time = False  # It may rely on the cluster's time passing at the same rate as its own.
-            self.shown = self._run_baseline(RunPlan(skip_after=None, is_shown=True))
+            # The test may have failed only because it expects the cluster's clock to keep pace with real time.
+            skips_time = False
+            self.shown = self._run_baseline(self._plan._replace(skip_after=None, is_shown=True))
         if not self.shown.reports or any(report["outcome"] != "passed" for report in self.shown.reports):
             return False
 
-        # Even such a test must not wait five minutes for a lost node, so time is skipped once it is overdue.
+        # A test that needs an undisturbed clock gets one for as long as it usually runs. After that, time is skipped
+        # anyway, because the pods of a lost node would otherwise be evicted only after five real minutes.
         skip_after = 0.0 if skips_time else self.shown.duration + OVERDUE_MARGIN
-        second = self._run_baseline(RunPlan(skip_after=skip_after))
-        self._plan = RunPlan(baseline=self.shown.outcome, skip_after=skip_after)
-        derived_limit = 2 * second.duration + skip_after + RETRY_ALLOWANCE
-        self.limit = derived_limit if self._timeout is None else self._timeout or inf
+        self._plan = self._plan._replace(skip_after=skip_after)
+        second = self._run_baseline(self._plan)
+        self._baseline = Baseline([self.shown.outcome, second.outcome], self.accepted.fields)
+        if self._timeout is None:
+            self._first_limit = 2 * second.duration + skip_after + RETRY_ALLOWANCE
+            self.limit = self._first_limit + CLIENT_TIMEOUT
+        else:
+            self._first_limit = self.limit = self._timeout or inf
 
         first_faults = derive_faults(self.shown.outcome)
         second_faults = derive_faults(second.outcome)
@@ -90,56 +99,73 @@ class Exploration:
 
     def _run_baseline(self, plan: RunPlan) -> RunResult:
         result = self._pool.run_one(plan, self.baseline_limit)
-        _preload(result.modules)
+        self._pool.launcher.preload(result.modules)
         return result
+
+    def _prepare_run(self, fault: Fault, *, is_patient: bool) -> tuple[RunPlan, float]:
+        """Return the plan and the limit of a run. A patient run waits long enough for a client's own timeouts."""
+        plan = self._plan._replace(fault=fault, baseline=self._baseline)
+        allowance = OUTAGE_ALLOWANCE if fault.name == "outage" else 0.0
+        if is_patient:
+            return plan._replace(patience=self._timeout or CLIENT_TIMEOUT), self.limit + allowance
+        return plan, self._first_limit + allowance
 
     def repeat(self, fault: Fault) -> Judgment:
         """Run the test once with a fault, in a way that the user can watch and debug."""
-        result = self._pool.run_one(self._plan._replace(fault=fault, is_shown=True), self.limit)
-        self.judgments[fault.id] = judge(fault, self.shown.outcome, result.outcome)
-        return self.judgments[fault.id]
+        plan, limit = self._prepare_run(fault, is_patient=True)
+        return judge(fault, self._baseline, self._pool.run_one(plan._replace(is_shown=True), limit).outcome)
 
-    def run_faults(self, faults: Sequence[Fault], accepted: Sequence[str], on_poll: Callable[[], None]) -> None:
-        """Run the test with each fault. Findings whose IDs match an `accepted` pattern need no confirmation."""
+    def run_faults(self, faults: Sequence[Fault], on_poll: Callable[[], None]) -> None:
+        """Run the test with each fault, and again to confirm each finding that is not accepted."""
         for fault in faults:
-            needs_confirmation = not is_accepted(fault, accepted)
-            on_result = partial(self._on_first_result, fault, needs_confirmation)
-            self._pool.submit(self._plan._replace(fault=fault), self.limit, on_result)
+            self._submit(fault, is_confirmation=False)
         self._pool.drain(on_poll)
 
-    def _on_first_result(self, fault: Fault, needs_confirmation: bool, result: RunResult) -> None:
-        judgment = judge(fault, self.shown.outcome, result.outcome)
-        if not judgment.verdict.is_finding or not needs_confirmation:
+    def _submit(self, fault: Fault, *, is_confirmation: bool) -> None:
+        plan, limit = self._prepare_run(fault, is_patient=is_confirmation)
+        self._pool.submit(plan, limit, partial(self._on_result, fault), is_urgent=is_confirmation)
+
+    def _on_result(self, fault: Fault, result: RunResult) -> None:
+        judgment = judge(fault, self._baseline, result.outcome)
+        if self.accepted.covers(judgment):
             self.judgments[fault.id] = judgment
             return
-        self.suspected[fault.id] = judgment
-        on_result = partial(self._on_second_result, fault)
-        self._pool.submit(self._plan._replace(fault=fault), self.limit, on_result, is_urgent=True)
-        if not self._has_control_runs:  # Make sure that the test does not fail like this by itself.
+        runs = self.suspected.setdefault(fault, [])
+        runs.append(judgment)
+        if len(runs) > 1 and not self._has_control_results:
+            self._awaiting_control_runs.append(fault)
+        else:
+            self._conclude(fault)
+
+    @property
+    def _has_control_results(self) -> bool:
+        return len(self._baseline.runs) == INITIAL_RUNS + CONTROL_RUNS
+
+    def _conclude(self, fault: Fault) -> None:
+        """Record the final judgment of a fault, or start the runs that it still needs."""
+        runs = self.suspected[fault]
+        if len(runs) > 1:
+            # Judge again, because the control runs may have shown that more fields vary without faults.
+            runs = [judge(fault, self._baseline, run.outcome) for run in runs]
+        if (judgment := confirm(runs)) is not None:
+            self.judgments[fault.id] = judgment
+            del self.suspected[fault]
+        elif not self.variation:
+            self._submit(fault, is_confirmation=True)
+            self._start_control_runs()
+
+    def _start_control_runs(self) -> None:
+        """Run the test without faults a few more times, so that a flaky test is not mistaken for a finding."""
+        if not self._has_control_runs:
             self._has_control_runs = True
             for _ in range(CONTROL_RUNS):
                 self._pool.submit(self._plan, self.limit, self._on_control_result, is_urgent=True)
-
-    def _on_second_result(self, fault: Fault, result: RunResult) -> None:
-        first = self.suspected.pop(fault.id)
-        if judge(fault, self.shown.outcome, result.outcome).verdict.is_finding:
-            self.judgments[fault.id] = first
-        else:
-            self.unconfirmed.append(first)
 
     def _on_control_result(self, result: RunResult) -> None:
         self.variation = self.variation or find_variation(self.shown.outcome, result.outcome)
         if self.variation:
             self._pool.cancel_queued()
-
-
-def is_accepted(fault: Fault, patterns: Iterable[str]) -> bool:
-    return any(fnmatchcase(fault.id, pattern) for pattern in patterns)
-
-
-def _preload(modules: Iterable[str]) -> None:
-    """Import what a run imported on first use, so that later runs inherit it. Other imports may have side effects."""
-    for name in modules:
-        if name.partition(".")[0] in PRELOADED_PACKAGES:
-            with suppress(ImportError), warnings.catch_warnings(action="ignore"):
-                importlib.import_module(name)
+            return
+        self._baseline = Baseline([*self._baseline.runs, result.outcome], self.accepted.fields)
+        while self._has_control_results and self._awaiting_control_runs:
+            self._conclude(self._awaiting_control_runs.pop())

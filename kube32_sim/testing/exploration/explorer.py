@@ -3,45 +3,66 @@
 from __future__ import annotations
 
 import os
-import re
+import shlex
+import sys
 import warnings
 from collections.abc import Generator, Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Any
 
 import pytest
+from _pytest.runner import runtestprotocol
 
 from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apimachinery.util.terminal import format_names, pluralize
 from kube32_sim.options import OptionError
 from kube32_sim.options.platforms import require_posix
+from kube32_sim.testing.clusters import CLUSTERS
 from kube32_sim.testing.exploration import report
-from kube32_sim.testing.exploration.exploration import Exploration, is_accepted
+from kube32_sim.testing.exploration.causes import group_by_cause
+from kube32_sim.testing.exploration.child import cancel_pytest_timeout
+from kube32_sim.testing.exploration.exploration import Accepted, Exploration
+from kube32_sim.testing.exploration.launchers import ForkLauncher, Launcher, SessionLauncher
+from kube32_sim.testing.exploration.new_session import get_name_in_file
 from kube32_sim.testing.exploration.outcome import Fault
 from kube32_sim.testing.exploration.pool import RunPool
-from kube32_sim.testing.exploration.verdicts import Judgment, Verdict, group_by_cause
-from kube32_sim.testing.options import ACCEPT_MARKER, FIXTURE
+from kube32_sim.testing.exploration.verdicts import Judgment
+from kube32_sim.testing.options import ACCEPT_MARKER, FIXTURE, SUITE_PLUGIN
 
 RUNS_PER_CPU = 8
 MAX_DEFAULT_JOBS = 32
 PROGRESS_INTERVAL = 5.0  # seconds
-SUMMARY = "kube32_exploration"  # an attribute of a test's report, which is how an xdist worker can pass it on
+# The name of an attribute of a test's report. Reports are what an xdist worker sends to the controller.
+SUMMARY = "kube32_exploration"
+DOES_NOT_PASS = "not explored: it does not pass without faults"
+SHARING_ADVICE = "if runs share a port or a database, use --kube32-explore-jobs=1"
 
 
 @dataclass(slots=True)
 class _TestResult:
-    """Lines for the terminal summary, and the texts that make the test fail."""
+    """What is reported for a test.
 
+    Attributes:
+        reports: pytest's reports of the test's own run, without faults.
+        summary: Lines for the terminal summary.
+        failures: The texts that make the test fail.
+        is_complete: The exploration was not interrupted.
+    """
+
+    reports: list[pytest.TestReport] = field(default_factory=list)
     summary: list[str] = field(default_factory=list)
     failures: list[str] = field(default_factory=list)
-
-
-def _is_explored(item: pytest.Item | None) -> bool:
-    return isinstance(item, pytest.Function) and FIXTURE in item.fixturenames
+    is_complete: bool = False
 
 
 class Explorer:
-    """Runs each test that uses the `kube32` fixture in forked processes, and reports its findings as its failure."""
+    """Runs each test with its faults in other processes, and reports its findings as its failure.
+
+    Under `--kube32-cluster`, a test first runs in pytest's own process as usual. That shows whether it sends requests,
+    and keeps the result of a test that depends on earlier ones. If runs must take turns, the test runs only in other
+    processes, because session fixtures in this one would hold on to the port or database that the runs share.
+    """
 
     def __init__(self, config: pytest.Config) -> None:
         try:
@@ -56,46 +77,102 @@ class Explorer:
         self._jobs = self._options.kube32_explore_jobs or min(RUNS_PER_CPU * self._cpus, MAX_DEFAULT_JOBS)
         self._summaries: dict[str, list[str]] = {}
         self._reported: dict[tuple[str, ...], str] = {}  # the test for which each finding was first reported
+        self._suite = config.pluginmanager.get_plugin(SUITE_PLUGIN)
+        self._runs_suite_here = self._suite is not None and self._jobs > 1 and self._options.kube32_fault is None
+        self._call_sent_requests = False
+
+    @cached_property
+    def _launcher(self) -> Launcher:
+        return ForkLauncher() if self._suite is None else SessionLauncher(self._config, self._suite)
+
+    def _is_candidate(self, item: pytest.Item | None) -> bool:
+        return isinstance(item, pytest.Function) and (self._suite is not None or FIXTURE in item.fixturenames)
 
     def pytest_collection_finish(self, session: pytest.Session) -> None:
-        if self._options.kube32_fault is not None and session.items and not any(map(_is_explored, session.items)):
-            raise pytest.UsageError(f"--kube32-fault: none of the selected tests uses the {FIXTURE} fixture")
+        if self._options.kube32_fault is not None and session.items and not any(map(self._is_candidate, session.items)):
+            raise pytest.UsageError(
+                f"--kube32-fault: none of the selected tests uses the {FIXTURE} fixture; "
+                "for tests that read KUBECONFIG, add --kube32-cluster"
+            )
+        for item in session.items:
+            _read_accepted(item)  # Reject an invalid marker now, and not after minutes of exploring other tests.
 
     @pytest.hookimpl(wrapper=True, trylast=True)
     def pytest_runtest_teardown(self, item: pytest.Item, nextitem: pytest.Item | None) -> Generator[None, Any, Any]:
         try:
             return (yield)
         finally:
-            if _is_explored(nextitem):  # A forked process cannot share a fixture's threads and connections.
+            # Before a test that runs in another process, also tear down the fixtures with a wider scope. That process
+            # cannot use their threads and connections, and must set them up again.
+            if self._is_candidate(nextitem) and not self._runs_suite_here:
                 item.session._setupstate.teardown_exact(None)
 
-    @pytest.hookimpl(tryfirst=True)
-    def pytest_runtest_protocol(self, item: pytest.Item) -> bool | None:
-        if not isinstance(item, pytest.Function) or not _is_explored(item):
-            return None
-        if hasattr(item.ihook, "pytest_timeout_cancel_timer"):  # pytest-timeout's limit is meant for a single run.
-            item.ihook.pytest_timeout_cancel_timer(item=item)
-        if hasattr(self._config, "_tmp_path_factory"):  # Otherwise, each run would create or empty this directory.
-            self._config._tmp_path_factory.getbasetemp()
-        item.ihook.pytest_runtest_logstart(nodeid=item.nodeid, location=item.location)
-        exploration = Exploration(RunPool(item, self._jobs, self._cpus), self._options.kube32_explore_timeout)
-        result = _TestResult()
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_call(self) -> Generator[None, Any, Any]:
+        logs = [entry.cluster.cluster.log_requests() for entry in self._config.stash[CLUSTERS]]
+        before = sum(log.count for log in logs)
         try:
-            self._explore(item, exploration, result)
+            return (yield)
         finally:
-            if exploration.shown.reports or result.failures:  # Also print what was found before Ctrl-C.
-                self._log_reports(item, exploration, result)
+            self._call_sent_requests = sum(log.count for log in logs) > before
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtest_protocol(self, item: pytest.Item, nextitem: pytest.Item | None) -> bool | None:
+        if not isinstance(item, pytest.Function) or not self._is_candidate(item):
+            return None
+        item.ihook.pytest_runtest_logstart(nodeid=item.nodeid, location=item.location)
+        clock = RealClock()
+        started_at = clock.monotonic()
+        result = _TestResult()
+        if self._runs_suite_here:
+            self._call_sent_requests = False
+            result.reports = runtestprotocol(item, log=False, nextitem=nextitem)
+        try:
+            if not self._runs_suite_here or self._call_sent_requests:
+                self._explore(item, result)
+            result.is_complete = True
+        finally:
+            if result.reports or result.failures:  # After Ctrl-C, this reports what has been found so far.
+                _log_reports(item, result, clock.monotonic() - started_at)
         item.ihook.pytest_runtest_logfinish(nodeid=item.nodeid, location=item.location)
         return True
 
-    def _explore(self, item: pytest.Function, exploration: Exploration, result: _TestResult) -> None:
+    def _create_exploration(self, item: pytest.Function) -> Exploration:
+        cancel_pytest_timeout(item)
+        # Create the base of `tmp_path` before forking. Otherwise, each run would empty it while others are using it.
+        if hasattr(self._config, "_tmp_path_factory"):
+            self._config._tmp_path_factory.getbasetemp()
+        pool = RunPool(item, self._launcher, self._jobs, self._cpus)
+        timeout = self._options.kube32_explore_timeout
+        return Exploration(pool, timeout, _read_accepted(item), spares_fixtures=self._suite is not None)
+
+    def _run_without_faults(self, item: pytest.Function, exploration: Exploration, result: _TestResult) -> bool:
+        """Return whether the test passes in another process, and add the reason to `result` if it does not."""
         markers = [marker.kwargs["clock"] for marker in item.iter_markers(FIXTURE) if "clock" in marker.kwargs]
-        if not exploration.run_without_faults(markers[0] if markers else self._config.getini(f"{FIXTURE}_clock")):
-            result.summary.append("not explored: it does not pass without faults")
-            if not exploration.shown.reports:
-                ending = report.format_ending(exploration.shown.outcome, exploration.baseline_limit)
-                result.failures.append(f"Without any fault, {ending}")
-        elif self._options.kube32_fault is not None:
+        has_passed = exploration.run_without_faults(markers[0] if markers else self._config.getini(f"{FIXTURE}_clock"))
+        ending = report.format_ending(exploration.shown.outcome, exploration.baseline_limit)
+        if self._runs_suite_here:
+            if not has_passed:
+                result.summary += [f"not explored: it does not pass alone on a new cluster ({SHARING_ADVICE})", ending]
+            return has_passed
+        for arguments in exploration.shown.warnings:
+            warnings.showwarning(*arguments)
+        deserialize = self._config.hook.pytest_report_from_serializable
+        result.reports = [deserialize(config=self._config, data=data) for data in exploration.shown.reports]
+        if not has_passed:
+            result.summary.append(DOES_NOT_PASS)
+        if not result.reports:
+            result.failures.append(f"Without any fault, {ending}")
+        return has_passed
+
+    def _explore(self, item: pytest.Function, result: _TestResult) -> None:
+        if not all(test_report.passed for test_report in result.reports):
+            result.summary.append(DOES_NOT_PASS)
+            return
+        exploration = self._create_exploration(item)
+        if not self._run_without_faults(item, exploration, result):
+            return
+        if self._options.kube32_fault is not None:
             self._repeat(item, exploration, result)
         elif exploration.variation:
             result.summary.append(f"not explored: it varies without faults: {exploration.variation}")
@@ -104,7 +181,7 @@ class Explorer:
         else:
             faults = exploration.faults[: self._options.kube32_explore_max_runs]
             try:
-                exploration.run_faults(faults, _read_accepted(item), _Progress(self._config, exploration, faults).show)
+                exploration.run_faults(faults, _Progress(item, exploration, faults).show)
             finally:
                 self._summarize(item, exploration, faults, result)
 
@@ -119,41 +196,33 @@ class Explorer:
         judgment = exploration.repeat(fault)
         result.summary += [report.format_heading(judgment), report.format_ending(judgment.outcome, exploration.limit)]
         if judgment.verdict.is_finding:
-            result.failures.append(report.format_finding([judgment], _format_argument(item), exploration.limit))
+            result.failures.append(report.format_finding([judgment], _format_command(item), exploration.limit))
         else:
-            result.summary += report.format_timeline(judgment.outcome)
+            result.summary += [*judgment.evidence.splitlines(), *report.format_timeline(judgment.outcome)]
 
     def _summarize(
         self, item: pytest.Function, exploration: Exploration, faults: Sequence[Fault], result: _TestResult
     ) -> None:
         if exploration.variation:
-            advice = "if runs share a port or a database, use --kube32-explore-jobs=1"
-            result.summary.append(f"not explored: it varies without faults ({advice}): {exploration.variation}")
+            result.summary.append(f"not explored: it varies without faults ({SHARING_ADVICE}): {exploration.variation}")
             return
-        patterns = _read_accepted(item)
+        is_accepted = exploration.accepted.covers
         judgments = [exploration.judgments[fault.id] for fault in faults if fault.id in exploration.judgments]
-        accepted = [run for run in judgments if run.verdict.is_finding and is_accepted(run.fault, patterns)]
-        judgments = [judgment for judgment in judgments if judgment not in accepted]
-        for group in group_by_cause(judgments):
+        reported = [judgment for judgment in judgments if not is_accepted(judgment)]
+        for group in group_by_cause(reported):
             result.failures.append(self._format_once(item, group, exploration.limit))
-        for judgment in exploration.suspected.values():
-            result.summary.append(f"interrupted before it was confirmed: {report.format_heading(judgment)}")
 
-        labels = {judgment.fault.id: judgment.verdict.lower() for judgment in judgments}
-        labels |= {judgment.fault.id: "accepted" for judgment in accepted}
-        labels |= {judgment.fault.id: "not confirmed" for judgment in exploration.unconfirmed}
-        result.summary.insert(0, report.format_counts(labels.get(fault.id, "interrupted") for fault in faults))
+        labels = {run.fault.id: "accepted" if is_accepted(run) else run.verdict.lower() for run in judgments}
+        result.summary.append(report.format_counts(labels.get(fault.id, "interrupted") for fault in faults))
+        result.summary += report.format_not_retried(reported)
+        for first, *_ in exploration.suspected.values():
+            result.summary.append(f"interrupted before it was confirmed: {report.format_heading(first)}")
         is_verbose = self._options.verbose > 0
         if left_out := [fault.id for fault in exploration.faults[len(faults) :]]:
             names = format_names(left_out, len(left_out) if is_verbose else 5)
             result.summary.append(f"{pluralize(len(left_out), 'fault')} left out by --kube32-explore-max-runs: {names}")
         if is_verbose:
-            for judgment in sorted([*judgments, *accepted, *exploration.unconfirmed], key=lambda run: run.fault.id):
-                failure = judgment.outcome.failure
-                detail = f": {failure.text[:100]}" if failure and judgment.verdict == Verdict.GAVE_UP else ""
-                if judgment.verdict.is_finding and labels[judgment.fault.id] != judgment.verdict.lower():
-                    detail = f" ({judgment.verdict.lower()})"
-                result.summary.append(f"{judgment.fault.id} {labels[judgment.fault.id]}{detail}")
+            result.summary += [report.format_verdict(run, is_accepted=is_accepted(run)) for run in judgments]
 
     def _format_once(self, item: pytest.Item, group: Sequence[Judgment], limit: float) -> str:
         """Describe a group of findings, or refer to the test that had the same finding in the same function."""
@@ -162,26 +231,7 @@ class Explorer:
         first_test = self._reported.setdefault((finding.verdict, finding.fault.id, where or item.nodeid), item.nodeid)
         if first_test != item.nodeid:
             return f"{report.format_heading(finding)}\n  as reported for {first_test}"
-        return report.format_finding(group, _format_argument(item), limit)
-
-    def _log_reports(self, item: pytest.Item, exploration: Exploration, result: _TestResult) -> None:
-        for arguments in exploration.shown.warnings:
-            warnings.showwarning(*arguments)
-        deserialize = self._config.hook.pytest_report_from_serializable
-        reports = [deserialize(config=self._config, data=data) for data in exploration.shown.reports] or [
-            pytest.TestReport(item.nodeid, item.location, {}, "passed", None, when)
-            for when in ("setup", "call", "teardown")
-        ]
-        if result.failures:
-            call = reports[-2]  # The last report is that of the teardown.
-            call.outcome = "failed"
-            call.longrepr = "\n\n".join(result.failures)
-            call.sections = []  # They belong to the run without faults.
-            vars(call).pop("wasxfail", None)  # With this, pytest would exit with 0.
-        if not any(test_report.skipped for test_report in reports):
-            setattr(reports[-1], SUMMARY, result.summary)
-        for test_report in reports:
-            item.ihook.pytest_runtest_logreport(report=test_report)
+        return report.format_finding(group, _format_command(item), limit)
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         if summary := getattr(report, SUMMARY, None):
@@ -195,37 +245,108 @@ class Explorer:
             terminalreporter.line(f"{test}: {first}")
             for line in rest:
                 terminalreporter.line(f"  {line}")
-        if any(re.search(r"\d survived", first) for first, *_ in self._summaries.values()):
-            terminalreporter.line(report.SURVIVED_CAVEAT)
-        if not self._summaries:
-            terminalreporter.line(f"no test was explored; only tests that use the {FIXTURE} fixture are")
+        if not self._summaries and self._suite is not None:
+            terminalreporter.line("no test was explored; only tests whose body causes a request are")
+        elif not self._summaries:
+            terminalreporter.line(
+                f"no test was explored; only tests that use the {FIXTURE} fixture are, unless you add --kube32-cluster"
+            )
 
 
-def _format_argument(item: pytest.Item) -> str:
-    """Return the argument that selects a test from the directory in which pytest was started."""
-    path = os.path.relpath(item.path, item.config.invocation_params.dir)
-    return f"{path}::{item.nodeid.partition('::')[2]}"
+def _log_reports(item: pytest.Item, result: _TestResult, duration: float) -> None:
+    """Pass a test's reports to pytest, with the findings and the duration of its exploration."""
+    reports = result.reports or [
+        pytest.TestReport(item.nodeid, item.location, {}, "passed", None, when)
+        for when in ("setup", "call", "teardown")
+    ]
+    *_, call, teardown = reports
+    if not any(test_report.skipped for test_report in reports):
+        setattr(teardown, SUMMARY, result.summary)
+    call.duration += max(0.0, duration - sum(test_report.duration for test_report in reports))
+    if result.failures:
+        call.outcome = "failed"
+        call.longrepr = "\n\n".join(result.failures)
+        call.sections = []  # The captured output is that of the run without faults, so it would mislead.
+        # pytest does not count the failure of a test that is marked xfail, and would exit with 0.
+        vars(call).pop("wasxfail", None)
+    elif not result.is_complete and call.passed:
+        call.outcome = "skipped"
+        call.longrepr = (str(item.path), (item.location[1] or 0) + 1, "its exploration was interrupted")
+    for test_report in reports:
+        item.ihook.pytest_runtest_logreport(report=test_report)
 
 
-def _read_accepted(item: pytest.Item) -> list[str]:
-    return [str(pattern) for marker in item.iter_markers(ACCEPT_MARKER) for pattern in marker.args]
+def _format_command(item: pytest.Item) -> str:
+    """Return the command that runs a test on the same cluster, from the directory in which pytest was started."""
+    config = item.config
+    words = ["pytest", f"{os.path.relpath(item.path, config.invocation_params.dir)}::{get_name_in_file(item)}"]
+    if config.option.kube32_cluster:
+        words.append("--kube32-cluster")
+    if config.option.inifilename:
+        words += ["-c", str(config.option.inifilename)]
+    for plugin in config.option.plugins:
+        words += [] if plugin.startswith("no:") else ["-p", plugin]
+    for setting in config.option.override_ini or ():
+        words += ["-o", setting]
+    if config.option.kube32_explore_timeout is not None:
+        words.append(f"--kube32-explore-timeout={config.option.kube32_explore_timeout:g}s")
+    return shlex.join(words)
+
+
+def _read_accepted(item: pytest.Item) -> Accepted:
+    """Combine a test's `kube32_accept` markers. Raise `pytest.UsageError` if one has an unknown argument."""
+    faults: list[str] = []
+    fields: list[str] = []
+    for marker in item.iter_markers(ACCEPT_MARKER):
+        if unknown := sorted(marker.kwargs.keys() - {"fields", "reason"}):
+            raise pytest.UsageError(
+                f"{item.nodeid}: {ACCEPT_MARKER} has no argument {unknown[0]!r}; use it as in "
+                f'{ACCEPT_MARKER}("delete-pods-*", fields=["status.retries"], reason="...")'
+            )
+        named = marker.kwargs.get("fields", ())
+        fields += [named] if isinstance(named, str) else named
+        for pattern in map(str, marker.args):
+            # No fault ID contains a dot, so such a pattern can only mean a field.
+            (fields if "." in pattern else faults).append(pattern)
+    return Accepted(faults, [pattern.removeprefix(".") for pattern in fields])
 
 
 class _Progress:
-    """Prints how many of a test's faults are done, every few seconds."""
+    """Prints each finding as soon as it is confirmed, and every few seconds how many of a test's faults are done."""
 
-    def __init__(self, config: pytest.Config, exploration: Exploration, faults: Sequence[Fault]) -> None:
-        self._terminal = None if hasattr(config, "workerinput") else config.pluginmanager.getplugin("terminalreporter")
+    def __init__(self, item: pytest.Item, exploration: Exploration, faults: Sequence[Fault]) -> None:
+        self._item = item
+        is_worker = hasattr(item.config, "workerinput")
+        self._terminal = None if is_worker else item.config.pluginmanager.getplugin("terminalreporter")
         self._exploration = exploration
         self._total = len(faults)
+        self._done = 0
+        self._announced: set[str] = set()
         self._clock = RealClock()
         self._shown_at = self._clock.monotonic()
 
     def show(self) -> None:
+        if len(self._exploration.judgments) > self._done:
+            self._done = len(self._exploration.judgments)
+            self._announce_findings()
         now = self._clock.monotonic()
-        if self._terminal is None or now - self._shown_at < PROGRESS_INTERVAL:
-            return
-        self._shown_at = now
+        if self._terminal is not None and now - self._shown_at >= PROGRESS_INTERVAL:
+            self._shown_at = now
+            self._write(f"  exploring: {self._done} of {self._total} faults done")
+
+    def _announce_findings(self) -> None:
         exploration = self._exploration
-        done = len(exploration.judgments) + len(exploration.unconfirmed)
-        self._terminal.write_line(f"  exploring: {done} of {self._total} faults done")
+        for group in group_by_cause(
+            [run for run in exploration.judgments.values() if not exploration.accepted.covers(run)]
+        ):
+            if self._announced.isdisjoint(finding.fault.id for finding in group):
+                self._announced.add(group[0].fault.id)
+                self._write(f"  found in {self._item.name}: {report.format_heading(group[0])}")
+
+    def _write(self, line: str) -> None:
+        if self._terminal is None:
+            # xdist discards a worker's standard output, but its standard error reaches the terminal.
+            print(line, file=sys.stderr, flush=True)
+        else:
+            self._terminal.write_line(line)
+            self._terminal.flush()

@@ -6,29 +6,63 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from math import inf
+from typing import NamedTuple
 from urllib.parse import parse_qs, urlsplit
 
 from kube32_sim.cluster.sync import ClientRequest
 from kube32_sim.features.faults.scenario import WRITE_VERBS
-from kube32_sim.testing.exploration.outcome import ACTIVE, POD_FAULTS, Fault, ObjectRecord, Outcome, RequestRecord
+from kube32_sim.testing.exploration.outcome import (
+    ACTIVE,
+    CONNECTION_ERROR,
+    POD_FAULTS,
+    Fault,
+    ObjectRecord,
+    Outcome,
+    RequestRecord,
+)
 
 MAX_REPEATS = 2  # of one poll, between two writes
 CHATTER = ("events", "leases")  # Clients write these at times that have nothing to do with their work.
-DESCRIPTIONS = {
-    "lost-response": "the write is applied, but its response is lost",
-    "deleted": "the pod is deleted",
-    "close": "the stream ends early",
-    "killed": "the program is killed just after this write, and its container restarts",
-    "evicted": "the pod is evicted",
-    "expire": "the watch falls silent for a second, and then expires",
-    "node-lost": "the pod's node is lost",
-    "conflict": "the write gets a conflict",
-    "500": "the request gets a 500",
-    "late": "the watch delivers its events a second late",
-    "reset": "the connection is reset",
-    "429": "the request gets a 429",
+MINOR_TARGET_FACTOR = 3  # multiplies the cost of a fault whose target seldom reveals a bug that others do not
+
+
+class FaultKind(NamedTuple):
+    """What is known about all faults with one name.
+
+    Attributes:
+        cost: Roughly how many runs of this kind find as much as one run of the most productive kind.
+        status: The error that the client receives, if it receives one.
+    """
+
+    description: str
+    cost: int
+    status: int | None = None
+
+
+KINDS = {
+    "lost-response": FaultKind("the write is applied, but its response is lost", 1, CONNECTION_ERROR),
+    "deleted": FaultKind("the pod is deleted", 1),
+    "evicted": FaultKind("the pod is evicted", 1),
+    "expire-before": FaultKind("the watch falls silent just before this event, and then expires", 1, 410),
+    "node-lost": FaultKind("the pod's node is lost", 1),
+    "close": FaultKind("the stream ends early", 1),
+    "killed": FaultKind("the program is killed just after this write, and its container restarts", 1),
+    "conflict": FaultKind("the write gets a conflict", 1, 409),
+    "500": FaultKind("the request gets a 500", 1, 500),
+    "close-before": FaultKind("the watch closes just before this event", 2),
+    "expire": FaultKind("the watch falls silent for a second, and then expires", 2, 410),
+    "late": FaultKind("the watch delivers its events a second late", 3),
+    "outage": FaultKind("all of the client's requests fail for five seconds", 3, CONNECTION_ERROR),
+    "reset": FaultKind("the connection is reset", 6, CONNECTION_ERROR),
+    "429": FaultKind("the request gets a 429", 6, 429),
 }
-"""The faults, most promising first."""
+"""The kinds of fault by name. Of two with the same cost, the earlier one is tried first."""
+
+
+def describe(fault: Fault) -> str:
+    if fault.name == "conflict" and fault.target.startswith("create-"):
+        return "the create gets a conflict over a ResourceQuota"
+    return KINDS[fault.name].description
 
 
 class RequestNamer:
@@ -63,37 +97,73 @@ def identify_poll(request: ClientRequest) -> tuple[object, ...]:
 
 
 def derive_faults(outcome: Outcome) -> list[Fault]:
-    """Return the faults that apply to a run, most promising first: each kind of fault before any is repeated."""
-    requests = sorted(outcome.requests, key=lambda request: request.verb != "create")  # Creates are not idempotent.
-    faults = [Fault(request.target, name) for request in requests for name in _list_request_faults(request)]
+    """Return the faults that apply to a run, in the order in which to try them.
+
+    Each kind of fault is tried once for each verb and resource before any is repeated. Within such a round the kinds
+    take turns, and those with a low cost get more turns.
+    """
+    repeats: Counter[tuple[object, ...]] = Counter()
+    turns: Counter[tuple[int, str]] = Counter()
+    ranks = {}
+    for fault, is_minor in sorted(_list_faults(outcome), key=lambda candidate: candidate[1]):
+        subject = (fault.prefix, _strip_number(fault.target), fault.name)
+        repeats[subject] += 1
+        round_number = repeats[subject]
+        turns[round_number, fault.name] += 1
+        cost = KINDS[fault.name].cost * (MINOR_TARGET_FACTOR if is_minor else 1)
+        ranks[fault] = (round_number, turns[round_number, fault.name] * cost, list(KINDS).index(fault.name))
+    return sorted(ranks, key=ranks.__getitem__)
+
+
+def _strip_number(target: str) -> str:
+    return "-".join(word for word in target.split("-") if not word.isdecimal())
+
+
+def _list_faults(outcome: Outcome) -> Iterator[tuple[Fault, bool]]:
+    """Yield each fault, and whether its target is a minor one. The more promising targets of a kind come first."""
+    local_targets = {request.target for request in outcome.requests if request.is_local}
+    # A create is the hardest request to retry, because it is not idempotent. The other writes come next.
+    for request in sorted(outcome.requests, key=lambda item: (item.verb != "create", item.verb not in WRITE_VERBS)):
+        prefix = "test-" if not request.is_local and request.target in local_targets else ""
+        is_minor = request.is_own or "-events-" in request.target
+        for name in _list_request_faults(request):
+            yield Fault(request.target, name, is_local=request.is_local, prefix=prefix), is_minor
+    for event in _select_events(outcome.watch_events):
+        yield Fault(event, "expire-before"), False
+        yield Fault(event, "close-before"), False
     for pod in outcome.objects:
         if pod.target:
-            faults += _list_pod_faults(pod, outcome)
+            yield from ((fault, fault.target.endswith("pending")) for fault in _list_pod_faults(pod, outcome))
 
-    seen: Counter[str] = Counter()
-    ranks = {}
-    for fault in faults:
-        seen[fault.name] += 1
-        ranks[fault] = (seen[fault.name], list(DESCRIPTIONS).index(fault.name))
-    return sorted(faults, key=ranks.__getitem__)
+
+def _select_events(events: Sequence[str]) -> list[str]:
+    """Return the first few and the last event of each type and resource.
+
+    Deletions come first, because they are the only change that a new list does not show as an object.
+    """
+    groups: dict[str, list[str]] = {}
+    for event in sorted(events, key=lambda event: "-deleted-" not in event):
+        groups.setdefault(_strip_number(event), []).append(event)
+    return [event for group in groups.values() for event in dict.fromkeys([*group[:MAX_REPEATS], group[-1]])]
 
 
 def _list_request_faults(request: RequestRecord) -> Iterator[str]:
-    if request.code in (401, 403):  # Faults are injected after authorization.
+    if request.code in (401, 403):
+        # The server authorizes a request before it evaluates fault rules, so no rule would reach this one.
         return
-    yield from ("500", "429", "reset")
+    yield from ("500", "429", "reset", "outage")
     if request.code is not None and request.code >= 400:
         return
-    if request.verb in WRITE_VERBS:
+    if request.is_container_stream:
+        yield "close"
+    elif request.verb in WRITE_VERBS:
         yield "lost-response"
-        if request.is_conditional:
+        if request.is_conditional or _strip_number(request.target) == "create-pods":
             yield "conflict"
         if request.is_restartable:
             yield "killed"
-    if request.verb == "watch":
+    elif request.verb == "watch":
         yield from ("close", "late", "expire")
-    if request.follows_log:
-        yield "close"
 
 
 def _list_pod_faults(pod: ObjectRecord, outcome: Outcome) -> Iterator[Fault]:

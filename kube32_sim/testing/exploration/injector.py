@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import glob
 from contextlib import suppress
 
 from kube32_sim.apimachinery import group_resources
@@ -12,8 +13,8 @@ from kube32_sim.cluster.sync import ClientRequest
 from kube32_sim.features.faults.inject import FaultError, inject_node_fault, inject_pod_fault
 from kube32_sim.features.faults.named import build_rule
 from kube32_sim.storage.objects import StoredObject
-from kube32_sim.testing.exploration.faults import DESCRIPTIONS
-from kube32_sim.testing.exploration.outcome import ACTIVE, Fault, ObjectRecord
+from kube32_sim.testing.exploration.faults import describe
+from kube32_sim.testing.exploration.outcome import ACTIVE, Fault, ObjectRecord, RequestRecord
 from kube32_sim.testing.exploration.recorder import Recorder
 
 
@@ -28,29 +29,60 @@ class Injector:
         self._is_due = False
         self._lost_node = ""
         self._may_return_node = False
+        self._client = ("", "")  # the user agent and user whose request got the fault
 
     @property
     def awaits_eviction(self) -> bool:
         """Whether the pod's node is lost, and the pod has not been evicted from it yet."""
-        return bool(self._lost_node) and self._recorder.records[self._pod_uid].state in ACTIVE
+        return bool(self._lost_node) and self._recorder.objects.records[self._pod_uid].state in ACTIVE
+
+    @property
+    def has_outage(self) -> bool:
+        scenario = self._cluster.faults.active
+        return self._fault.name == "outage" and scenario is not None and scenario.has_outage
 
     def _record_injection(self) -> None:
-        self._recorder.outcome.fault_step = self._recorder.add_to_timeline(f"FAULT: {DESCRIPTIONS[self._fault.name]}")
+        outcome = self._recorder.outcome
+        outcome.fault_line = self._recorder.test.get_line()
+        outcome.fault_step = self._recorder.add_to_timeline(f"FAULT: {describe(self._fault)}")
 
-    def on_request(self, target: str, request: ClientRequest) -> None:
+    def on_request(self, record: RequestRecord, request: ClientRequest, user: str) -> bool:
         if request.verb in ("delete", "deletecollection") and self._lost_node:
             self._may_return_node = True
-        if target != self._fault.target or self._fault.name == "killed":
-            return
-        # The request reaches the rule before any other can, so the rule needs no further conditions.
+        fault = self._fault
+        if (record.target, record.is_local) != (fault.target, fault.is_local) or fault.name == "killed":
+            return self.has_outage and (request.user_agent, user) == self._client
+        # The rule fires once, and this request is the next to be evaluated, so the rule need not name the object.
         resource = "/".join(filter(None, (request.resource, request.subresource)))
-        rule = build_rule(request.verb, resource, self._fault.name)
+        rule = build_rule(request.verb, resource, fault.name)
         rule["match"]["groups"] = [request.group]
+        if user:
+            rule["match"]["users"] = [user]
+        elif request.user_agent:
+            rule["match"]["userAgents"] = [glob.escape(request.user_agent)]
         try:
             self._cluster.faults.add_rule(rule)
-        except ApiError:  # The API does not serve this request.
-            return
+        except ApiError:  # A rule is rejected if the API does not serve its verb and resource.
+            return False
+        self._client = (request.user_agent, user)
         self._record_injection()
+        return True
+
+    def on_watch_event(self, target: str) -> str:
+        if target != self._fault.target:
+            return ""
+        if self._recorder.outcome.fault_step is None:
+            self._record_injection()
+        return self._fault.name.removesuffix("-before")
+
+    async def end_lasting_fault(self) -> None:
+        """End an outage, or bring a lost node back, so that the test's teardown finds a healthy cluster."""
+        if self.has_outage:
+            self._cluster.faults.clear()
+        if node := self._lost_node:
+            self._lost_node = ""
+            self._recorder.add_to_timeline(f"  node {node} returns")
+            await inject_node_fault(self._cluster.client, [node], None)
 
     async def on_local_write(self, target: str, pod: StoredObject, container: str) -> None:
         if (target, "killed") != (self._fault.target, self._fault.name):
@@ -58,7 +90,8 @@ class Injector:
         with suppress(ApiError, FaultError):
             await inject_pod_fault(self._cluster.client, pod.namespace, pod.name, "crash:137", container)
             self._record_injection()
-            await self._cluster.clock.task_counter.wait_until_idle()  # The processes are dead by then.
+            # Hold back the response until the kubelet has killed the program, so that the program never sees it.
+            await self._cluster.clock.task_counter.wait_until_idle()
 
     def on_pod(self, record: ObjectRecord, stored: StoredObject) -> None:
         if self._lost_node and not self.awaits_eviction and len(record.history) == 1:
@@ -72,13 +105,11 @@ class Injector:
         """Inject a pod fault once the client has dealt with the pod's phase, or bring a lost node back."""
         if self._pod_uid and is_client_waiting and self._recorder.has_read_latest_state:
             self._start_pod_fault()
-        # Pods on a lost node never finish terminating, and the cluster may have no other node. Neither is the fault of
-        # a client that has dealt with the loss, by deleting something or by getting the pod replaced.
+        # Bring the node back once the client has dealt with the loss, by deleting something or by getting the pod
+        # replaced. Otherwise even correct code would hang, because the pods of a lost node never finish terminating,
+        # and the cluster may have no other node for the replacement.
         if self._lost_node and self._may_return_node and not self.awaits_eviction:
-            node = self._lost_node
-            self._lost_node = ""
-            self._recorder.add_to_timeline(f"  node {node} returns")
-            await inject_node_fault(self._cluster.client, [node], None)
+            await self.end_lasting_fault()
 
     def _start_pod_fault(self) -> None:
         if not self._is_due:
@@ -86,9 +117,9 @@ class Injector:
             self._cluster.clock.spawn(self._inject_pod_fault(), "exploration fault")
 
     async def _inject_pod_fault(self) -> None:
-        record = self._recorder.records[self._pod_uid]
+        record = self._recorder.objects.records[self._pod_uid]
         pod = self._cluster.store.get_by_uid(self._pod_uid)
-        if pod is None or not self._fault.target.endswith(record.state.lower()):
+        if pod is None or not self._recorder.allows_faults or not self._fault.target.endswith(record.state.lower()):
             return
         node = get_nested(pod.get_object(), "spec.nodeName")
         if self._fault.name == "node-lost" and not self._can_lose(node):
@@ -118,5 +149,5 @@ class Injector:
 
     def _list_pods_on(self, node: str) -> list[ObjectRecord]:
         pods = self._cluster.store.list_by_field(group_resources.PODS, "spec.nodeName", node)
-        records = (self._recorder.records.get(pod.uid) for pod in pods)
+        records = (self._recorder.objects.records.get(pod.uid) for pod in pods)
         return [record for record in records if record is not None and record.state in ACTIVE]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import dis
 import os
 import re
 import subprocess
@@ -10,14 +11,19 @@ import sys
 import sysconfig
 import threading
 import traceback
+import unittest
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
-from itertools import takewhile
+from contextlib import contextmanager, suppress
+from functools import cache
+from itertools import dropwhile, takewhile
+from pathlib import Path
 from types import CodeType, FrameType
 
 import pytest
 
-from kube32_sim.testing.exploration.outcome import AFTER_TEST, BEFORE_TEST, Failure
+from kube32_sim.cluster.sync import ClientRequest
+from kube32_sim.testing.exploration import errors
+from kube32_sim.testing.exploration.outcome import AFTER_TEST, BEFORE_TEARDOWN, BEFORE_TEST, Failure
 
 Frames = Sequence[tuple[FrameType, int]]  # with their line numbers, outermost first
 
@@ -25,14 +31,13 @@ CLIENT_LIBRARIES = frozenset(
     "kubernetes kubernetes_asyncio kr8s lightkube pykube aiohttp httpcore httpx requests urllib3 websocket".split()  # noqa: SIM905
 )
 TEST_TOOLS = frozenset(["kube32_sim", "_pytest", "pytest", "pluggy", "pytest_asyncio", "anyio", "xdist", "__main__"])
-DECORATORS = frozenset(["pydantic", "tenacity", "backoff"])  # They appear between a caller and its callee.
-MAX_TEXT_LENGTH = 200
+# The wrappers of these packages appear on the stack between a caller and the function that it meant to call.
+DECORATORS = frozenset(["pydantic", "tenacity", "backoff"])
+COMMAND_LINE_CLIENTS = ("kubectl", "helm")
+WRITE_METHODS = ("POST", "PUT", "PATCH", "DELETE")
 _STANDARD_LIBRARY = sysconfig.get_path("stdlib")
-# An assertion that fails on a program's exit code or an error message has received the code's report of an error.
-_ERROR_REPORT = re.compile(
-    r"CompletedProcess\(|<Popen|<Result |Internal ?(Server ?)?Error|Too ?Many ?Requests|Connection (reset|aborted)",
-    re.IGNORECASE,
-)
+_TEST_DIRECTORY = re.compile(r"(.*[-_])?tests?|e2e")
+_HELPER_MODULE = re.compile(r"(.*_)?(helpers?|utils?)|test_.*")
 
 
 def _get_package(frame: FrameType) -> str:
@@ -54,91 +59,208 @@ def _locate(frames: Frames) -> str:
     return ""
 
 
+@cache
+def _is_test_file(path: str, test_path: str) -> bool:
+    """Return whether a file belongs to the test suite, judging by the usual names of its files and directories."""
+    file, test = Path(path), Path(test_path)
+    if (
+        file == test
+        or file.name == "conftest.py"
+        or (file.parent == test.parent and _HELPER_MODULE.fullmatch(file.stem))
+    ):
+        return True
+    directory = next((parent for parent in test.parents[:3] if _TEST_DIRECTORY.fullmatch(parent.name)), None)
+    if directory is None or not file.is_relative_to(directory) or "-packages" in str(file.relative_to(directory)):
+        return False
+    return any(map(_HELPER_MODULE.fullmatch, file.relative_to(directory).with_suffix("").parts))
+
+
+def _is_sending_write(frame: FrameType) -> bool:
+    if frame.f_globals.get("__name__") == "http.client":
+        return getattr(frame.f_locals.get("self"), "_method", None) in WRITE_METHODS
+    if _get_package(frame) not in CLIENT_LIBRARIES:
+        return False
+    method = frame.f_locals.get("method") or getattr(frame.f_locals.get("request"), "method", None)
+    return isinstance(method, str) and method.upper() in WRITE_METHODS
+
+
+def _is_command_line_client(process: object) -> bool:
+    """Return whether a `Popen`, a `CompletedProcess` or a `CalledProcessError` is that of kubectl or Helm."""
+    command = getattr(process, "cmd", None) or getattr(process, "args", None)
+    words = command.split() if isinstance(command, str) else command
+    return isinstance(words, list | tuple) and bool(words) and Path(str(words[0])).name in COMMAND_LINE_CLIENTS
+
+
+def _list_examined_values(frame: FrameType, line: int) -> list[object]:
+    """Return the local variables that a line reads, and the items of those that are collections.
+
+    pytest keeps each intermediate value of an `assert` statement in a local variable, so those are included.
+    """
+    names: list[str] = []
+    for instruction in dis.get_instructions(frame.f_code):
+        reads_local = "LOAD_FAST" in instruction.opname or instruction.opname == "LOAD_DEREF"
+        if reads_local and instruction.positions and instruction.positions.lineno == line:
+            names += instruction.argval if isinstance(instruction.argval, tuple) else [instruction.argval]
+    values = []
+    for value in map(frame.f_locals.get, dict.fromkeys(names)):
+        if isinstance(value, dict):
+            values += list(value.values())
+        else:
+            values += value if isinstance(value, list | tuple) else [value]
+    return values
+
+
+def _is_failed_program(value: object) -> bool:
+    """Return whether a value is the result of a subprocess or of click's test runner, with an exit code other than 0."""
+    attributes = getattr(value, "__dict__", {})
+    return any(isinstance(code, int) and code != 0 for code in map(attributes.get, ("returncode", "exit_code")))
+
+
 class TestObserver:
-    """Follows the execution of a test function. Other threads may call its methods."""
+    """Follows the execution of a test function. Other threads may call its methods.
+
+    *Test code* is the test function and the helpers in the suite's files, apart from helpers that send writes. All
+    other code outside of libraries is the code under test.
+
+    Attributes:
+        code: The test function's code, once the test has been collected.
+        task: The asyncio task that runs the test function, if any.
+    """
 
     __test__ = False
 
-    def __init__(self, test: CodeType) -> None:
-        self._test = test
+    def __init__(self) -> None:
+        self.code: CodeType | None = None
+        self.task: asyncio.Task[object] | None = None
         self._frame: FrameType | None = None
-        self._has_ended = False
+        self._thread = threading.get_ident()
+        self._line_outside_body: int | None = BEFORE_TEST
         self._writers: set[CodeType] = set()
+
+    @property
+    def is_in_body(self) -> bool:
+        return self._line_outside_body is None
 
     @contextmanager
     def observe_call(self) -> Iterator[None]:
         """Return a context in which to call the test function."""
-        sys.setprofile(self._catch_frame)  # The frame of a suspended coroutine is on no thread's stack.
+        self._thread = threading.get_ident()
+        with suppress(RuntimeError):  # A test that is not async has no event loop.
+            self.task = asyncio.current_task()
+        self._line_outside_body = None
+        # Catch the function's frame as it starts. It cannot be looked up later, because the frame of a suspended
+        # coroutine is on no thread's stack.
+        sys.setprofile(self._catch_frame)
         try:
             yield
         finally:
             sys.setprofile(None)
-            self._has_ended = True
+            self._line_outside_body = BEFORE_TEARDOWN
+
+    def begin_teardown(self) -> None:
+        self._line_outside_body = AFTER_TEST
 
     def _catch_frame(self, frame: FrameType, event: str, argument: object) -> None:
-        if frame.f_code is self._test:
+        if frame.f_code is self.code:
             self._frame = frame
             sys.setprofile(None)
 
     def get_line(self) -> int:
-        """Return the line that the test function is executing, or BEFORE_TEST or AFTER_TEST."""
-        if self._has_ended:
-            return AFTER_TEST
+        """Return the line that the test function is executing, or BEFORE_TEST, BEFORE_TEARDOWN or AFTER_TEST."""
+        if self._line_outside_body is not None:
+            return self._line_outside_body
         return BEFORE_TEST if self._frame is None else self._frame.f_lineno or BEFORE_TEST
+
+    def _list_current_frames(self) -> Frames:
+        """Return the test function's frame and those that it is calling or awaiting, or else its thread's stack."""
+        stack = []
+        for frame, line in traceback.walk_stack(sys._current_frames().get(self._thread)):
+            stack.append((frame, line))
+            if frame is self._frame:
+                return stack[::-1]
+        awaits = list(dropwhile(lambda entry: entry[0] is not self._frame, _walk_awaits(self.task)))
+        return awaits or stack[::-1]
+
+    def locate(self) -> str:
+        """Return the innermost function outside of libraries in which the test is blocked."""
+        return _locate(self._list_current_frames())
+
+    def is_in_test_code(self) -> bool:
+        """Return whether the test function is running, and is not in a call to the code under test."""
+        return self.is_in_body and self._has_only_test_code(self._list_current_frames())
+
+    def is_running_command_line_client(self) -> bool:
+        """Return whether the test is waiting for kubectl or Helm."""
+        frames = (frame for frame, _ in self._list_current_frames() if _get_package(frame) == "subprocess")
+        return any(_is_command_line_client(frame.f_locals.get("self")) for frame in frames)
+
+    def _has_only_test_code(self, frames: Frames) -> bool:
+        callers = takewhile(lambda frame: _get_package(frame) not in CLIENT_LIBRARIES, (frame for frame, _ in frames))
+        callees = [frame.f_code for frame in callers if not _is_tool(frame)][1:]  # The first is a test or fixture.
+        test_path = "" if self.code is None else self.code.co_filename
+        return all(_is_test_file(code.co_filename, test_path) and code not in self._writers for code in callees)
 
     def note_writers(self) -> None:
         """Remember the functions that are sending a write. They are code under test even in the test's own file."""
-        for top in sys._current_frames().values():
-            frames = [frame for frame, _ in traceback.walk_stack(top)]
-            if any(_get_package(frame) in CLIENT_LIBRARIES for frame in frames):
-                self._writers.update(frame.f_code for frame in frames)
+        for stack in (*map(traceback.walk_stack, sys._current_frames().values()), _walk_awaits(self.task)):
+            frames = [frame for frame, _ in stack]
+            if any(map(_is_sending_write, frames)):
+                self._writers.update(frame.f_code for frame in frames if frame.f_code is not self.code)
 
     def classify(self, error: BaseException, step: int) -> Failure:
         """Describe the exception that failed the test or one of its fixtures."""
         frames = list(traceback.walk_tb(error.__traceback__))
-        line = next((line for frame, line in frames if frame.f_code is self._test), self.get_line())
-        if isinstance(error, AssertionError) and error.__context__ and error.__context__.__traceback__:
-            error = error.__context__  # as when `pytest.raises` gets an error with another message
-            frames = list(traceback.walk_tb(error.__traceback__))
-        text = f"{type(error).__name__}: {error}"
-        summary = " ".join(" ".join(text.splitlines()[:2]).split())[:MAX_TEXT_LENGTH]
-        failure = Failure("error", summary, _locate(frames), step, line)
-        if isinstance(error, pytest.skip.Exception | pytest.xfail.Exception):
-            return failure._replace(kind="skip")
+        # The hook wrappers of any pytest plugin may precede the test function, and are not code under test.
+        from_test = list(dropwhile(lambda entry: entry[0].f_code is not self.code, frames))
+        line = from_test[0][1] if from_test else self.get_line()
+        frames = from_test or frames
+        if isinstance(error, pytest.skip.Exception | pytest.xfail.Exception | unittest.SkipTest):
+            return Failure("skip", errors.summarize(error), _locate(frames), step, line)
 
-        # The hook wrappers of any pytest plugin may come before the test.
-        start = next((index for index, (frame, _) in enumerate(frames) if frame.f_code is self._test), 0)
-        callees = [frame for frame, _ in frames[start:] if not _is_tool(frame)][1:]  # The first is a test or fixture.
-        libraries = [frame for frame in callees if _get_package(frame) in CLIENT_LIBRARIES]
-        if not all(self._is_helper(frame.f_code) for frame in callees if frame not in libraries):
-            return failure
-        if libraries:
-            return failure._replace(kind="own-request") if callees[0] in libraries else failure
+        is_assertion = isinstance(error, AssertionError | pytest.fail.Exception) and self._has_only_test_code(frames)
+        own_frames = [entry for entry in frames if not _is_tool(entry[0])]
+        examined = _list_examined_values(*own_frames[-1]) if is_assertion and own_frames else []
+        if is_assertion:
+            # An assertion may only pass on an error of the code, as in `assert not errors`, or when `pytest.raises`
+            # gets an error with another message.
+            received = (value for value in (error.__context__, *examined) if isinstance(value, Exception))
+            if (cause := next(received, None)) is not None:
+                error = cause
+                frames = [frames[0], *traceback.walk_tb(error.__traceback__)]
+        while isinstance(error, BaseExceptionGroup):
+            error = error.exceptions[0]
+            frames += traceback.walk_tb(error.__traceback__)
+
+        failure = Failure("error", errors.summarize(error), _locate(frames), step, line, errors.find_status(error))
+        if not self._has_only_test_code(frames):
+            return failure._replace(kind="crash") if errors.is_programming_error(error) else failure
+        if (program := next(filter(_is_failed_program, (error, *examined)), None)) is not None:
+            return _classify_failed_program(program, failure)
+        examines_requests = any(isinstance(value, ClientRequest) for value in examined)
+        failure = failure._replace(is_in_test_code=True, examines_requests=examines_requests)
+        return self._classify_in_test_code(error, frames, failure)
+
+    def _classify_in_test_code(self, error: BaseException, frames: Frames, failure: Failure) -> Failure:
+        if failure.status == 404 or any(_get_package(frame) in CLIENT_LIBRARIES for frame, _ in frames):
+            return failure._replace(kind="own-request")
         if isinstance(error, TimeoutError | subprocess.TimeoutExpired):
             return failure._replace(kind="timeout")
         origin = frames[-1][0]
-        is_check = (
-            origin.f_code is self._test or _get_package(origin) in TEST_TOOLS or isinstance(error, AssertionError)
-        )
-        return failure._replace(kind="check") if is_check and not _ERROR_REPORT.search(text) else failure
+        is_raised_by_test = origin.f_code is self.code or _get_package(origin) in TEST_TOOLS
+        # A KeyError in test code is a check too, as in `widget["status"]` for a status that was never written.
+        if is_raised_by_test or isinstance(error, AssertionError) or errors.is_programming_error(error):
+            return failure._replace(kind="check")
+        return failure
 
-    def _is_helper(self, code: CodeType) -> bool:
-        is_test_file = code.co_filename == self._test.co_filename or code.co_filename.endswith("/conftest.py")
-        return is_test_file and code not in self._writers
 
-    def locate(self) -> str:
-        """Return the innermost function outside of libraries in which the test is blocked."""
-        top = sys._current_frames().get(threading.main_thread().ident or 0)
-        frames = list(traceback.walk_stack(top))[::-1]
-        for frame, _ in frames:
-            loop = frame.f_locals.get("self") if frame.f_code.co_name == "run_until_complete" else None
-            if not isinstance(loop, asyncio.AbstractEventLoop):
-                continue
-            for task in asyncio.all_tasks(loop):
-                awaits = list(_walk_awaits(task))
-                if any(frame is self._frame for frame, _ in awaits):
-                    return _locate(awaits)
-        return _locate(frames)
+def _classify_failed_program(program: object, failure: Failure) -> Failure:
+    if _is_command_line_client(program):
+        return failure._replace(kind="own-request", is_in_test_code=True)
+    attributes = vars(program)
+    crash = errors.find_crash_in_output(attributes.get("stderr"))
+    if isinstance(error := attributes.get("exception"), Exception) and errors.is_programming_error(error):
+        crash = errors.summarize(error)
+    return failure._replace(kind="crash", text=crash) if crash else failure
 
 
 def _walk_awaits(task: object) -> Iterator[tuple[FrameType, int]]:

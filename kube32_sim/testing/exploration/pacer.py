@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable
 from contextlib import suppress
+from math import inf
 
 from kube32_sim.apimachinery.util.clock import RealClock, VirtualClock
 from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
@@ -14,7 +15,8 @@ from kube32_sim.testing.exploration.recorder import Recorder
 
 TICK = 0.025  # real seconds
 SLOW_TICK = 0.1  # once nothing has happened for a second
-MAX_SPEEDUP = 100.0  # A client that waits for its own timer must not find that hours have passed.
+# A client that seems idle may be sleeping before a retry. Without a limit, it would wake up hours later in cluster time.
+MAX_SPEEDUP = 100.0
 MAX_EVICTION_DELAY = 600.0  # seconds from the loss of a node until its pods are evicted
 
 
@@ -30,18 +32,26 @@ class Pacer:
 
     Attributes:
         holds: While this is positive, no time is skipped.
-        fault_at: The value of `elapsed` when the fault was injected.
+        fixture_waits: The number of the fixture's waits in progress. They do not count as the test's own waiting.
+        max_idle_skip: Skipping ends once no object has changed for this many seconds on the cluster's clock.
+        fault_at: The value of `elapsed` when the fault was injected, or when the outage ended.
         client_seen_at: Its last value at which a client had a stream open, or had just sent a request.
     """
 
-    def __init__(self, recorder: Recorder, injector: Injector | None, skip_after: float) -> None:
-        """Create a pacer, in the cluster's thread, that skips no time in the first `skip_after` seconds."""
+    def __init__(self, recorder: Recorder, injector: Injector | None, skip_after: float | None) -> None:
+        """Create a pacer, in the cluster's thread, that skips no time in the first `skip_after` seconds.
+
+        If `skip_after` is None, the pacer only measures, and leaves the clock alone.
+        """
         self.holds = 0
+        self.fixture_waits = 0
+        self.max_idle_skip = inf
         self.fault_at = 0.0
         self.client_seen_at = 0.0
         self._recorder = recorder
         self._injector = injector
-        self._skip_after = skip_after
+        self._moves_clock = skip_after is not None
+        self._skip_after = skip_after or 0.0
         self._clock = recorder.cluster.clock
         self._tree = ProcessTree(os.getpid())
         self._stopwatch = Stopwatch(self._tree, ignore_own_thread=True)
@@ -62,17 +72,20 @@ class Pacer:
             await pause()
 
     async def run(self) -> None:
-        await self._clock.stop()
+        if self._moves_clock:
+            await self._clock.stop()
         recorder = self._recorder
         was_computing = True
         while True:
             activity = recorder.activity
-            requests = recorder.cluster.log_requests().count
+            requests = recorder.request_count
             await pause(SLOW_TICK if self.elapsed - self._quiet_since > 1 else TICK)
             seconds = self._stopwatch.sample()
-            if recorder.outcome.fault_step is None:
+            if not self.fixture_waits:
+                recorder.count_waiting_time(seconds)
+            if recorder.outcome.fault_step is None or (self._injector is not None and self._injector.has_outage):
                 self.fault_at = self.elapsed
-            if recorder.open_streams or recorder.cluster.log_requests().count != requests:
+            if recorder.is_watching or recorder.request_count != requests:
                 self.client_seen_at = self.elapsed
             is_idle = not (was_computing or self._stopwatch.is_computing or recorder.open_requests)
             was_computing = self._stopwatch.is_computing
@@ -82,16 +95,18 @@ class Pacer:
             if self._injector is not None:
                 await self._injector.on_tick(is_quiet and (is_idle or recorder.is_polling))
             is_waiting = recorder.is_polling or (is_idle and recorder.open_streams > 0)
-            if isinstance(self._clock, VirtualClock):
-                with suppress(BackgroundTaskError):  # The fixture reports it.
+            if self._moves_clock and isinstance(self._clock, VirtualClock):
+                with suppress(BackgroundTaskError):  # The fixture's teardown raises this error again.
                     await self._move_clock(seconds, is_waiting and recorder.activity == activity)
 
     async def _move_clock(self, seconds: float, is_client_waiting: bool) -> None:
         programs = self._recorder.cluster.runtime.local_programs
         needs_real_time = self.holds or self.elapsed < self._skip_after or (programs and programs.needs_real_time)
-        # Skipping would use up the heartbeat timeout of a kubelet script.
+        is_client_waiting &= self._clock.now() - self._recorder.changed_at < self.max_idle_skip
+        # An external kubelet sends its heartbeats in real time, so skipping ahead would make its node NotReady.
         if needs_real_time or not is_client_waiting or self._recorder.cluster.external_kubelets.list_live_nodes():
-            # Unlike an advance, a step does not move the clock while a wait or an advance has paused it.
+            # Move in steps instead of calling `advance`, because steps respect a pause of the clock, which the test's
+            # own `wait_for` or `advance` may have begun.
             until = self._clock.now() + seconds * self._clock.speed
             while self._clock.speed and await self._clock.step(until, skip_idle=True):
                 pass

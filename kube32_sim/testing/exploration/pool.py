@@ -1,28 +1,26 @@
-"""Fork a process for each run, end the runs that hang, and leave nothing behind."""
+"""Run a test several times at once, end the runs that hang, and leave nothing behind."""
 
 from __future__ import annotations
 
 import os
 import shutil
-import signal
-import sys
 import tempfile
-import traceback
-import warnings
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
-from multiprocessing.connection import Connection, Pipe, wait
-from typing import NamedTuple, NoReturn
+from multiprocessing.connection import wait
+from typing import NamedTuple
 
 import pytest
 
-from kube32_sim.testing.exploration.child import ChildRun, RunResult
+from kube32_sim.testing.exploration.child import STARTED, RunResult
 from kube32_sim.testing.exploration.cluster import RunPlan
+from kube32_sim.testing.exploration.launchers import Launcher
 from kube32_sim.testing.exploration.outcome import Failure, Outcome
 from kube32_sim.testing.exploration.processes import ProcessTree, Stopwatch
 
 POLL_INTERVAL = 0.1  # seconds
+STARTUP_LIMIT = 300.0  # seconds for a run to import its suite and to get to where faults begin
 REPORT_TIMEOUT = 3.0  # seconds for a hung run to describe itself, which it cannot do while it holds the GIL
 
 
@@ -35,14 +33,15 @@ class _Job(NamedTuple):
 class _Run:
     """A forked process that runs a job."""
 
-    def __init__(self, job: _Job, pid: int, connection: Connection, directory: str) -> None:
+    def __init__(self, job: _Job, launcher: Launcher, item: pytest.Function) -> None:
         self.job = job
-        self.connection = connection
-        self._pid = pid
-        self._directory = directory
-        self._tree = ProcessTree(pid)
+        self._launcher = launcher
+        self._directory = tempfile.mkdtemp(prefix="kube32-")
+        self._pid, self.connection = launcher.start(item, job.plan, self._directory)
+        self._tree = ProcessTree(self._pid)
         self.stopwatch = Stopwatch(self._tree)
-        self._limit = job.limit
+        self._started_at: float | None = None
+        self._limit = max(job.limit, STARTUP_LIMIT)
         self._is_overdue = False
         self._has_exited = False
 
@@ -53,12 +52,15 @@ class _Run:
         except (EOFError, OSError):
             message = None
         if isinstance(message, RunResult):
-            return message
-        self._limit += message or 0.0
-        pid, status = os.waitpid(self._pid, os.WNOHANG)
-        if pid:
+            return message._replace(duration=self.stopwatch.elapsed - (self._started_at or 0.0))
+        if message == STARTED:
+            self._started_at = self.stopwatch.elapsed
+            self._limit = self._started_at + self.job.limit
+        elif message is not None:
+            self._limit += message
+        elif (code := self._launcher.reap(self._pid, os.WNOHANG)) is not None:
             self._has_exited = True
-            return self._build_result(Failure("error", f"the process exited with {os.waitstatus_to_exitcode(status)}"))
+            return self._build_result(Failure("error", f"the process exited with {code}"))
         if self.stopwatch.elapsed < self._limit:
             return None
         if not self._is_overdue:
@@ -70,15 +72,16 @@ class _Run:
         return self._build_result(Failure("hang", ""))
 
     def _build_result(self, failure: Failure) -> RunResult:
-        # Nothing is known about the run, but it differed from the one without faults, so it did get its fault.
-        return RunResult(Outcome(failure=failure, fault_step=0))
+        # The run could not describe itself. If it got as far as the test, assume that the fault is the reason.
+        fault_step = None if self._started_at is None else 0
+        return RunResult(Outcome(failure=failure, fault_step=fault_step, was_cut_short=failure.kind == "hang"))
 
     def kill(self) -> None:
         self._tree.kill()
         if not self._has_exited:
-            os.kill(self._pid, signal.SIGKILL)  # It may not lead its process group yet.
-            self._has_exited = True  # After Ctrl-C, this method is called again.
-            os.waitpid(self._pid, 0)
+            # Set this first, because if Ctrl-C interrupts this method, it is called again and must not reap twice.
+            self._has_exited = True
+            self._launcher.reap(self._pid, 0)
         self.connection.close()
         shutil.rmtree(self._directory, ignore_errors=True)
 
@@ -86,7 +89,8 @@ class _Run:
 class RunPool:
     """Runs one test with different plans, up to `size` at a time."""
 
-    def __init__(self, item: pytest.Function, size: int, cpus: int) -> None:
+    def __init__(self, item: pytest.Function, launcher: Launcher, size: int, cpus: int) -> None:
+        self.launcher = launcher
         self._item = item
         self._size = size
         self._cpus = cpus
@@ -112,10 +116,11 @@ class RunPool:
         """Run all jobs. If this is interrupted, no run is left."""
         try:
             while self._queue or self._runs:
-                # Runs mostly wait. Those that compute must not starve each other, or the tests' own timeouts expire.
+                # There are more runs than CPUs, because runs mostly sleep. Start another only while a CPU is free, or
+                # the runs would slow each other down until the timeouts in the tests expire.
                 computing = sum(run.stopwatch.is_computing for run in self._runs)
                 for _ in range(min(len(self._queue), self._size - len(self._runs), self._cpus - computing)):
-                    self._start(self._queue.popleft())
+                    self._runs.append(_Run(self._queue.popleft(), self.launcher, self._item))
                 wait([run.connection for run in self._runs], POLL_INTERVAL)
                 self._collect()
                 on_poll()
@@ -129,29 +134,4 @@ class RunPool:
             if (result := run.poll()) is not None:
                 run.kill()
                 self._runs.remove(run)
-                run.job.on_result(result._replace(duration=run.stopwatch.elapsed))
-
-    def _start(self, job: _Job) -> None:
-        directory = tempfile.mkdtemp(prefix="kube32-")
-        connection, child_connection = Pipe()
-        sys.stdout.flush()
-        sys.stderr.flush()
-        with warnings.catch_warnings():
-            # Python warns about threads, such as that of an xdist worker. The child does not use what they hold.
-            warnings.simplefilter("ignore", DeprecationWarning)
-            pid = os.fork()
-        if pid == 0:
-            connection.close()
-            self._become_child(job.plan, child_connection, directory)
-        self._runs.append(_Run(job, pid, connection, directory))
-        child_connection.close()
-
-    def _become_child(self, plan: RunPlan, connection: Connection, directory: str) -> NoReturn:
-        try:
-            for run in self._runs:
-                run.connection.close()  # Otherwise, that run would not notice the parent's death.
-            ChildRun(self._item, plan, connection, directory).run()
-        except BaseException:
-            traceback.print_exc()
-        finally:
-            os._exit(1)  # Never return into the parent's stack, or run its exit handlers.
+                run.job.on_result(result)

@@ -34,7 +34,8 @@ def _read_stat(path: str) -> _Stat | None:
     try:
         descriptor = os.open(f"{path}/stat", os.O_RDONLY)
         try:
-            fields = os.read(descriptor, 512).rpartition(b")")[2].split()  # The command name may contain anything.
+            # Skip to the last parenthesis, because the command name before it may contain spaces and parentheses.
+            fields = os.read(descriptor, 512).rpartition(b")")[2].split()
         finally:
             os.close(descriptor)
         return _Stat(fields[0].decode(), int(fields[1]), int(fields[11]) + int(fields[12]))
@@ -84,7 +85,8 @@ class ProcessTree:
     def __init__(self, root: int) -> None:
         self._root = root
         self._members = {root}
-        self._seen = {pid for pid in _list_processes() if pid < root}  # These are older than the root.
+        # A process with a lower ID started before the root, so it cannot be a descendant and need not be examined.
+        self._seen = {pid for pid in _list_processes() if pid < root}
         self._newest: bytes | None = None
 
     def list_members(self) -> set[int]:

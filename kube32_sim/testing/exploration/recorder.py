@@ -4,43 +4,46 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
-from typing import Literal, Protocol
+from typing import Protocol
 from urllib.parse import parse_qs, urlsplit
 
 from kube32_sim.apimachinery import group_resources
 from kube32_sim.apimachinery.errors import qualify_resource
-from kube32_sim.apimachinery.meta import get_conditions, get_nested
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apis import sim
-from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync import ClientRequest
 from kube32_sim.features.faults.scenario import WRITE_VERBS
+from kube32_sim.storage.logs import LogChunk
 from kube32_sim.storage.objects import Event, StoredObject
+from kube32_sim.testing.exploration.errors import ErrorRecorder
 from kube32_sim.testing.exploration.faults import CHATTER, RequestNamer, identify_poll
-from kube32_sim.testing.exploration.observer import TestObserver
+from kube32_sim.testing.exploration.object_recorder import ObjectRecorder, get_state
+from kube32_sim.testing.exploration.observer import COMMAND_LINE_CLIENTS, TestObserver
 from kube32_sim.testing.exploration.outcome import (
-    JOBS,
+    AFTER_TEST,
     PODS,
+    DisruptedRequest,
+    LoggedError,
     ObjectRecord,
     Outcome,
     RequestRecord,
-    State,
     TimelineEntry,
-    Transition,
 )
 
-MAX_TARGETS_PER_WORKLOAD = 2  # The replicas of a workload are alike.
-UNRECORDED = (*CHATTER, "nodes", "endpoints", "endpointslices")
+UNRECORDED = (*CHATTER, "nodes", "endpoints", "endpointslices")  # The cluster itself keeps changing these.
 
 
 class RunListener(Protocol):
     """Is told about the moments at which a fault can be injected."""
 
-    def on_request(self, target: str, request: ClientRequest) -> None:
-        """Handle a request that has not been served yet. `target` is its name, or ""."""
+    def on_request(self, record: RequestRecord, request: ClientRequest, user: str) -> bool:
+        """Handle a request before it is served, and return whether it is disrupted. Only local programs have a `user`."""
+
+    def on_watch_event(self, target: str) -> str:
+        """Handle an event that a watch is about to send, and return the name of a fault for that watch, or ""."""
 
     async def on_local_write(self, target: str, pod: StoredObject, container: str) -> None:
         """Handle a write by a local program that has been applied, before the program gets the response."""
@@ -53,32 +56,57 @@ class Recorder:
     """Fills in an `Outcome`, and knows whether the clients are waiting for the cluster.
 
     Attributes:
-        records: The recorded objects by UID.
-        client_changes: The number of changes that clients have made to objects.
+        request_count: The number of requests, apart from those for Events and Leases.
+        changed_at: When an object last changed, on the cluster's clock.
         activity: Increases with each change, and each request that is not a repeated poll.
         open_streams: The number of watches, followed logs and exec sessions.
         open_requests: The number of other requests that have not been answered.
     """
 
-    def __init__(self, cluster: Cluster, outcome: Outcome, test: TestObserver) -> None:
+    def __init__(
+        self, cluster: Cluster, outcome: Outcome, test: TestObserver, errors: ErrorRecorder, *, spares_fixtures: bool
+    ) -> None:
         self.cluster = cluster
         self.outcome = outcome
+        self.test = test
         self.listener: RunListener | None = None
-        self.records: dict[str, ObjectRecord] = {}
-        self.client_changes = 0
+        self.objects = ObjectRecorder(cluster, outcome, test, self.add_to_timeline)
+        self.request_count = 0
+        self.changed_at = cluster.clock.now()
         self.activity = 0
         self.open_streams = 0
         self.open_requests = 0
-        self._test = test
+        self._errors = errors
+        self._spares_fixtures = spares_fixtures
         self._started_at = cluster.clock.now()
-        self._namer = RequestNamer()
-        self._request_tasks: set[asyncio.Task[object] | None] = set()
+        # The test and a local program run independently, so counting their requests together would give unstable names.
+        self._test_namer = RequestNamer()
+        self._local_namer = RequestNamer()
+        self._requests_by_task: dict[asyncio.Task[object] | None, tuple[ClientRequest, RequestRecord]] = {}
         self._reads_since_change: Counter[tuple[object, ...]] = Counter()
-        self._targets_by_owner: Counter[str] = Counter()
+        self._disrupted: dict[tuple[object, ...], DisruptedRequest] = {}
+        self._event_names: dict[tuple[str, int], str] = {}
+        self._event_counts: Counter[str] = Counter()
+        self._local_senders: set[str] = set()
 
     def start(self) -> None:
         self.cluster.store.subscribe(self._on_event)
         self.cluster.log_requests().interceptor = self._intercept
+        self.cluster.faults.watch_observer = self._observe_watch
+
+    @property
+    def allows_faults(self) -> bool:
+        """Whether what happens now can be the target of a fault."""
+        return self.test.is_in_body or not self._spares_fixtures
+
+    @property
+    def _is_in_spared_teardown(self) -> bool:
+        return self._spares_fixtures and self.test.get_line() == AFTER_TEST
+
+    @property
+    def is_watching(self) -> bool:
+        """Whether a client has a request open. A watch of Events does not count, because it only feeds a log."""
+        return any(request.resource not in CHATTER for request, _ in self._requests_by_task.values())
 
     @property
     def has_read_latest_state(self) -> bool:
@@ -95,44 +123,114 @@ class Recorder:
         self.outcome.timeline.append(TimelineEntry(self.cluster.clock.now() - self._started_at, text))
         return len(self.outcome.timeline) - 1
 
+    def count_waiting_time(self, seconds: float) -> None:
+        """Add the seconds that have just passed to `Outcome.waits`, unless the test is calling the code under test."""
+        if self.test.is_in_test_code():
+            line = self.test.get_line()
+            self.outcome.waits[line] = self.outcome.waits.get(line, 0.0) + seconds
+
     @asynccontextmanager
     async def _intercept(self, request: ClientRequest, authorization: str) -> AsyncIterator[None]:
         if request.group == sim.GROUP:
             yield
             return
-        target = self._namer.take_name(request)
-        record = RequestRecord(target, request.verb, follows_log=self._follows_running_pod(request))
-        if target:
-            self.outcome.requests.append(record)
-        if request.verb in WRITE_VERBS and request.resource not in CHATTER:
-            self.outcome.written_resources.add(qualify_resource(request.group, request.resource))
-            self._test.note_writers()
-        if self.listener is not None:
-            self.listener.on_request(target, request)
-
-        is_stream = request.verb == "watch" or record.follows_log or request.subresource in ("exec", "attach")
-        step = self.add_to_timeline(str(request)) if target or request.resource not in CHATTER else None
+        sender = self._find_local_sender(authorization)
+        record = self._record_request(request, sender)
+        is_stream = request.verb == "watch" or record.is_container_stream or request.subresource == "attach"
+        is_listed = (record.target or request.resource not in CHATTER) and not self._is_in_spared_teardown
+        step = self.add_to_timeline(str(request)) if is_listed else None
         task = asyncio.current_task()
-        self._request_tasks.add(task)
+        self._requests_by_task[task] = request, record
         self.open_streams += is_stream
         self.open_requests += not is_stream
         try:
             yield
         finally:
-            self._request_tasks.discard(task)
+            del self._requests_by_task[task]
             self.open_streams -= is_stream
             self.open_requests -= not is_stream
             self._note_end_of_request(request, step, is_stream)
         record.code = request.code
         record.is_conditional = request.verb in ("update", "patch") and _has_resource_version(request.body)
-        if request.verb in WRITE_VERBS and (pod := self._find_sender(authorization)):
-            containers = self.list_local_containers(pod)
-            record.is_restartable = bool(containers) and pod.get_object()["spec"]["restartPolicy"] != "Never"
+        if request.verb in WRITE_VERBS and sender is not None:
+            containers = self.list_local_containers(sender)
+            record.is_restartable = bool(containers) and sender.get_object()["spec"]["restartPolicy"] != "Never"
             if record.is_restartable and self.listener is not None:
-                await self.listener.on_local_write(target, pod, containers[0])
+                await self.listener.on_local_write(record.target, sender, containers[0])
 
-    def _find_sender(self, authorization: str) -> StoredObject | None:
-        """Return the pod to which the token of a served request is bound, if any."""
+    def _record_request(self, request: ClientRequest, sender: StoredObject | None) -> RequestRecord:
+        """Name a request that has just arrived, and give the listener the chance to disrupt it."""
+        record = RequestRecord("", request.verb, is_local=sender is not None)
+        record.is_container_stream = request.subresource == "exec" or self._follows_running_pod(request)
+        self.request_count += request.resource not in CHATTER
+        if self._is_in_spared_teardown:
+            return record
+        if sender is not None:
+            self._follow_logs(sender)
+        if request.verb in WRITE_VERBS and request.resource not in CHATTER:
+            self.outcome.written_resources.add(qualify_resource(request.group, request.resource))
+            # If the code under test is a local program, a helper that writes is only preparing its input.
+            if not self._local_senders:
+                self.test.note_writers()
+        if self.allows_faults:
+            record.target = (self._local_namer if record.is_local else self._test_namer).take_name(request)
+        if record.target:
+            record.is_own = sender is None and self._is_own_request(request)
+            self.outcome.requests.append(record)
+
+        key = _identify_retry(request, record.is_local)
+        if self.listener is not None and self.listener.on_request(record, request, _get_user(sender)):
+            self._note_disruption(request, record)
+        elif key in self._disrupted and self.test.get_line() != AFTER_TEST:
+            self._disrupted.pop(key).retry_step = len(self.outcome.timeline)
+        return record
+
+    def _is_own_request(self, request: ClientRequest) -> bool:
+        """Return whether a request that no local program sent is known to come from the test itself."""
+        if request.user_agent.lower().startswith(COMMAND_LINE_CLIENTS):
+            return self.test.is_in_test_code() and self.test.is_running_command_line_client()
+        return bool(self._local_senders) and self.test.is_in_test_code()
+
+    def _note_disruption(self, request: ClientRequest, record: RequestRecord) -> None:
+        key = _identify_retry(request, record.is_local)
+        if key not in self._disrupted:
+            is_own_read = record.is_own and request.verb not in WRITE_VERBS
+            self._disrupted[key] = DisruptedRequest(request.resource, is_own_read)
+            self.outcome.disrupted.append(self._disrupted[key])
+
+    def _observe_watch(self) -> Callable[[str, StoredObject], str]:
+        """Return the function that sees each event of the watch that the current task is starting."""
+        request, record = self._requests_by_task.get(asyncio.current_task(), (None, None))
+        opened_at = self.cluster.store.revision
+
+        def on_event(kind: str, stored: StoredObject) -> str:
+            if request is None or record is None or record.is_own or request.resource == "events":
+                return ""
+            # A watch begins with past events. Those are covered by the faults of the request, and a watch that resumes
+            # after the fault must get them.
+            if stored.revision <= opened_at or not self.allows_faults:
+                return ""
+            target = self._name_event(kind, stored)
+            fault = "" if self.listener is None else self.listener.on_watch_event(target)
+            if fault:
+                self._note_disruption(request, record)
+            return fault
+
+        return on_event
+
+    def _name_event(self, kind: str, stored: StoredObject) -> str:
+        """Return a name such as `watch-pods-succeeded-1`, which is the same for all watches that get the event."""
+        key = (kind, stored.revision)
+        if key not in self._event_names:
+            change = self.objects.state_changes.get(stored.revision, kind) if kind == "MODIFIED" else kind
+            name = f"watch-{stored.group_resource[1]}-{change.lower()}"
+            self._event_counts[name] += 1
+            self._event_names[key] = f"{name}-{self._event_counts[name]}"
+            self.outcome.watch_events.append(self._event_names[key])
+        return self._event_names[key]
+
+    def _find_local_sender(self, authorization: str) -> StoredObject | None:
+        """Return the pod to which a request's token is bound, if the cluster has local programs."""
         if self.cluster.runtime.local_programs is None:
             return None
         import jwt  # It is slow to import, and only local programs need it.
@@ -142,6 +240,17 @@ class Recorder:
         except jwt.InvalidTokenError:
             return None
         return self.cluster.store.get_by_uid(get_nested(claims.get("kubernetes.io"), "pod.uid") or "")
+
+    def _follow_logs(self, pod: StoredObject) -> None:
+        """Record the errors in the logs of a pod's local programs from now on."""
+
+        def scan(attempt: int, chunk: LogChunk) -> None:
+            self._errors.scan_output(chunk.text.decode(errors="replace"))
+
+        if pod.uid not in self._local_senders:
+            self._local_senders.add(pod.uid)
+            for container in pod.get_object()["spec"]["containers"]:
+                self.cluster.logs.follow(pod.uid, container["name"], scan)
 
     def list_local_containers(self, pod: StoredObject) -> list[str]:
         runtime = self.cluster.runtime.pods.get(pod.uid)
@@ -153,7 +262,7 @@ class Recorder:
             return False
         follow = parse_qs(urlsplit(request.uri).query).get("follow", ["false"])[0]
         pod = self.cluster.store.get(group_resources.PODS, f"{request.namespace}/{request.name}")
-        return follow.lower() not in ("false", "0") and pod is not None and _get_state(PODS, pod) == "Running"
+        return follow.lower() not in ("false", "0") and pod is not None and get_state(PODS, pod) == "Running"
 
     def _note_end_of_request(self, request: ClientRequest, step: int | None, is_stream: bool) -> None:
         has_failed = request.code is None or request.code >= 429
@@ -165,7 +274,9 @@ class Recorder:
         if request.resource in CHATTER:
             return
         if request.verb in WRITE_VERBS or (has_failed and not is_stream):
-            self._note_activity()  # A client that backs off after an error is not waiting for the cluster.
+            # A failed read must not count as a poll. The client is about to sleep before a retry, and the pacer would
+            # take that for waiting and skip ahead.
+            self._note_activity()
             return
         poll = identify_poll(request)
         self._reads_since_change[poll] += 1
@@ -178,81 +289,37 @@ class Recorder:
     def _on_event(self, event: Event) -> None:
         stored = event.stored
         group, plural = stored.group_resource
-        if plural in UNRECORDED or group == sim.GROUP:
+        if group == sim.GROUP:
             return
-        is_client = asyncio.current_task() in self._request_tasks
-        self.client_changes += is_client
+        is_client = asyncio.current_task() in self._requests_by_task
+        if is_client and plural == "events" and stored.get_object().get("type") == "Warning":
+            text = f"a Warning Event with the reason {stored.get_object().get('reason')}"
+            self._errors.add(LoggedError(text, text))
+        if is_client and plural not in CHATTER and self.test.get_line() != AFTER_TEST:
+            self.objects.record_write(event)
+        if plural in UNRECORDED:
+            return
         self._note_activity()
-        if event.type == "ADDED":
-            self._add_record(stored, is_client)
-        record = self.records.get(stored.uid)
-        is_replacement = event.type == "ADDED" and plural == "pods"
-        if self.outcome.fault_step is not None and (is_client or is_replacement):
-            self.outcome.has_reacted = True
-        if record is not None:
-            self._update_record(record, event)
-
-    def _add_record(self, stored: StoredObject, is_client: bool) -> None:
-        owners = [self.records[uid] for uid in stored.owners if uid in self.records]
-        creator: Literal["client", "workload", "other"] = "other"
-        if is_client:
-            creator = "client"
-        elif any(owner.creator != "other" for owner in owners):
-            creator = "workload"
-        record = ObjectRecord(qualify_resource(*stored.group_resource), stored.name, creator)
-        if record.resource == PODS and creator != "other":
-            owner = stored.owners[0] if creator == "workload" else stored.uid
-            if self._targets_by_owner[owner] < MAX_TARGETS_PER_WORKLOAD:
-                self._targets_by_owner[owner] += 1
-                record.target = f"pod-{self._targets_by_owner.total()}"
-            if self.cluster.clock.mode == "Real" or _survives_node(stored.get_object()):
-                record.inapplicable.add("node-lost")
-            nodes = self.cluster.store.list(group_resources.NODES)  # A test may have added its own.
-            if all(node.summarize(reports_free_resources) for node in nodes):  # A board never evicts pods.
-                record.inapplicable.add("evicted")
-        self.records[stored.uid] = record
-        self.outcome.objects.append(record)
-
-    def _update_record(self, record: ObjectRecord, event: Event) -> None:
-        stored = event.stored
-        has_ttl = record.resource == JOBS and "ttlSecondsAfterFinished" in stored.get_object()["spec"]
-        has_failed_owner = any(uid in self.records and self.records[uid].find("Failed") for uid in stored.owners)
-        record.is_collected = has_ttl or has_failed_owner or (bool(stored.owners) and record.creator != "client")
-        state = "Gone" if event.type == "DELETED" else _get_state(record.resource, stored)
-        if record.history and record.state == state:
+        self.changed_at = self.cluster.clock.now()
+        if self._is_in_spared_teardown:
             return
-        step = len(self.outcome.timeline)
-        if record.resource in (PODS, JOBS):
-            reason = get_nested(stored.get_object(), "status.reason")
-            self.add_to_timeline(f"  {record} is {state}" + (f" ({reason})" if reason and state == "Failed" else ""))
-        record.history.append(Transition(state, step, self._test.get_line(), self.cluster.clock.now()))
-        if record.resource == PODS and self.listener is not None:
+        if event.type == "ADDED":
+            self.objects.add(stored, is_client=is_client, may_be_target=self.allows_faults)
+        record = self.objects.update(event)
+        if record is not None and record.resource == PODS and self.listener is not None:
             self.listener.on_pod(record, stored)
 
 
-def _get_state(resource: str, stored: StoredObject) -> State:
-    if stored.deleting:
-        return "Terminating"
-    if resource == PODS:
-        phase: State = get_nested(stored.get_object(), "status.phase")
-        return phase if phase in ("Running", "Succeeded", "Failed") else "Pending"
-    if resource == JOBS:
-        conditions = {item["type"] for item in get_conditions(stored.get_object()) if item["status"] == "True"}
-        if conditions & {"Failed", "FailureTarget"}:
-            return "Failed"
-        if "Complete" in conditions:
-            return "Succeeded"
-    return "Running"
+def _identify_retry(request: ClientRequest, is_local: bool) -> tuple[object, ...]:
+    """Return a key that is equal for a request and its retry. A client may also resume a watch with a list."""
+    return is_local, "list" if request.verb == "watch" else request.verb, urlsplit(request.uri).path
+
+
+def _get_user(pod: StoredObject | None) -> str:
+    if pod is None:
+        return ""
+    return f"system:serviceaccount:{pod.namespace}:{pod.get_object()['spec'].get('serviceAccountName', 'default')}"
 
 
 def _has_resource_version(body: object) -> bool:
     return isinstance(body, dict) and bool(get_nested(body, "metadata.resourceVersion"))
-
-
-def _survives_node(pod: JsonObject) -> bool:
-    if any(owner["kind"] in ("StatefulSet", "DaemonSet") for owner in pod["metadata"].get("ownerReferences") or ()):
-        return True
-    return any(
-        toleration.get("key", "") in ("", "node.kubernetes.io/unreachable") and "tolerationSeconds" not in toleration
-        for toleration in pod["spec"].get("tolerations") or ()
-    )

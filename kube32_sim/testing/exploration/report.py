@@ -2,41 +2,65 @@
 
 from __future__ import annotations
 
-import shlex
 import textwrap
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from itertools import groupby
 
 from kube32_sim.apimachinery.util.terminal import pluralize
-from kube32_sim.testing.exploration.faults import DESCRIPTIONS
+from kube32_sim.testing.exploration.faults import describe
 from kube32_sim.testing.exploration.outcome import Outcome, TimelineEntry
 from kube32_sim.testing.exploration.verdicts import Judgment, Verdict
 
 LINES_BEFORE_FAULT = 4
 LINES_AFTER_FAULT = 10
 WIDTH = 116
-SURVIVED_CAVEAT = (
-    '"survived" does not prove that the code noticed the fault: only the test\'s assertions check its result'
-)
+MAX_EVIDENCE_LINES = 10
+MAX_DETAIL_LENGTH = 120
 
 
 def format_heading(finding: Judgment) -> str:
-    return f"{finding.verdict}: {finding.fault.id} ({DESCRIPTIONS[finding.fault.name]})"
+    return f"{finding.verdict}: {finding.fault.id} ({describe(finding.fault)})"
 
 
-def format_finding(group: Sequence[Judgment], test: str, limit: float) -> str:
-    """Describe the first finding of a group, and name the others. `test` is the argument that selects the test."""
+def format_finding(group: Sequence[Judgment], command: str, limit: float) -> str:
+    """Describe the first finding of a group, and name the others. `command` runs the test without faults."""
     finding = group[0]
     lines = [format_heading(finding)]
-    lines += _indent(finding.evidence.splitlines())
+    evidence = finding.evidence.splitlines()
+    if len(evidence) > MAX_EVIDENCE_LINES:
+        evidence[MAX_EVIDENCE_LINES:] = [f"({len(evidence) - MAX_EVIDENCE_LINES} more)"]
+    lines += _indent(evidence)
     lines += _indent(format_ending(finding.outcome, limit).splitlines())
     lines += _indent(["timeline:", *_indent(format_timeline(finding.outcome))])
-    lines += _indent([f"repeat: pytest {shlex.quote(test)} --kube32-fault {finding.fault.id}"])
+    lines += _indent([f"repeat: {command} --kube32-fault {finding.fault.id}"])
     for verdict, others in groupby(group[1:], key=lambda other: other.verdict):
         text = f"same cause ({verdict}): {', '.join(other.fault.id for other in others)}"
         lines += _indent(textwrap.wrap(text, WIDTH, subsequent_indent="  ", break_on_hyphens=False))
     return "\n".join(lines)
+
+
+def format_not_retried(judgments: Iterable[Judgment]) -> list[str]:
+    """Return the lines of the note that lists the requests whose errors were not retried, if there are any."""
+    names: dict[str, list[str]] = {}
+    for judgment in judgments:
+        if judgment.verdict == Verdict.NOT_RETRIED:
+            names.setdefault(judgment.fault.prefix + judgment.fault.target, []).append(judgment.fault.name)
+    if not names:
+        return []
+    requests = ", ".join(f"{target} ({', '.join(faults)})" for target, faults in names.items())
+    text = f"Not retried: {requests}; the error reached the test, and objects or work were left behind"
+    return textwrap.wrap(text, WIDTH, subsequent_indent="  ", break_on_hyphens=False)
+
+
+def format_verdict(judgment: Judgment, *, is_accepted: bool) -> str:
+    """Return a fault's line in the verbose summary. It gives the reason unless the fault has a report of its own."""
+    verdict = judgment.verdict.lower()
+    if is_accepted:
+        return f"{judgment.fault.id} accepted ({verdict})"
+    if judgment.verdict.is_finding or not judgment.evidence:
+        return f"{judgment.fault.id} {verdict}"
+    return f"{judgment.fault.id} {verdict}: {judgment.evidence.splitlines()[0][:MAX_DETAIL_LENGTH]}"
 
 
 def format_ending(outcome: Outcome, limit: float) -> str:

@@ -1,47 +1,44 @@
-"""Compare a run that had a fault with one that had none, and group the findings by cause.
+"""Compare a run that had a fault with one that had none.
 
 A test that fails after a fault is not yet a finding: most tests simply raise the injected error.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from enum import StrEnum
 from typing import NamedTuple
 
-from kube32_sim.testing.exploration.outcome import (
-    ACTIVE,
-    AFTER_TEST,
-    JOBS,
-    PODS,
-    Failure,
-    Fault,
-    ObjectRecord,
-    Outcome,
-)
-
-REQUEST_ERRORS = ("500", "429", "reset")
+from kube32_sim.testing.exploration import damage, reactions
+from kube32_sim.testing.exploration.baseline import Baseline
+from kube32_sim.testing.exploration.outcome import Failure, Fault, Outcome
 
 
 class Verdict(StrEnum):
     """The judgment of a run. Findings come first, and the more serious ones before the others."""
 
     HANG = "Hang"
+    CRASH = "Crash"
     DUPLICATE = "Duplicate"
     ABANDONED_WORK = "Abandoned work"
     WRONG_RESULT = "Wrong result"
     LEAK = "Leak"
     SURVIVED = "Survived"
     GAVE_UP = "Gave up"
+    NOT_RETRIED = "Not retried"
+    INCONCLUSIVE = "Inconclusive"
     NOT_REACHED = "Not reached"
 
     @property
+    def rank(self) -> int:
+        return list(Verdict).index(self)
+
+    @property
     def is_finding(self) -> bool:
-        return self not in (Verdict.SURVIVED, Verdict.GAVE_UP, Verdict.NOT_REACHED)
+        return self.rank < Verdict.SURVIVED.rank
 
 
 class Judgment(NamedTuple):
-    """A verdict, and what differs from the run without faults."""
+    """A verdict, and the evidence for it, such as what differs from the run without faults."""
 
     fault: Fault
     outcome: Outcome
@@ -49,167 +46,138 @@ class Judgment(NamedTuple):
     evidence: str = ""
 
 
-def judge(fault: Fault, baseline: Outcome, outcome: Outcome) -> Judgment:
-    """Judge the outcome of a run with `fault`, given that of a run without faults."""
-    return Judgment(fault, outcome, *_decide(fault, baseline, outcome))
+Decision = tuple[Verdict, str]
 
 
-def _decide(fault: Fault, baseline: Outcome, outcome: Outcome) -> tuple[Verdict, str]:
-    failure = outcome.failure
+def judge(fault: Fault, baseline: Baseline, outcome: Outcome) -> Judgment:
+    """Judge the outcome of a run with `fault`."""
     if outcome.fault_step is None:
-        return Verdict.NOT_REACHED, ""
-    if failure is not None:
-        if _is_inconclusive(fault, outcome, failure):
-            return Verdict.GAVE_UP, ""
-        if failure.kind in ("hang", "timeout"):
-            return Verdict.HANG, "without the fault, the test passes"
-    if evidence := _find_duplicate(baseline, outcome):
+        return Judgment(fault, outcome, Verdict.NOT_REACHED)
+    if outcome.failure is None:
+        verdict, evidence = _judge_passed_test(fault, baseline, outcome)
+    else:
+        verdict, evidence = _judge_failed_test(fault, baseline, outcome, outcome.failure)
+    # Frameworks such as kopf log a handler's exception and call it again. That is no crash if the code then recovers.
+    has_recovered = verdict in (Verdict.SURVIVED, Verdict.INCONCLUSIVE)
+    for error in reactions.list_new_errors(baseline, outcome):
+        if error.is_crash and verdict != Verdict.CRASH and (error.is_fatal or not has_recovered):
+            return Judgment(fault, outcome, Verdict.CRASH, f"the code raised {error.text}")
+    return Judgment(fault, outcome, verdict, evidence)
+
+
+def _judge_passed_test(fault: Fault, baseline: Baseline, outcome: Outcome) -> Decision:
+    if evidence := damage.find_duplicate(baseline.first, outcome):
         return Verdict.DUPLICATE, evidence
-    if failure is not None:
-        is_reported = failure.kind == "error" or outcome.logged_error
-        # An assertion about a lost pod or a crash fails even if the code is right, so it proves nothing by itself.
-        may_change_result = fault.is_pod_fault or fault.name == "killed"
-        if not (is_reported or may_change_result or outcome.inspected_requests):
-            return Verdict.WRONG_RESULT, "the code reported no error, but a check of the test failed"
-        if (is_reported or fault.is_pod_fault) and (evidence := _find_abandoned_work(baseline, outcome, is_reported)):
-            return Verdict.ABANDONED_WORK, evidence
-    if evidence := _find_leak(baseline, outcome):
+    differences = damage.compare_final_state(baseline, outcome)
+    report = reactions.find_final_report(fault, baseline, outcome)
+    if differences and any(request.is_own_read for request in outcome.disrupted):
+        return Verdict.INCONCLUSIVE, "the fault hit a request of the test itself"
+    if differences and not report:
+        return Verdict.WRONG_RESULT, differences
+    if evidence := damage.find_leak(baseline.first, outcome):
         return Verdict.LEAK, evidence
-    return (Verdict.SURVIVED if failure is None else Verdict.GAVE_UP), ""
+    return (Verdict.GAVE_UP, report) if differences else (Verdict.SURVIVED, "")
 
 
-def _is_inconclusive(fault: Fault, outcome: Outcome, failure: Failure) -> bool:
-    """Return whether a failure is due to the test and not to the code under test."""
-    if failure.kind in ("own-request", "skip"):
-        return True
-    if failure.kind in ("check", "timeout") and outcome.was_still_working:
-        return True  # The test did not wait for a retry.
-    # The test waits for the pod's success, but nobody is there to replace the pod, or the loss was duly reported.
-    return failure.kind == "timeout" and fault.is_pod_fault and not may_recover_from_lost_pod(outcome)
+def _judge_failed_test(fault: Fault, baseline: Baseline, outcome: Outcome, failure: Failure) -> Decision:
+    """Judge a run whose test failed. The first of these that applies decides.
+
+    1. The code crashed.
+    2. The test itself is the reason for the failure.
+    3. The test or one of its waits did not end, and the code has not reported that it gave up.
+    4. Pods were duplicated.
+    5. A check failed, and the code has reported no error.
+    6. The code has reported an error, and may have left something behind.
+    """
+    if failure.kind == "crash":
+        return Verdict.CRASH, "the code raised a programming error instead of handling or reporting the fault"
+    if reason := _blame_test(fault, baseline, outcome, failure):
+        return Verdict.INCONCLUSIVE, reason
+    report = reactions.find_final_report(fault, baseline, outcome)
+    if failure.kind == "hang" and not failure.is_in_test_code:
+        return Verdict.HANG, "without the fault, the test passes"
+    if not report and reactions.has_timed_out(baseline, outcome, failure):
+        return _judge_timeout(fault, outcome, failure)
+    if evidence := damage.find_duplicate(baseline.first, outcome):
+        return Verdict.DUPLICATE, evidence
+
+    report = failure.text if failure.kind == "error" else report
+    wrong_values = "" if fault.is_pod_fault else damage.find_wrong_values(baseline, outcome)
+    # An error in the log does not excuse a retry that then writes a wrong value, such as a count that is too high.
+    if not report and not wrong_values:
+        report = reactions.find_logged_report(baseline, outcome)
+    if not report:
+        return _judge_unreported_failure(fault, baseline, outcome, wrong_values)
+
+    abandoned = damage.find_abandoned_work(baseline.first, outcome, is_reported=True)
+    leak = damage.find_leak(baseline.first, outcome)
+    if not abandoned and not leak:
+        return Verdict.GAVE_UP, report
+    if failure.kind == "error" and reactions.is_injected_error(fault, outcome, failure):
+        return Verdict.NOT_RETRIED, abandoned or leak
+    return (Verdict.ABANDONED_WORK, abandoned) if abandoned else (Verdict.LEAK, leak)
 
 
-def may_recover_from_lost_pod(outcome: Outcome) -> bool:
-    """Return whether a client that could deal with the lost pod has not done so yet."""
-    return outcome.has_active_client and not outcome.has_reacted
+def _blame_test(fault: Fault, baseline: Baseline, outcome: Outcome, failure: Failure) -> str:
+    """Return why a failure is due to the test and says nothing about the code under test, or ""."""
+    if failure.kind == "skip":
+        return "the test skipped itself"
+    if reactions.has_hit_own_request(fault, baseline, outcome, failure):
+        return "the fault hit a request of the test itself"
+    if failure.is_in_test_code and reactions.was_still_recovering(baseline, outcome, failure):
+        return "the test failed while the code was still recovering"
+    if failure.examines_requests and reactions.has_retried(outcome, failure):
+        return "the code retried, and the test does not expect the additional request"
+    return ""
+
+
+def _judge_timeout(fault: Fault, outcome: Outcome, failure: Failure) -> Decision:
+    if fault.is_pod_fault and failure.kind != "hang" and not outcome.has_active_client:
+        return Verdict.INCONCLUSIVE, "the test waited in vain, but no client was left that could replace the pod"
+    return Verdict.HANG, "without the fault, the test passes"
+
+
+def _judge_unreported_failure(fault: Fault, baseline: Baseline, outcome: Outcome, wrong_values: str) -> Decision:
+    # After a lost pod or a restart, even correct code fails a check such as `run() == "Succeeded"` or
+    # `restartCount == 0`, so only the state of the cluster can show a bug.
+    if wrong_values or not (fault.is_pod_fault or fault.name == "killed"):
+        return Verdict.WRONG_RESULT, wrong_values or "the code reported no error, but a check of the test failed"
+    if fault.is_pod_fault and (evidence := damage.find_abandoned_work(baseline.first, outcome, is_reported=False)):
+        return Verdict.ABANDONED_WORK, evidence
+    if evidence := damage.find_leak(baseline.first, outcome):
+        return Verdict.LEAK, evidence
+    return Verdict.INCONCLUSIVE, "a check of the test failed, as it may after this fault even if the code is right"
+
+
+def confirm(runs: list[Judgment]) -> Judgment | None:
+    """Return the final judgment of a fault, given those of its runs so far, or None if it needs another run.
+
+    A finding needs two runs that agree. All runs but the first wait long enough for a client's own timeouts, so they
+    overrule a first run that was cut short.
+    """
+    first, last = runs[0], runs[-1]
+    if not first.verdict.is_finding:
+        return first
+    if len(runs) == 1:
+        return None
+    if last.verdict.is_finding:
+        if any(run.verdict == last.verdict for run in runs[:-1]):
+            return last
+        if len(runs) == 2:
+            return None
+    elif len(runs) == 2 and first.outcome.was_cut_short and last.verdict != Verdict.NOT_REACHED:
+        return last
+    verdicts = ", then ".join(run.verdict.lower() for run in runs)
+    return first._replace(verdict=Verdict.INCONCLUSIVE, evidence=f"its runs disagree: {verdicts}")
 
 
 def find_variation(first: Outcome, second: Outcome) -> str:
     """Describe a difference between two runs without faults that would count as a finding, or return ""."""
     if second.failure is not None:
-        return f"another run failed with {second.failure.text}"
+        return f"another run failed with {second.failure.text}" if second.failure.text else "another run did not end"
     for baseline, outcome in ((first, second), (second, first)):
-        if _find_duplicate(baseline, outcome):
+        if damage.find_duplicate(baseline, outcome):
             return "two runs started different numbers of pods"
-        if leak := _find_leak(baseline, outcome):
+        if leak := damage.find_leak(baseline, outcome):
             return f"only in some runs, {leak.partition(';')[0]}"
     return ""
-
-
-def _find_duplicate(baseline: Outcome, outcome: Outcome) -> str:
-    pods = _list_started_pods(outcome)
-    expected_pods = _list_started_pods(baseline)
-    together = _find_most_concurrent(pods)
-    expected = len(_find_most_concurrent(expected_pods))
-    # The same pods may overlap more only because the fault changed their timing.
-    if len(together) <= expected or len(pods) <= len(expected_pods) or expected == 0:
-        return ""
-    return f"{', '.join(map(str, together))} ran at the same time; without the fault, at most {expected} did"
-
-
-def _list_started_pods(outcome: Outcome) -> list[ObjectRecord]:
-    pods = (pod for pod in outcome.objects if pod.resource == PODS and pod.creator != "other" and not pod.is_victim)
-    return [pod for pod in pods if (start := pod.find("Running")) and start.step < outcome.end_step]
-
-
-def _find_most_concurrent(pods: Sequence[ObjectRecord]) -> list[ObjectRecord]:
-    starts = (change.step for pod in pods for change in pod.history if change.state == "Running")
-    groups = ([pod for pod in pods if pod.get_state(step + 1) == "Running"] for step in starts)
-    return max(groups, key=len, default=[])
-
-
-def _find_abandoned_work(baseline: Outcome, outcome: Outcome, is_reported: bool) -> str:
-    assert outcome.failure is not None
-    assert outcome.fault_step is not None
-    line = outcome.failure.line
-    if line == AFTER_TEST:
-        return ""
-    # Without a reported error, only work that outlasts the test shows that the code stopped waiting for it.
-    since = outcome.fault_step if is_reported else outcome.failure.step
-    for resource in (JOBS, PODS):
-        twins = _list_work(baseline, resource)
-        for index, work in enumerate(_list_work(outcome, resource)):
-            if work.is_victim or work.find("Failed") or not twins or work.get_state(since) not in (None, *ACTIVE):
-                continue
-            if work.get_state(outcome.end_step) not in (*ACTIVE, "Succeeded"):
-                continue
-            end = twins[min(index, len(twins) - 1)].find("Succeeded", "Failed", "Terminating", "Gone")
-            # Work that an earlier statement started, and that a later one would have ended, is still the test's.
-            if work.history[0].line == line or (end is not None and end.line <= line):
-                result = "succeeded" if work.find("Succeeded") else "kept running"
-                return f"the code reported a failure, but {work} {result}"
-    return ""
-
-
-def _list_work(outcome: Outcome, resource: str) -> list[ObjectRecord]:
-    return [record for record in outcome.objects if record.resource == resource and record.creator == "client"]
-
-
-def _find_leak(baseline: Outcome, outcome: Outcome) -> str:
-    # Names are often generated, so compare the number of objects of each type.
-    line = AFTER_TEST if outcome.failure is None else outcome.failure.line
-    leaks = []
-    for resource in sorted(baseline.written_resources | outcome.written_resources | {PODS}):
-        remaining = [record for record in outcome.objects if record.resource == resource and _remains(record)]
-        expected = sum(
-            _remains(record) or _is_removed_by_test_after(record, line)
-            for record in baseline.objects
-            if record.resource == resource
-        )
-        if len(remaining) > expected:
-            names = ", ".join(map(str, remaining))
-            leaks.append(f"{names} remained; without the fault, {expected or 'none'} did")
-    return "\n".join(leaks)
-
-
-def _remains(record: ObjectRecord) -> bool:
-    if record.is_collected or record.is_victim or record.find("Failed") or record.state == "Gone":
-        return False
-    return record.resource != PODS or record.state != "Terminating"
-
-
-def _is_removed_by_test_after(record: ObjectRecord, line: int) -> bool:
-    removal = record.find("Terminating", "Gone")
-    return removal is not None and line < removal.line < AFTER_TEST
-
-
-def group_by_cause(judgments: Sequence[Judgment]) -> list[list[Judgment]]:
-    """Group the findings among `judgments`. Both the groups and their members are in order of seriousness."""
-    resets = {judgment.fault.target: judgment for judgment in judgments if judgment.fault.name == "reset"}
-    findings = [judgment for judgment in judgments if judgment.verdict.is_finding]
-    groups: dict[tuple[object, ...], list[Judgment]] = {}
-    for finding in sorted(findings, key=lambda finding: list(Verdict).index(finding.verdict)):
-        groups.setdefault(_identify_cause(finding, resets.get(finding.fault.target)), []).append(finding)
-    return list(groups.values())
-
-
-def _identify_cause(finding: Judgment, reset: Judgment | None) -> tuple[object, ...]:
-    """Return a key for the cause of a finding. `reset` is the result of resetting the same request."""
-    fault = finding.fault
-    family = fault.name
-    if fault.is_pod_fault:
-        family = "pod"
-    elif fault.name in REQUEST_ERRORS or fault.name == "lost-response":
-        # A lost response is a cause of its own only for code that can handle an ordinary failure of the request.
-        if fault.name != "lost-response" or (reset is not None and reset.verdict != Verdict.SURVIVED):
-            family = "request"
-        if reset is not None and reset.verdict == finding.verdict:
-            finding = reset  # Code often ignores an error status but raises a reset. Either way, it does not retry.
-    elif fault.target.startswith("watch-"):
-        family = "watch"
-
-    failure = finding.outcome.failure
-    if failure is not None and failure.kind == "error" and finding.verdict in (Verdict.ABANDONED_WORK, Verdict.LEAK):
-        return (family, "error")  # Which of the two an unhandled error leads to depends only on when it occurs.
-    if failure is not None and finding.verdict == Verdict.HANG:
-        return (family, finding.verdict, failure.line)
-    return (family, finding.verdict)

@@ -1,0 +1,110 @@
+"""Tell from an outcome how the code reacted to its fault: whether it reported it, retried, or kept the test waiting."""
+
+from __future__ import annotations
+
+import re
+
+from kube32_sim.testing.exploration.baseline import Baseline
+from kube32_sim.testing.exploration.faults import CHATTER, KINDS
+from kube32_sim.testing.exploration.outcome import Failure, Fault, LoggedError, Outcome, Write
+from kube32_sim.testing.exploration.state import shorten
+
+MIN_STALL = 1.5  # seconds for which a test must have waited in vain before its failure counts as a timeout
+# Kubernetes has no common field for a failure, so this lists the words that phases, conditions and reasons use for one.
+_FAILURE_WORD = re.compile(
+    r"fail|error|lost|evict|abort|cancel|degraded|missing|not ?found|gone|deleted|disappeared|vanished|timed ?out",
+    re.IGNORECASE,
+)
+_NO_STATEMENT = re.compile(r'"?(false|unknown|none|\d*|\{.*)"?', re.IGNORECASE)
+
+
+def list_new_errors(baseline: Baseline, outcome: Outcome) -> list[LoggedError]:
+    """Return the errors after the fault, apart from those that the code also logs without faults."""
+    usual = {error.source for run in baseline.runs for error in run.errors}
+    return [error for error in outcome.errors if outcome.is_after_fault(error.step) and error.source not in usual]
+
+
+def find_logged_report(baseline: Baseline, outcome: Outcome) -> str:
+    """Describe the first error that the code logged because of the fault, or return ""."""
+    return next((f"the code logged {error.text}" for error in list_new_errors(baseline, outcome)), "")
+
+
+def find_final_report(fault: Fault, baseline: Baseline, outcome: Outcome) -> str:
+    """Describe how the code said, other than by raising an exception, that its work has failed, or return "".
+
+    A failure that it has written into an object counts. A log message counts only for a lost pod, because clients also
+    log the API errors that they are about to retry or to drop.
+    """
+    latest = {(write.resource, write.ordinal, write.path): write for write in outcome.writes}
+    for write in latest.values():
+        if outcome.is_after_fault(write.step) and _states_failure(baseline, write):
+            return f"the code set {'.'.join(write.path)} of {write.resource} to {shorten(write.value)}"
+    return find_logged_report(baseline, outcome) if fault.is_pod_fault else ""
+
+
+def _states_failure(baseline: Baseline, write: Write) -> bool:
+    def find_words(value: str | None) -> set[str]:
+        # A condition that is False and a count of failed attempts do not say that the work has failed. Nor does the
+        # JSON that kopf keeps in annotations, which contains `"failure": false`.
+        if value is None or _NO_STATEMENT.fullmatch(value):
+            return set()
+        return set(_FAILURE_WORD.findall(" ".join((*write.path, value))))
+
+    return bool(find_words(write.value).difference(*map(find_words, baseline.get_written_values(write))))
+
+
+def has_timed_out(baseline: Baseline, outcome: Outcome, failure: Failure) -> bool:
+    """Return whether the test failed because it waited in vain.
+
+    A test's own polling loop may end with any exception or assertion. It is recognized by having taken longer than
+    without faults, while the code made no progress.
+    """
+    if failure.kind in ("timeout", "hang"):
+        return True
+    # An outage makes the test's own client retry for a while, before it raises the server's error.
+    if not failure.is_in_test_code or failure.status not in (None, 404):
+        return False
+    waited = sum(outcome.waits.values())
+    usual = max(sum(seconds for line, seconds in run.waits.items() if line <= failure.line) for run in baseline.runs)
+    until_progress = max((write.waited for write in baseline.list_progress(outcome)), default=0.0)
+    return waited - max(usual, until_progress) >= MIN_STALL
+
+
+def has_retried(outcome: Outcome, failure: Failure) -> bool:
+    """Return whether the client had repeated a disrupted request when the test failed."""
+    return any(request.retry_step is not None and request.retry_step < failure.step for request in outcome.disrupted)
+
+
+def was_still_recovering(baseline: Baseline, outcome: Outcome, failure: Failure) -> bool:
+    """Return whether the code made progress, or retried for the first time, after the test had failed."""
+    # A leader must step down while it cannot renew its Lease, so a renewal that succeeds later excuses nothing.
+    steps = [request.retry_step for request in outcome.disrupted if request.resource not in CHATTER]
+    steps += [write.step for write in baseline.list_progress(outcome)]
+    return any(step is not None and step > failure.step for step in steps)
+
+
+def is_injected_error(fault: Fault, outcome: Outcome, failure: Failure) -> bool:
+    """Return whether the error that reached the test is the injected one, possibly wrapped.
+
+    An exit code or an exception of the code's own may not show its cause. It is then taken for the injected error if
+    the client has not retried.
+    """
+    status = KINDS[fault.name].status
+    if status is None:
+        # A watch or log may end at any time, so that is no error. An exec session that ends without a result is one.
+        return "-pods-exec-" in fault.target and not has_retried(outcome, failure)
+    return failure.status == status or not has_retried(outcome, failure)
+
+
+def has_hit_own_request(fault: Fault, baseline: Baseline, outcome: Outcome, failure: Failure) -> bool:
+    """Return whether the test failed because the fault disrupted one of its own requests.
+
+    The test's request can also fail because of the code, as when it reads an object that the code has not created.
+    """
+    if outcome.disrupted and outcome.disrupted[0].is_own_read:
+        return True
+    if failure.kind != "own-request" or not outcome.disrupted:
+        return False
+    if failure.status is not None and failure.status == KINDS[fault.name].status:
+        return True
+    return outcome.fault_line == failure.line and not has_timed_out(baseline, outcome, failure)
