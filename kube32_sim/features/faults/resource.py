@@ -91,7 +91,6 @@ class ActiveScenario:
 
     Attributes:
         compacted: For each resource whose watch expired after a silence, the oldest revision that can be watched.
-        on_stream_disrupted: Called at the moment when a watch fault stops the delivery of events.
     """
 
     def __init__(self, scenario: Scenario, clock: Clock) -> None:
@@ -103,7 +102,6 @@ class ActiveScenario:
         for rule in scenario.rules:
             self.add_rule(rule)
         self.compacted: dict[GroupResource, int] = {}
-        self.on_stream_disrupted: Callable[[], None] | None = None
         self._outages: dict[str, Rule] = {}
         self._revisions_after_outage: dict[str, tuple[Rule, int]] = {}
         self._transcript: deque[JsonObject] = deque(maxlen=MAX_TRANSCRIPT_ENTRIES)
@@ -203,10 +201,17 @@ def _create_rule_rng(seed: int, name: str, purpose: str) -> IdGenerator:
 
 
 class FaultScenarioResource:
-    """The virtual resource for the FaultScenario singleton. `active` is None while no scenario is set."""
+    """The virtual resource for the FaultScenario singleton.
+
+    Attributes:
+        active: None while no scenario is set.
+        create_watch_fault: Returns the fault for a watch that no rule disrupts, and is called in the request's task.
+            Fault exploration uses it to choose an event long after the watch was opened.
+    """
 
     def __init__(self, clock: Clock, table: ResourceTable) -> None:
         self.active: ActiveScenario | None = None
+        self.create_watch_fault: Callable[[], WatchFault] | None = None
         self._table = table
         self._clock = clock
         self._obj: JsonObject = {}

@@ -75,7 +75,7 @@ class _LimitedEncoder:
     ) -> bytes:
         if self._remaining == 0:
             self._has_dropped_event = True
-        elif self._fault.event_type in ("", kind):
+        elif self._fault.selects_event(kind, stored):
             self._remaining -= 1
             if self._remaining == 0:
                 self._has_dropped_event = self._fault.before_event is not None
@@ -93,7 +93,7 @@ class FaultyStream(WatchStream):
     As on a real server, a client never receives an event or a bookmark after an event that it has missed.
     """
 
-    def __init__(self, fault: WatchFault, scenario: ActiveScenario, *args: Any) -> None:
+    def __init__(self, fault: WatchFault, scenario: ActiveScenario | None, *args: Any) -> None:
         super().__init__(*args)
         self._fault = fault
         self._scenario = scenario
@@ -150,8 +150,6 @@ class FaultyStream(WatchStream):
             return
         self._broadcaster.flush()  # deliver pending events first
         self._is_ending = True
-        if self._scenario.on_stream_disrupted is not None:
-            self._scenario.on_stream_disrupted()
         self._schedule(self._fault.delay + self._fault.silence, self._finish_ending)
 
     def _finish_ending(self) -> None:
@@ -160,7 +158,8 @@ class FaultyStream(WatchStream):
         if self._fault.ending == "Reset":
             reset_connection(self._request)
         elif self._fault.ending == "Expired":
-            if self._fault.silence:  # The missed events are gone, so the client cannot get them by watching again.
+            if self._fault.silence and self._scenario is not None:
+                # The missed events are gone, so the client cannot get them by watching again.
                 self._scenario.compacted[self.group_resource] = self._broadcaster.position
             status: JsonObject = errors.resource_expired(WATCH_TOO_OLD).to_status()
             super()._deliver(self._encoder.join([self._encoder.frame("ERROR", orjson.dumps(status))]))

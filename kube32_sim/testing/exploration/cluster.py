@@ -116,7 +116,7 @@ class ExploredCluster(Cluster):
         self.outcome.has_active_client = pacer.client_seen_at >= (pacer.fault_at + pacer.elapsed) / 2
 
     async def finish_test(self) -> None:
-        """Let the clients and the cluster finish their work after the test function has ended, and take the final state."""
+        """Let the clients and the cluster finish their work after the test function, and take the final state."""
         outcome = self.outcome
         baseline = self.plan.baseline
         outcome.quiet_step = self.recording.add_to_timeline("the test function ends")
@@ -165,7 +165,7 @@ class ExploredCluster(Cluster):
             await self.pacer.wait_until(condition, min(1.0, deadline - self.pacer.elapsed))
 
     async def wait_for_retries(self) -> bool:
-        """Wait until a client that backs off after the fault has had time to retry. Return whether that took any time."""
+        """Wait until a client that backs off after the fault has had time to retry. Return whether it waited."""
         pacer = self.pacer
         started_at = pacer.elapsed
         if self.outcome.fault_step is not None:

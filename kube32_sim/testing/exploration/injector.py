@@ -12,6 +12,7 @@ from kube32_sim.client import PODS
 from kube32_sim.cluster.sync import ClientRequest
 from kube32_sim.features.faults.inject import FaultError, inject_node_fault, inject_pod_fault
 from kube32_sim.features.faults.named import build_rule
+from kube32_sim.features.faults.scenario import WatchFault
 from kube32_sim.storage.objects import StoredObject
 from kube32_sim.testing.exploration.faults import describe
 from kube32_sim.testing.exploration.outcome import ACTIVE, Fault, ObjectRecord, RequestRecord
@@ -68,12 +69,18 @@ class Injector:
         self._record_injection()
         return True
 
-    def on_watch_event(self, target: str) -> str:
-        if target != self._fault.target:
-            return ""
-        if self._recorder.outcome.fault_step is None:
+    def on_watch(self) -> WatchFault:
+        if self._fault.name != "expire-before":
+            return WatchFault()
+        if self._cluster.faults.active is None:
+            # It is the scenario that remembers which revisions have expired, so there must be one.
+            self._cluster.faults.set({"spec": {"rules": []}})
+        return WatchFault(ending="Expired", silence=1.0)
+
+    def on_watch_event(self, target: str) -> bool:
+        if target == self._fault.target and self._recorder.outcome.fault_step is None:
             self._record_injection()
-        return self._fault.name.removesuffix("-before")
+        return target == self._fault.target
 
     async def end_lasting_fault(self) -> None:
         """End an outage, or bring a lost node back, so that the test's teardown finds a healthy cluster."""

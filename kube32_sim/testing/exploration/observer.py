@@ -111,7 +111,7 @@ def _list_examined_values(frame: FrameType, line: int) -> list[object]:
 
 
 def _is_failed_program(value: object) -> bool:
-    """Return whether a value is the result of a subprocess or of click's test runner, with an exit code other than 0."""
+    """Return whether a value is the result of a subprocess or of click's test runner, with a nonzero exit code."""
     attributes = getattr(value, "__dict__", {})
     return any(isinstance(code, int) and code != 0 for code in map(attributes.get, ("returncode", "exit_code")))
 

@@ -15,7 +15,7 @@ from kube32_sim.testing.exploration.recorder import Recorder
 
 TICK = 0.025  # real seconds
 SLOW_TICK = 0.1  # once nothing has happened for a second
-# A client that seems idle may be sleeping before a retry. Without a limit, it would wake up hours later in cluster time.
+# A client that seems idle may be sleeping before a retry. Without a limit, hours of cluster time would pass.
 MAX_SPEEDUP = 100.0
 MAX_EVICTION_DELAY = 600.0  # seconds from the loss of a node until its pods are evicted
 

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from typing import Protocol
 from urllib.parse import parse_qs, urlsplit
 
@@ -15,7 +16,7 @@ from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apis import sim
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync import ClientRequest
-from kube32_sim.features.faults.scenario import WRITE_VERBS
+from kube32_sim.features.faults.scenario import WRITE_VERBS, WatchFault
 from kube32_sim.storage.logs import LogChunk
 from kube32_sim.storage.objects import Event, StoredObject
 from kube32_sim.testing.exploration.errors import ErrorRecorder
@@ -40,10 +41,16 @@ class RunListener(Protocol):
     """Is told about the moments at which a fault can be injected."""
 
     def on_request(self, record: RequestRecord, request: ClientRequest, user: str) -> bool:
-        """Handle a request before it is served, and return whether it is disrupted. Only local programs have a `user`."""
+        """Handle a request before it is served, and return whether it is disrupted.
 
-    def on_watch_event(self, target: str) -> str:
-        """Handle an event that a watch is about to send, and return the name of a fault for that watch, or ""."""
+        `user` is "" unless the request comes from a local program.
+        """
+
+    def on_watch(self) -> WatchFault:
+        """Handle the start of a watch, and return how it would end if `on_watch_event` chose one of its events."""
+
+    def on_watch_event(self, target: str) -> bool:
+        """Handle an event that a watch is about to send, and return whether the watch ends instead."""
 
     async def on_local_write(self, target: str, pod: StoredObject, container: str) -> None:
         """Handle a write by a local program that has been applied, before the program gets the response."""
@@ -92,7 +99,7 @@ class Recorder:
     def start(self) -> None:
         self.cluster.store.subscribe(self._on_event)
         self.cluster.log_requests().interceptor = self._intercept
-        self.cluster.faults.watch_observer = self._observe_watch
+        self.cluster.faults.create_watch_fault = self._observe_watch
 
     @property
     def allows_faults(self) -> bool:
@@ -198,25 +205,26 @@ class Recorder:
             self._disrupted[key] = DisruptedRequest(request.resource, is_own_read)
             self.outcome.disrupted.append(self._disrupted[key])
 
-    def _observe_watch(self) -> Callable[[str, StoredObject], str]:
-        """Return the function that sees each event of the watch that the current task is starting."""
+    def _observe_watch(self) -> WatchFault:
+        """Return a fault whose filter sees each event of the watch that the current task is starting."""
         request, record = self._requests_by_task.get(asyncio.current_task(), (None, None))
         opened_at = self.cluster.store.revision
 
-        def on_event(kind: str, stored: StoredObject) -> str:
+        def on_event(kind: str, stored: StoredObject) -> bool:
             if request is None or record is None or record.is_own or request.resource == "events":
-                return ""
+                return False
             # A watch begins with past events. Those are covered by the faults of the request, and a watch that resumes
             # after the fault must get them.
             if stored.revision <= opened_at or not self.allows_faults:
-                return ""
+                return False
             target = self._name_event(kind, stored)
-            fault = "" if self.listener is None else self.listener.on_watch_event(target)
-            if fault:
-                self._note_disruption(request, record)
-            return fault
+            if self.listener is None or not self.listener.on_watch_event(target):
+                return False
+            self._note_disruption(request, record)
+            return True
 
-        return on_event
+        fault = WatchFault() if self.listener is None else self.listener.on_watch()
+        return replace(fault, before_event=1, event_filter=on_event)
 
     def _name_event(self, kind: str, stored: StoredObject) -> str:
         """Return a name such as `watch-pods-succeeded-1`, which is the same for all watches that get the event."""
