@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import json
 import re
+import sys
 from pathlib import Path
 
 import pytest
 
 from tests.support.documents import blocks, find_missing_lines
-from tests.support.plugin import Suite
+from tests.support.plugin import SETTINGS, Suite
 from tests.support.seeds import choose_size
 from tests.support.servers import CLONE
 
@@ -33,12 +35,18 @@ BUGS = {
     "test_launcher": {
         "generates-name": ("Duplicate", "create-pods-1:lost-response"),
         "fails-on-already-exists": ("Abandoned work", "create-pods-1:lost-response"),
-        "ignores-failed-delete": ("Leak", "delete-pods-1:500", "delete-pods-1:reset", "delete-pods-1:429"),
+        "ignores-failed-delete": ("Leak", "delete-pods-1:500", "delete-pods-1:429"),
         "trusts-followed-log": ("Wrong result", "get-pods-log-1:close"),
         "ignores-deletion": ("Hang", "pod-1-pending:deleted"),
         "ignores-eviction": ("Hang", "pod-1-running:evicted"),
         "ignores-terminating": ("Hang", "pod-1-running:node-lost"),
+        "takes-conflict-for-existing": ("Hang", "create-pods-1:conflict"),
+        "expects-log-path": ("Crash", "pod-1-running:evicted"),
+        "never-retries": ("Not retried", "delete-pods-1:500", "delete-pods-1:reset"),
     },
+    "test_wait": {"returns-with-its-watch": ("Wrong result", "watch-pods-running-1:close-before")},
+    "test_leader": {"keeps-leading": ("Wrong result", "patch-leases-2:outage")},
+    "test_exec": {"ignores-missing-status": ("Wrong result", "get-pods-exec-1:close")},
     "test_operator": {
         "stops-with-its-watch": ("Hang", "watch-configmaps-1:close"),
         "never-relists": ("Hang", "watch-configmaps-1:expire"),
@@ -47,38 +55,69 @@ BUGS = {
     "test_local_program": {"marks-done-first": ("Hang", "create-configmaps-1:killed")},
     "test_cache": {"trusts-cache": ("Wrong result", "watch-secrets-1:late")},
 }
+KIND_BUGS = {
+    "test_task": {
+        "counts-twice": ("Wrong result", "patch-configmaps-1:lost-response"),
+        "drops-update": ("Wrong result", "patch-configmaps-2:500"),
+        "takes-failure-for-success": ("Wrong result", "pod-1-running:evicted"),
+        "stays-running": ("Hang", "pod-1-running:deleted"),
+    },
+    "test_deletion": {"misses-deletions": ("Hang", "watch-configmaps-deleted-1:expire-before")},
+}
+"""The bugs of an operator that runs as a local program, in a suite that needs `--kube32-cluster`."""
+KIND_SETTINGS = """
+addopts = --kube32-cluster
+kube32_profile = kubernetes
+kube32_tls_self_signed = true
+kube32_authorization_mode = AlwaysAllow
+kube32_local_programs = programs.yaml
+"""
 
 
 def write_suite(suite: Suite, faults_by_bug: dict[str, dict[str, tuple[str, ...]]]) -> None:
     """Write tests for the bugs, each of which is explored only with its faults, or with all if there are none."""
+    is_for_kind = faults_by_bug.keys() <= KIND_BUGS.keys()
     suite.write(
         conftest=CONFTEST.format(bugs=faults_by_bug),
         programs=(PLANTED / "programs.py").read_text(encoding="utf-8"),
-        test_cases=(PLANTED / "cases.py").read_text(encoding="utf-8"),
+        test_cases=(PLANTED / ("kind_cases.py" if is_for_kind else "cases.py")).read_text(encoding="utf-8"),
     )
+    if is_for_kind:
+        command = [sys.executable, "-I", "-S", str(PLANTED / "task_operator.py")]
+        (suite.home / "programs.yaml").write_text(json.dumps([{"match": {"image": "operator"}, "command": command}]))
+        suite.settings(SETTINGS + KIND_SETTINGS)
 
 
-@pytest.mark.parametrize("test", BUGS)
+@pytest.mark.parametrize("test", BUGS | KIND_BUGS)
 def test_each_planted_bug_is_found(suite: Suite, test: str) -> None:
-    write_suite(suite, {test: {bug: choose_size(faults[1:], long=()) for bug, faults in BUGS[test].items()}})
-    result = suite.run("--kube32-explore", "--kube32-explore-timeout=3s", "-v", "-k", test)
+    bugs = (BUGS | KIND_BUGS)[test]
+    write_suite(suite, {test: {bug: choose_size(faults[1:], long=()) for bug, faults in bugs.items()}})
+    timeout = "8s" if test == "test_task" else "3s"  # While a local program starts, its pods run in real time.
+    result = suite.run("--kube32-explore", f"--kube32-explore-timeout={timeout}", "-v", "-k", test)
 
-    result.assert_outcomes(failed=len(BUGS[test]))
+    notes = sum(verdict == "Not retried" for verdict, *_ in bugs.values())
+    result.assert_outcomes(failed=len(bugs) - notes, passed=notes)
     summaries = dict(re.findall(r"^\S+\[(\S+)\]: (.*\n(?:  .*\n)*)", result.stdout.str(), re.M))
-    for bug, (verdict, *faults) in BUGS[test].items():
+    for bug, (verdict, *faults) in bugs.items():
         for fault in faults:
-            assert f"  {fault} {verdict.lower()}\n" in summaries[bug], bug
+            assert f"  {fault} {verdict.lower()}" in summaries[bug], bug
 
 
+@pytest.mark.parametrize("bugs_by_test", [BUGS, KIND_BUGS], ids=["fixture", "kind"])
 @pytest.mark.parametrize("repetition", range(choose_size(1, long=10)))
-def test_corrected_programs_get_no_findings(suite: Suite, repetition: int) -> None:
-    write_suite(suite, {test: {"correct": ()} for test in BUGS})
+def test_corrected_programs_get_no_findings(
+    suite: Suite, bugs_by_test: dict[str, dict[str, tuple[str, ...]]], repetition: int
+) -> None:
+    planted = {test: tuple(expected[1] for expected in bugs.values()) for test, bugs in bugs_by_test.items()}
+    # The operator has over a hundred faults, and `test_wait` repeats those of `test_launcher`.
+    sampled = choose_size((*KIND_BUGS, "test_wait"), long=())
+    write_suite(suite, {test: {"correct": faults if test in sampled else ()} for test, faults in planted.items()})
     result = suite.run("--kube32-explore", "-v")
 
-    result.assert_outcomes(passed=len(BUGS))
+    result.assert_outcomes(passed=len(planted))
     assert "not explored" not in result.stdout.str()
-    for _, *faults in (expected for bugs in BUGS.values() for expected in bugs.values()):
-        result.stdout.re_match_lines([rf"  {faults[0]} (survived|gave up)"])
+    for fault in (fault for faults in planted.values() for fault in faults):
+        result.stdout.re_match_lines([rf"  {fault} (survived|gave up)"])
 
 
 def test_guide_finds_and_fixes_the_bugs_of_its_example(suite: Suite) -> None:

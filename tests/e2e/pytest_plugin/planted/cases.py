@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 import httpx
 import pytest
-from programs import Launcher, Operator, create_after_watching
+from programs import Launcher, Leader, Operator, create_after_watching, run_command
 
 from kube32_sim.testing import Kube32
 
@@ -44,6 +44,25 @@ def test_operator(kube32: Kube32) -> None:
 def test_cache(kube32: Kube32, http: httpx.Client, bug: str) -> None:
     create_after_watching(http, bug)
     assert len(kube32.list("secrets")) == 1
+
+
+def test_wait(http: httpx.Client, bug: str) -> None:
+    launcher = Launcher(http, bug)
+    launcher.wait(launcher.create(), "Succeeded")
+
+
+def test_leader(kube32: Kube32, http: httpx.Client, bug: str) -> None:
+    kube32.create({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "leader"}})
+    leader = Leader(http, bug)
+    leader.lead(renewals=2)
+    assert not leader.is_leader or kube32.get("lease/leader")["metadata"].get("annotations") == {"renewals": "2"}
+
+
+def test_exec(kube32: Kube32, http: httpx.Client, bug: str) -> None:
+    spec = {"containers": [{"name": "main", "image": "busybox", "command": ["sleep", "infinity"]}]}
+    kube32.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "shell"}, "spec": spec})
+    kube32.wait_for("pod/shell", "condition=Ready")
+    assert run_command(http, bug) == b"hi\n"
 
 
 # Marks a ConfigMap as done and creates a Secret. In the wrong order, a restart in between loses the Secret.

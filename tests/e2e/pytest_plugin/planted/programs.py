@@ -1,4 +1,4 @@
-"""A correct pod launcher and a correct operator. Each has switches that plant one bug."""
+"""Correct clients, such as a pod launcher and an operator. Each has switches that plant one bug."""
 
 from __future__ import annotations
 
@@ -10,9 +10,13 @@ from typing import Any
 from uuid import uuid4
 
 import httpx
+import websocket
 
 JsonObject = dict[str, Any]
 SCRIPT = "echo first; sleep 20; echo last"
+RENEW_ATTEMPTS = 3
+STDOUT_CHANNEL = 1
+STATUS_CHANNEL = 3
 
 
 class TaskError(Exception):
@@ -63,6 +67,8 @@ class Launcher:
                 self.send("DELETE", f"/pods/{name}")
 
     def send(self, method: str, path: str, **options: Any) -> httpx.Response:
+        if self.bug == "never-retries":
+            return self.http.request(method, path, **options).raise_for_status()
         return retry(lambda: self.http.request(method, path, **options))
 
     def create(self) -> str:
@@ -70,9 +76,16 @@ class Launcher:
         container = {"name": "main", "image": "busybox", "command": ["sh", "-c", SCRIPT]}
         pod = {"metadata": metadata, "spec": {"restartPolicy": "Never", "containers": [container]}}
         response = self.send("POST", "/pods", json=pod)
+        while response.json().get("reason") == "Conflict":
+            if self.bug == "takes-conflict-for-existing":
+                self.wait_until_listed(metadata["name"])
+            response = self.send("POST", "/pods", json=pod)
         if response.status_code == 409 and self.bug != "fails-on-already-exists":
             return metadata["name"]
         return str(response.raise_for_status().json()["metadata"]["name"])
+
+    def wait_until_listed(self, name: str) -> None:
+        next(pod for pod in self.observe(name) if pod is not None)
 
     def wait(self, name: str, *phases: str) -> None:
         for pod in self.observe(name):
@@ -83,6 +96,8 @@ class Launcher:
             elif pod["status"]["phase"] in phases:
                 return
             elif pod["status"].get("reason") == "Evicted" and self.bug != "ignores-eviction":
+                if self.bug == "expects-log-path":
+                    raise TaskError(pod["metadata"]["annotations"]["log-path"])
                 raise TaskError("the pod was evicted")
 
     def observe(self, name: str) -> Iterator[JsonObject | None]:
@@ -95,6 +110,8 @@ class Launcher:
                 event = json.loads(line)
                 if event["type"] != "ERROR":
                     yield None if event["type"] == "DELETED" else event["object"]
+            if self.bug == "returns-with-its-watch":
+                return
 
 
 class Operator:
@@ -151,3 +168,38 @@ def create_after_watching(http: httpx.Client, bug: str) -> None:
         time.sleep(delay)
         if not cache:
             retry(lambda: http.post("/secrets", json={"metadata": metadata}))
+
+
+class Leader:
+    """Renews a Lease, and steps down when it has not been able to for `RENEW_ATTEMPTS` attempts."""
+
+    def __init__(self, http: httpx.Client, bug: str) -> None:
+        self.http = http
+        self.bug = bug
+        self.is_leader = True
+
+    def lead(self, renewals: int) -> None:
+        url = self.http.base_url.join("/apis/coordination.k8s.io/v1/namespaces/default/leases/leader")
+        for count in range(1, renewals + 1):
+            if not any(self.renew(url, count) for _ in range(RENEW_ATTEMPTS)):
+                self.is_leader = self.bug == "keeps-leading"
+                return
+
+    def renew(self, url: httpx.URL, count: int) -> bool:
+        patch = {"metadata": {"annotations": {"renewals": str(count)}}}
+        try:
+            return self.http.patch(url, json=patch, headers={"Content-Type": "application/merge-patch+json"}).is_success
+        except httpx.TransportError:
+            return False
+
+
+def run_command(http: httpx.Client, bug: str) -> bytes:
+    """Return the output of a command in a pod. The bug is to take the end of the session for that of the command."""
+    url = f"{http.base_url.copy_with(scheme='ws')}pods/shell/exec?command=echo&command=hi&stdout=1"
+    session = websocket.create_connection(url, subprotocols=["v4.channel.k8s.io"], suppress_origin=True)
+    channels: dict[object, bytes] = {}
+    while isinstance(message := session.recv(), bytes):
+        channels[message[0]] = channels.get(message[0], b"") + message[1:]
+    if STATUS_CHANNEL not in channels and bug != "ignores-missing-status":
+        raise TaskError("the session ended without a result")
+    return channels.get(STDOUT_CHANNEL, b"")
