@@ -148,7 +148,7 @@ class FaultMiddleware:
             # Import this only when it is needed, so that clusters without faults start faster.
             from kube32_sim.features.faults.streams import FaultyStream
 
-            context.stream = partial(FaultyStream, self._faults.create_watch_fault(), self._faults.active)
+            context.stream = partial(FaultyStream, self._faults.create_watch_fault(), self._faults.ensure_active())
         self._open_streams.add(context)
         try:
             return await handler(context, accept)

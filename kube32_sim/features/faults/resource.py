@@ -219,7 +219,7 @@ class FaultScenarioResource:
         self._unused_removed_rules: deque[str] = deque(maxlen=MAX_TRANSCRIPT_ENTRIES)
 
     def list_objects(self) -> Iterable[JsonObject]:
-        if self.active is not None:
+        if self.active is not None and self._obj:
             yield {**self._obj, "metadata": dict(self._obj["metadata"]), "status": self.active.build_status()}
 
     async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
@@ -277,6 +277,14 @@ class FaultScenarioResource:
             self._generation += 1
         return {"apiVersion": API_VERSION, "kind": KIND, **created, "status": active.build_status()}
 
+    def ensure_active(self) -> ActiveScenario:
+        """Return the active scenario, or else activate one without rules, which the API does not show."""
+        from kube32_sim.features.faults.scenario import Scenario  # Clusters without faults start faster without it.
+
+        if self.active is None:
+            self.active = ActiveScenario(Scenario(0, ()), self._clock)
+        return self.active
+
     def add_rule(self, rule: JsonObject) -> str:
         """Name a rule, append it to the scenario without resetting the other rules, and return its name.
 
@@ -288,7 +296,7 @@ class FaultScenarioResource:
         taken = {other["name"] for other in rules}
         name = next(name for number in count(1) if (name := f"fault-{number}") not in taken)
         spec = {**spec, "rules": [*rules, {"name": name, **rule}]}
-        if self.active is None:
+        if self.active is None or not self._obj:
             self.set({"spec": spec})
         else:
             self.active.add_rule(self._parse(NAME, spec).rules[-1])

@@ -93,7 +93,7 @@ class FaultyStream(WatchStream):
     As on a real server, a client never receives an event or a bookmark after an event that it has missed.
     """
 
-    def __init__(self, fault: WatchFault, scenario: ActiveScenario | None, *args: Any) -> None:
+    def __init__(self, fault: WatchFault, scenario: ActiveScenario, *args: Any) -> None:
         super().__init__(*args)
         self._fault = fault
         self._scenario = scenario
@@ -158,8 +158,7 @@ class FaultyStream(WatchStream):
         if self._fault.ending == "Reset":
             reset_connection(self._request)
         elif self._fault.ending == "Expired":
-            if self._fault.silence and self._scenario is not None:
-                # The missed events are gone, so the client cannot get them by watching again.
+            if self._fault.silence:  # The missed events are gone, so the client cannot get them by watching again.
                 self._scenario.compacted[self.group_resource] = self._broadcaster.position
             status: JsonObject = errors.resource_expired(WATCH_TOO_OLD).to_status()
             super()._deliver(self._encoder.join([self._encoder.frame("ERROR", orjson.dumps(status))]))

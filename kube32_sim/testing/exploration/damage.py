@@ -166,7 +166,7 @@ def find_leak(baseline: Outcome, outcome: Outcome) -> str:
 
 
 def _remains(record: ObjectRecord) -> bool:
-    if record.is_collected or record.is_victim or record.find("Failed") or record.state == "Gone":
+    if record.is_collected or record.is_victim or record.find("Failed") or record.state in ("Gone", "Suspended"):
         return False
     return record.resource != PODS or record.state != "Terminating"
 

@@ -243,7 +243,7 @@ class Explorer:
         terminalreporter.section("kube32-sim: fault exploration")
         for test, (first, *rest) in self._summaries.items():
             terminalreporter.line(f"{test}: {first}")
-            for line in rest:
+            for line in "\n".join(rest).splitlines():
                 terminalreporter.line(f"  {line}")
         if not self._summaries and self._suite is not None:
             terminalreporter.line("no test was explored; only tests whose body causes a request are")

@@ -15,15 +15,17 @@ from kube32_sim.testing.exploration.outcome import (
     ACTIVE,
     CONNECTION_ERROR,
     POD_FAULTS,
+    PODS,
     Fault,
     ObjectRecord,
     Outcome,
     RequestRecord,
+    State,
 )
 
 MAX_REPEATS = 2  # of one poll, between two writes
 CHATTER = ("events", "leases")  # Clients write these at times that have nothing to do with their work.
-MINOR_TARGET_FACTOR = 3  # multiplies the cost of a fault whose target seldom reveals a bug that others do not
+MINOR_TARGET_FACTOR = 2  # multiplies the cost of a fault whose target seldom reveals a bug that others do not
 
 
 class FaultKind(NamedTuple):
@@ -53,8 +55,8 @@ KINDS = {
     "expire": FaultKind("the watch falls silent for a second, and then expires", 2, 410),
     "late": FaultKind("the watch delivers its events a second late", 3),
     "outage": FaultKind("all of the client's requests fail for five seconds", 3, CONNECTION_ERROR),
-    "reset": FaultKind("the connection is reset", 6, CONNECTION_ERROR),
-    "429": FaultKind("the request gets a 429", 6, 429),
+    "reset": FaultKind("the connection is reset", 15, CONNECTION_ERROR),
+    "429": FaultKind("the request gets a 429", 15, 429),
 }
 """The kinds of fault by name. Of two with the same cost, the earlier one is tried first."""
 
@@ -87,6 +89,32 @@ class RequestNamer:
                 return ""
         self._named[kind] += 1
         return f"{kind}-{self._named[kind]}"
+
+
+class EventNamer:
+    """Gives the events of watches names such as `watch-pods-deleted-1`, and appends each new name to a list."""
+
+    def __init__(self, names: list[str]) -> None:
+        self._names = names
+        self._by_event: dict[tuple[str, int], str] = {}
+        self._counts: Counter[str] = Counter()
+        self._states: dict[str, State] = {}
+
+    def take_name(self, resource: str, kind: str, uid: str, revision: int, state: State) -> str:
+        """Count an event and return its name, which is the same for all watches that get the event.
+
+        An event that shows an object in a new state is named after that state, as in `watch-pods-succeeded-1`, because
+        the number of status updates before it varies.
+        """
+        if (kind, revision) not in self._by_event:
+            previous = self._states.get(uid, "Pending" if resource == PODS else "Running")
+            self._states[uid] = state
+            change = state if kind == "MODIFIED" and state != previous else kind
+            name = f"watch-{resource}-{change.lower()}"
+            self._counts[name] += 1
+            self._names.append(f"{name}-{self._counts[name]}")
+            self._by_event[kind, revision] = self._names[-1]
+        return self._by_event[kind, revision]
 
 
 def identify_poll(request: ClientRequest) -> tuple[object, ...]:

@@ -70,12 +70,7 @@ class Injector:
         return True
 
     def on_watch(self) -> WatchFault:
-        if self._fault.name != "expire-before":
-            return WatchFault()
-        if self._cluster.faults.active is None:
-            # It is the scenario that remembers which revisions have expired, so there must be one.
-            self._cluster.faults.set({"spec": {"rules": []}})
-        return WatchFault(ending="Expired", silence=1.0)
+        return WatchFault(ending="Expired", silence=1.0) if self._fault.name == "expire-before" else WatchFault()
 
     def on_watch_event(self, target: str) -> bool:
         if target == self._fault.target and self._recorder.outcome.fault_step is None:

@@ -36,14 +36,12 @@ class ObjectRecorder:
 
     Attributes:
         records: The objects that were created during the run, by UID.
-        state_changes: The state that an object entered, by the revision at which it did.
     """
 
     def __init__(
         self, cluster: Cluster, outcome: Outcome, test: TestObserver, add_to_timeline: Callable[[str], int]
     ) -> None:
         self.records: dict[str, ObjectRecord] = {}
-        self.state_changes: dict[int, State] = {}
         self._cluster = cluster
         self._outcome = outcome
         self._test = test
@@ -152,7 +150,6 @@ class ObjectRecorder:
         state = "Gone" if event.type == "DELETED" else get_state(record.resource, stored)
         if record.history and record.state == state:
             return None
-        self.state_changes[stored.revision] = state
         if record.resource in (PODS, JOBS):
             reason = get_nested(stored.get_object(), "status.reason")
             self._add_to_timeline(f"  {record} is {state}" + (f" ({reason})" if reason and state == "Failed" else ""))
@@ -172,6 +169,9 @@ def get_state(resource: str, stored: StoredObject) -> State:
             return "Failed"
         if "Complete" in conditions:
             return "Succeeded"
+        spec = stored.get_object()["spec"]
+        if spec.get("suspend") or spec.get("parallelism") == 0:  # This is how luigi stops a Job that it gives up on.
+            return "Suspended"
     return "Running"
 
 

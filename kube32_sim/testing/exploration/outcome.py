@@ -14,7 +14,7 @@ BEFORE_TEST = 0
 AFTER_TEST = sys.maxsize
 BEFORE_TEARDOWN = AFTER_TEST - 1  # the test function has ended, and its clients are finishing their work
 
-State = Literal["Pending", "Running", "Succeeded", "Failed", "Terminating", "Gone"]
+State = Literal["Pending", "Running", "Suspended", "Succeeded", "Failed", "Terminating", "Gone"]
 """An object that is not a pod or a Job is Running for as long as it exists."""
 ACTIVE: tuple[State, ...] = ("Pending", "Running")
 POD_FAULTS = ("deleted", "evicted", "node-lost")

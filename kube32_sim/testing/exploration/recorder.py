@@ -20,7 +20,7 @@ from kube32_sim.features.faults.scenario import WRITE_VERBS, WatchFault
 from kube32_sim.storage.logs import LogChunk
 from kube32_sim.storage.objects import Event, StoredObject
 from kube32_sim.testing.exploration.errors import ErrorRecorder
-from kube32_sim.testing.exploration.faults import CHATTER, RequestNamer, identify_poll
+from kube32_sim.testing.exploration.faults import CHATTER, EventNamer, RequestNamer, identify_poll
 from kube32_sim.testing.exploration.object_recorder import ObjectRecorder, get_state
 from kube32_sim.testing.exploration.observer import COMMAND_LINE_CLIENTS, TestObserver
 from kube32_sim.testing.exploration.outcome import (
@@ -92,8 +92,7 @@ class Recorder:
         self._requests_by_task: dict[asyncio.Task[object] | None, tuple[ClientRequest, RequestRecord]] = {}
         self._reads_since_change: Counter[tuple[object, ...]] = Counter()
         self._disrupted: dict[tuple[object, ...], DisruptedRequest] = {}
-        self._event_names: dict[tuple[str, int], str] = {}
-        self._event_counts: Counter[str] = Counter()
+        self._event_namer = EventNamer(outcome.watch_events)
         self._local_senders: set[str] = set()
 
     def start(self) -> None:
@@ -217,7 +216,8 @@ class Recorder:
             # after the fault must get them.
             if stored.revision <= opened_at or not self.allows_faults:
                 return False
-            target = self._name_event(kind, stored)
+            state = get_state(qualify_resource(*stored.group_resource), stored)
+            target = self._event_namer.take_name(request.resource, kind, stored.uid, stored.revision, state)
             if self.listener is None or not self.listener.on_watch_event(target):
                 return False
             self._note_disruption(request, record)
@@ -225,17 +225,6 @@ class Recorder:
 
         fault = WatchFault() if self.listener is None else self.listener.on_watch()
         return replace(fault, before_event=1, event_filter=on_event)
-
-    def _name_event(self, kind: str, stored: StoredObject) -> str:
-        """Return a name such as `watch-pods-succeeded-1`, which is the same for all watches that get the event."""
-        key = (kind, stored.revision)
-        if key not in self._event_names:
-            change = self.objects.state_changes.get(stored.revision, kind) if kind == "MODIFIED" else kind
-            name = f"watch-{stored.group_resource[1]}-{change.lower()}"
-            self._event_counts[name] += 1
-            self._event_names[key] = f"{name}-{self._event_counts[name]}"
-            self.outcome.watch_events.append(self._event_names[key])
-        return self._event_names[key]
 
     def _find_local_sender(self, authorization: str) -> StoredObject | None:
         """Return the pod to which a request's token is bound, if the cluster has local programs."""

@@ -15,6 +15,7 @@ from kube32_sim.testing.exploration.verdicts import Judgment, Verdict
 LINES_BEFORE_FAULT = 4
 LINES_AFTER_FAULT = 10
 WIDTH = 116
+TIMEOUT_ADVICE = "if the code has a timeout of its own that is longer, raise --kube32-explore-timeout"
 MAX_EVIDENCE_LINES = 10
 MAX_DETAIL_LENGTH = 120
 
@@ -69,7 +70,7 @@ def format_ending(outcome: Outcome, limit: float) -> str:
         return "the test passed"
     where = f" at {failure.where}" if failure.where else ""
     if failure.kind == "hang":
-        return f"the test was still running{where} after {limit:.0f}s (--kube32-explore-timeout)"
+        return f"the test was still running{where} after {limit:.0f}s\n{TIMEOUT_ADVICE}"
     return f"the test failed{where}: {failure.text}"
 
 

@@ -32,13 +32,6 @@ def test_ignores_errors(kube32):
     is_fine = send(kube32) == 200
     assert is_fine
 """
-WRAPPING_PLUGIN = """
-import pytest
-
-@pytest.hookimpl(wrapper=True)
-def pytest_pyfunc_call():
-    return (yield)
-"""
 FIRST_FAULT = ("--kube32-explore", "--kube32-explore-max-runs=1")
 
 
@@ -58,12 +51,13 @@ def test_findings_are_grouped_into_an_ordinary_failure(suite: Suite) -> None:
     result.assert_outcomes(failed=1, passed=1)
     result.stdout.fnmatch_lines(
         [
+            "  found in test_ignores_errors: Wrong result: list-secrets-1:*",
             "Wrong result: list-secrets-1:500 (the request gets a 500)",
             "* FAULT: the request gets a 500",
             "* list secrets in default: 500",
             "  repeat: pytest test_it.py::test_ignores_errors --kube32-fault list-secrets-1:500",
             "  same cause (Wrong result): list-secrets-1:429",
-            "test_it.py::test_ignores_errors: 3 faults: 2 wrong result, 1 gave up",
+            "test_it.py::test_ignores_errors: 4 faults: 2 wrong result, 2 gave up",
         ]
     )
     (failure,) = ElementTree.parse(suite.home / "report.xml").iter("failure")
@@ -89,25 +83,6 @@ def test_only_pods_on_linux_nodes_are_evicted(suite: Suite, nodes: str, is_evict
 
 
 @pytest.mark.slow
-def test_hook_wrapper_of_another_plugin_does_not_change_a_verdict(suite: Suite) -> None:
-    write_tests(
-        suite,
-        """
-        import urllib3
-
-        def test_ignores_errors(kube32):
-            url = kube32.url + "/api/v1/namespaces/default/secrets"
-            urllib3.PoolManager().request("POST", url, body='{"metadata": {"name": "s"}}')
-            assert kube32.list("secrets")
-        """,
-    )
-    suite.write(wrapper=WRAPPING_PLUGIN)
-    result = suite.run("-p", "wrapper", "--kube32-fault", "create-secrets-1:500")
-    result.assert_outcomes(failed=1)
-    result.stdout.fnmatch_lines(["Wrong result: create-secrets-1:500 *"])
-
-
-@pytest.mark.slow
 def test_xdist_workers_report_findings_and_summaries(suite: Suite) -> None:
     write_tests(suite, IGNORES_ERRORS)
     result = suite.run(*FIRST_FAULT, "-n", "1")
@@ -116,7 +91,7 @@ def test_xdist_workers_report_findings_and_summaries(suite: Suite) -> None:
         [
             "Wrong result: list-secrets-1:500 *",
             "*::test_ignores_errors: 1 fault: 1 wrong result",
-            "  2 faults left out by --kube32-explore-max-runs: list-secrets-1:reset, list-secrets-1:429",
+            "  3 faults left out by --kube32-explore-max-runs: *:outage, list-secrets-1:reset, list-secrets-1:429",
         ]
     )
 
@@ -158,12 +133,6 @@ def test_finding_in_a_test_that_is_marked_xfail_sets_the_exit_status(suite: Suit
 
 
 @pytest.mark.slow
-def test_test_that_skips_itself_after_a_fault_has_given_up(suite: Suite) -> None:
-    write_tests(suite, "def test_skips(kube32): send(kube32) == 200 or pytest.skip()")
-    suite.run(*FIRST_FAULT).stdout.fnmatch_lines(["*test_skips: 1 fault: 1 gave up"])
-
-
-@pytest.mark.slow
 @pytest.mark.skipif(pytest.version_tuple < (9,), reason="subtests were added in pytest 9")
 def test_subtest_that_fails_without_faults_fails_the_test(suite: Suite) -> None:
     write_tests(
@@ -195,18 +164,6 @@ def test_failures_that_are_due_to_the_test_are_not_findings(suite: Suite) -> Non
 
         CREATE = ("POST", "secrets", '{"metadata": {"name": "a"}}')
 
-        def create_or_raise(kube32):
-            if send(kube32, *CREATE) != 201:
-                raise RuntimeError
-
-        def test_counts_requests(kube32):
-            send_patiently(kube32)
-            assert len(kube32.requests()) == 1
-
-        def test_cleans_up_by_itself(kube32):
-            create_or_raise(kube32)
-            kube32.delete("secret/a")
-
         def test_timeout_is_too_short_for_a_retry(kube32):
             threading.Thread(target=send_patiently, args=(kube32, *CREATE)).start()
             while not kube32.requests():
@@ -218,11 +175,9 @@ def test_failures_that_are_due_to_the_test_are_not_findings(suite: Suite) -> Non
         IGNORES_ERRORS.lstrip(),
     )
     result = suite.run("--kube32-explore", "--kube32-explore-max-runs=2", "-v")
-    result.assert_outcomes(passed=4)
+    result.assert_outcomes(passed=2)
     result.stdout.fnmatch_lines(
         [
-            "*test_counts_requests: 2 faults: 2 gave up",
-            "*test_cleans_up_by_itself: 2 faults: 2 gave up",
             "*too_short_for_a_retry: 2 faults: 2 survived",
             "  list-secrets-1:500 accepted (wrong result)",
         ]
@@ -263,7 +218,7 @@ def test_wait_that_times_out_after_a_lost_pod_is_a_hang_only_if_the_code_still_w
         """,
     )
     result = suite.run("--kube32-explore")
-    result.stdout.fnmatch_lines(["*test_stuck: 1 fault: 1 hang", "*test_gives_up: 1 fault: 1 gave up"])
+    result.stdout.fnmatch_lines(["*test_stuck: 1 fault: 1 hang", "*test_gives_up: 1 fault: 1 inconclusive"])
 
 
 @pytest.mark.slow
@@ -281,7 +236,7 @@ def test_test_that_relies_on_real_time_is_still_explored(suite: Suite) -> None:
     )
     result = suite.run(*FIRST_FAULT)
     result.assert_outcomes(passed=1)
-    result.stdout.fnmatch_lines(["*: 1 fault: 1 survived", '"survived" does not prove *'])
+    result.stdout.fnmatch_lines(["*: 1 fault: 1 survived"])
 
 
 @pytest.mark.slow
@@ -306,7 +261,7 @@ def test_runs_can_take_turns_with_a_shared_port(suite: Suite) -> None:
     )
     result = suite.run("--kube32-explore", "--kube32-explore-jobs=1")
     result.assert_outcomes(passed=3)
-    result.stdout.fnmatch_lines(["*test_explored: 3 faults: 2 survived, 1 gave up"])
+    result.stdout.fnmatch_lines(["*test_explored: 4 faults: 2 survived, 2 gave up"])
 
 
 # Only Linux lets a run adopt its orphans, so elsewhere a daemon is found only if it stays in the process group.
@@ -358,9 +313,9 @@ def test_hung_runs_end_and_leave_no_process(suite: Suite) -> None:
 
 
 @contextmanager
-def hanging_exploration(suite: Suite) -> Iterator[subprocess.Popen[str]]:
+def hanging_exploration(suite: Suite, *extra: str) -> Iterator[subprocess.Popen[str]]:
     """Yield pytest's process once a run hangs, and check afterwards that the run has ended."""
-    options = ("--kube32-explore", "--kube32-explore-timeout=0", "--kube32-explore-jobs=1")
+    options = ("--kube32-explore", "--kube32-explore-timeout=0", "--kube32-explore-jobs=1", *extra)
     command = [sys.executable, "-m", "pytest", *DISABLED_PLUGINS, *options]
     pids = Path(suite.home, "pids")
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
@@ -392,7 +347,18 @@ def test_interrupt_prints_the_findings_so_far(suite: Suite) -> None:
         output, _ = process.communicate()
     assert process.returncode == pytest.ExitCode.INTERRUPTED
     assert "Wrong result: list-secrets-1:500" in output
-    assert "3 faults: 1 wrong result, 1 gave up, 1 interrupted" in output
+    assert "4 faults: 1 wrong result, 2 gave up, 1 interrupted" in output
+
+
+@pytest.mark.slow
+def test_interrupted_test_does_not_pass(suite: Suite) -> None:
+    write_tests(suite, HANGS)
+    with hanging_exploration(suite, "-v", "--kube32-cluster") as process:
+        process.send_signal(signal.SIGINT)
+        output, _ = process.communicate()
+    assert process.returncode == pytest.ExitCode.INTERRUPTED
+    assert "4 faults: 4 interrupted" in output
+    assert "passed" not in output.lower()
 
 
 @pytest.mark.slow

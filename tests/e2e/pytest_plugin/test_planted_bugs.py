@@ -61,8 +61,8 @@ KIND_BUGS = {
         "drops-update": ("Wrong result", "patch-configmaps-2:500"),
         "takes-failure-for-success": ("Wrong result", "pod-1-running:evicted"),
         "stays-running": ("Hang", "pod-1-running:deleted"),
+        "misses-deletions": ("Hang", "watch-configmaps-deleted-1:expire-before"),
     },
-    "test_deletion": {"misses-deletions": ("Hang", "watch-configmaps-deleted-1:expire-before")},
 }
 """The bugs of an operator that runs as a local program, in a suite that needs `--kube32-cluster`."""
 KIND_SETTINGS = """
@@ -88,12 +88,11 @@ def write_suite(suite: Suite, faults_by_bug: dict[str, dict[str, tuple[str, ...]
         suite.settings(SETTINGS + KIND_SETTINGS)
 
 
-@pytest.mark.parametrize("test", BUGS | KIND_BUGS)
+@pytest.mark.parametrize("test", BUGS)
 def test_each_planted_bug_is_found(suite: Suite, test: str) -> None:
-    bugs = (BUGS | KIND_BUGS)[test]
+    bugs = BUGS[test]
     write_suite(suite, {test: {bug: choose_size(faults[1:], long=()) for bug, faults in bugs.items()}})
-    timeout = "8s" if test == "test_task" else "3s"  # While a local program starts, its pods run in real time.
-    result = suite.run("--kube32-explore", f"--kube32-explore-timeout={timeout}", "-v", "-k", test)
+    result = suite.run("--kube32-explore", "--kube32-explore-timeout=3s", "-v", "-k", test)
 
     notes = sum(verdict == "Not retried" for verdict, *_ in bugs.values())
     result.assert_outcomes(failed=len(bugs) - notes, passed=notes)
@@ -101,6 +100,16 @@ def test_each_planted_bug_is_found(suite: Suite, test: str) -> None:
     for bug, (verdict, *faults) in bugs.items():
         for fault in faults:
             assert f"  {fault} {verdict.lower()}" in summaries[bug], bug
+
+
+def test_bugs_of_a_local_operator_are_found_by_a_suite_for_kind(suite: Suite) -> None:
+    bugs = KIND_BUGS["test_task"]
+    write_suite(suite, {"test_task": {"+".join(bugs): tuple(fault for _, fault in bugs.values())}})
+    result = suite.run("--kube32-explore", "--kube32-explore-timeout=8s", "-v")
+
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines_random([f"  {fault} {verdict.lower()}" for verdict, fault in bugs.values()])
+    result.stdout.fnmatch_lines(['  configmaps/a: data.count is "2"; without the fault, it is "1"'])
 
 
 @pytest.mark.parametrize("bugs_by_test", [BUGS, KIND_BUGS], ids=["fixture", "kind"])

@@ -66,3 +66,61 @@ def test_invalid_setting_is_a_usage_error(suite: Suite) -> None:
     result = suite.run("--kube32-cluster", "-o", "kube32_profile=kind")
     assert result.ret == pytest.ExitCode.USAGE_ERROR
     result.stderr.fnmatch_lines(["ERROR: --kube32-cluster: * for profile: must be one of *"])
+
+
+EXPLORED_TESTS = """
+import asyncio, pathlib, subprocess, unittest, urllib.error, urllib.request
+import pytest
+from conftest import URL
+
+def exists(path):
+    try:
+        urllib.request.urlopen(f"{URL}/api/v1/{path}").close()
+    except urllib.error.HTTPError:
+        return False
+    return True
+
+@pytest.fixture(scope="session", autouse=True)
+def namespace():
+    subprocess.run(["kubectl", "create", "namespace", "once"], check=True)
+
+class TestClass(unittest.TestCase):
+    def setUp(self):
+        assert exists("nodes")
+
+    def tearDown(self):
+        assert exists("nodes")
+
+    def test_method(self):
+        self.assertTrue(exists("namespaces/once"))
+
+@pytest.mark.asyncio
+async def test_async():
+    await asyncio.sleep(0)
+    subprocess.run(["kubectl", "create", "namespace", "later"], check=True)
+
+def test_depends_on_the_previous_one():
+    assert exists("namespaces/later")
+
+def test_sends_nothing():
+    pathlib.Path("ran").touch(exist_ok=False)
+"""
+
+
+@pytest.mark.slow
+def test_bodies_that_send_requests_are_explored_on_new_clusters(suite: Suite) -> None:
+    suite.write(conftest=CONFTEST, test_it=EXPLORED_TESTS)
+    result = suite.run(*CLUSTER, "--kube32-explore", "--kube32-explore-max-runs=1", "-n", "1")
+
+    result.assert_outcomes(failed=1, passed=3)
+    result.stderr.fnmatch_lines(["  found in test_method: Wrong result: *"])
+    result.stdout.fnmatch_lines(
+        [
+            f"  repeat: pytest test_it.py::TestClass::test_method {' '.join(CLUSTER)} --kube32-fault get-namespaces-1:500",
+            "*test_method: 1 fault: 1 wrong result",
+            "  3 faults left out *",
+            "*test_async: 1 fault: 1 inconclusive",
+            "*the_previous_one: not explored: it does not pass alone on a new cluster *",
+        ]
+    )
+    result.stdout.no_fnmatch_line("*test_sends_nothing*")

@@ -18,6 +18,7 @@ HTTP = httpx.Client(
     trust_env=False,
     verify=False,
 )
+FINISHED_TASK = {"metadata": {"name": "b", "labels": {"task": ""}}, "data": {"phase": "Succeeded"}}
 
 
 def wait_until(condition: Callable[[], object]) -> None:
@@ -47,13 +48,7 @@ def operator(bug: str) -> Iterator[None]:
 @pytest.mark.kube32_accept(fields=["data.retries"])
 def test_task() -> None:
     run_task("a")
-
-
-@pytest.mark.usefixtures("operator")
-def test_deletion() -> None:
-    HTTP.post(
-        "/configmaps", json={"metadata": {"name": "a", "labels": {"task": ""}}, "data": {"phase": "Succeeded"}}
-    ).raise_for_status()
-    HTTP.post("/secrets", json={"metadata": {"name": "a"}}).raise_for_status()
-    HTTP.delete("/configmaps/a").raise_for_status()
-    wait_until(lambda: HTTP.get("/secrets/a").status_code == 404)
+    HTTP.post("/configmaps", json=FINISHED_TASK).raise_for_status()
+    HTTP.post("/secrets", json={"metadata": {"name": "b"}}).raise_for_status()
+    HTTP.delete("/configmaps/b").raise_for_status()
+    wait_until(lambda: HTTP.get("/secrets/b").status_code == 404)

@@ -1,4 +1,4 @@
-"""An operator that runs as a local program. Its argument plants one bug, or none if it is `correct`.
+"""An operator that runs as a local program. Its argument names the bugs to plant, separated by `+`.
 
 For each ConfigMap with the label `task`, it creates a Secret, counts the task, runs a pod and records the result. It
 also writes timestamps, random names and a retry count, which must not cause findings. It uses only the standard library
@@ -24,10 +24,10 @@ PODS = "pods?labelSelector=task"
 
 
 class Operator:
-    def __init__(self, bug: str) -> None:
+    def __init__(self, bugs: list[str]) -> None:
         with open(os.environ["KUBECONFIG"], encoding="utf-8") as file:
             self.config = json.load(file)
-        self.bug = bug
+        self.bugs = bugs
         self.retries = 0
         self.events: queue.Queue[JsonObject] = queue.Queue()
         self.context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -71,7 +71,7 @@ class Operator:
                 tasks = self.send("GET", TASKS)["items"]
                 for task in tasks:
                     self.reconcile(task["metadata"]["name"], task.get("data", {}))
-                if event["type"] == "DELETED" or (event["type"] == "LISTED" and self.bug != "misses-deletions"):
+                if event["type"] == "DELETED" or (event["type"] == "LISTED" and "misses-deletions" not in self.bugs):
                     self.delete_orphans({task["metadata"]["name"] for task in tasks})
             except (OSError, http.client.HTTPException) as error:
                 print(f"ERROR will retry after {error!r}", flush=True)
@@ -95,9 +95,9 @@ class Operator:
             self.follow(name, data)
 
     def start(self, name: str, data: JsonObject) -> None:
-        if "count" not in data or self.bug == "counts-twice":
+        if "count" not in data or "counts-twice" in self.bugs:
             self.update(name, count=str(int(data.get("count", 0)) + 1))
-        with suppress(*([OSError] if self.bug == "drops-update" else [])):
+        with suppress(*([OSError] if "drops-update" in self.bugs else [])):
             self.update(name, accepted="yes")
         if self.send("GET", f"secrets/{name}").get("code") == 404:
             self.send("POST", "secrets", {"metadata": {"name": name}})
@@ -116,13 +116,13 @@ class Operator:
     def follow(self, name: str, data: JsonObject) -> None:
         pod = self.send("GET", f"pods/{data['pod']}")
         if pod.get("code") == 404 or "deletionTimestamp" in pod["metadata"]:
-            if self.bug != "stays-running":
+            if "stays-running" not in self.bugs:
                 self.update(name, phase="Failed")
             elif "checked" not in data:
                 self.update(name, checked="yes")
         elif pod["status"]["phase"] in ("Succeeded", "Failed"):
-            self.update(name, phase="Succeeded" if self.bug == "takes-failure-for-success" else pod["status"]["phase"])
+            self.update(name, phase="Succeeded" if "takes-failure-for-success" in self.bugs else pod["status"]["phase"])
 
 
 if __name__ == "__main__":
-    Operator(sys.argv[1]).run()
+    Operator(sys.argv[1].split("+")).run()
