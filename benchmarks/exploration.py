@@ -27,6 +27,17 @@ def count_run(repetition):
 def pytest_generate_tests(metafunc):
     metafunc.parametrize("repetition", range(int(os.environ["REPETITIONS"])))
 """
+SUITE_TEST = """
+from launcher import connect, run_task
+
+API = connect()
+
+def test_task_returns_its_output():
+    assert run_task(API, ["sh", "-c", "sleep 2; echo done"]) == "done\\n"
+"""
+CLUSTER = ("--kube32-cluster", "-o", "kube32_profile=kubernetes")
+# A hung run polls for as long as it is allowed to, which says nothing about the cost of starting and judging a run.
+EXPLORE = ("--kube32-explore", "--kube32-explore-timeout=17s")
 
 
 class _Cost(NamedTuple):
@@ -40,6 +51,8 @@ def _run_example(*options: str, repetitions: int = 1) -> _Cost:
     with tempfile.TemporaryDirectory() as folder:
         shutil.copytree(ROOT / "examples/exploration", folder, dirs_exist_ok=True)
         Path(folder, "conftest.py").write_text(CONFTEST)
+        if "--kube32-cluster" in options:
+            Path(folder, "test_launcher.py").write_text(SUITE_TEST)
         path = os.pathsep.join((str(ROOT), str(ROOT / "controllers")))
         variables = {"PYTHONPATH": path, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "REPETITIONS": str(repetitions)}
         command = (sys.executable, "-m", "pytest", "-p", "kube32_sim.testing.plugin", *options)
@@ -56,10 +69,20 @@ async def measure_exploration(bench: Bench) -> list[Measurement]:
     once = _run_example()
     repeated = _run_example(repetitions=2 if bench.quick else 6)
     own_cpu = (repeated.cpu - once.cpu) / (repeated.runs - once.runs)
-    explored = _run_example("--kube32-explore", *(["--kube32-explore-max-runs=1"] if bench.quick else []))
+    explored = _run_example(*EXPLORE, *(["--kube32-explore-max-runs=1"] if bench.quick else []))
     run_cpu = (explored.cpu - once.cpu) / (explored.runs - once.runs)
     note = f"{explored.runs} runs of {run_cpu:.2f} s CPU; the test itself takes {own_cpu:.2f} s"
     return [
         Measurement("explore", "exploring the how-to's launcher", explored.wall, "s", 60),
         Measurement("explore-run", "CPU that a run adds to the test's own", run_cpu - own_cpu, "s", 0.2, note=note),
+        _measure_suite(bench),
     ]
+
+
+def _measure_suite(bench: Bench) -> Measurement:
+    """Compare a run of a suite that creates its client at import with running pytest on that test alone."""
+    alone = _run_example(*CLUSTER)
+    explored = _run_example(*CLUSTER, *EXPLORE, f"--kube32-explore-max-runs={1 if bench.quick else 20}")
+    run_cpu = (explored.cpu - alone.cpu) / (explored.runs - alone.runs)
+    note = f"{explored.runs} runs of {run_cpu:.2f} s CPU; the test alone takes {alone.cpu:.2f} s"
+    return Measurement("explore-suite", "CPU of a suite's run", run_cpu, "s", round(alone.cpu + 0.5, 2), note=note)

@@ -47,7 +47,8 @@ RUNS_HINT = (
     'kube32.wait_for("pods", "condition=Ready", timeout="5s")'
 )
 _REQUEST_FIELDS = ", ".join(field.name for field in fields(ClientRequest))
-# Python raises these errors in the test's own code, so the fixture cannot word them.
+# These mistakes in using the fixture make Python itself raise an error, whose message the fixture cannot change. So the
+# report adds a hint when the text of a failure matches.
 PYTHON_ERROR_HINTS = {
     r"(?s)\.requests\b(?!\().*'method' object|'ClientRequest' object has no attribute": (
         'requests is a method, as in [r.name for r in kube32.requests() if r.verb == "delete"]; '
@@ -82,7 +83,8 @@ async def describe_cluster(cluster: RunningCluster, first_request: int, failure:
         f"{request}: {request.code} {request.message}" for request in requests if (request.code or 0) >= 400
     )
 
-    launched = _list_containers(_list_created_pods(requests))  # A launcher has usually deleted its pods by now.
+    # Also look at the pods in create requests, because code that runs a pod has usually deleted it again by now.
+    launched = _list_containers(_list_created_pods(requests))
     containers = [*_list_containers(pods), *launched]
 
     lines = [f"  hint: {hint}" for pattern, hint in PYTHON_ERROR_HINTS.items() if re.search(pattern, failure)]
@@ -190,7 +192,8 @@ def _describe_slow_clock(
     longest = max((seconds for seconds in durations if seconds < inf), default=0.0)
     if not MIN_WAIT * clock.speed <= waited < longest:
         return ""
-    speed = ceil(longest)  # The container then ends within a second, well before the client gives up.
+    # Suggest a speed at which the container ends within one real second, which is well before the client gives up.
+    speed = ceil(longest)
     return SLOW_CLOCK_HINT.format(duration=format_duration(longest), waited=format_duration(round(waited)), speed=speed)
 
 

@@ -25,6 +25,7 @@ from _pytest.runner import runtestprotocol
 from kube32_sim.cluster.sync import BlockingCluster
 from kube32_sim.options import ServeOptions
 from kube32_sim.testing import ApiWarning
+from kube32_sim.testing.exploration.client_time import skip_client_time
 from kube32_sim.testing.exploration.cluster import ExploredCluster, PatientFixture, RunPlan
 from kube32_sim.testing.exploration.errors import ErrorRecorder
 from kube32_sim.testing.exploration.observer import TestObserver
@@ -34,6 +35,7 @@ from kube32_sim.testing.exploration.processes import ProcessTree, adopt_orphans
 from kube32_sim.testing.options import RUN_PLUGIN
 
 TRACEBACK = "Traceback (most recent call last)"
+SKIP_ALLOWANCE = 12.0  # seconds for a polling client to notice that its deadline has passed, and to clean up
 STARTED = "started"  # the message with which a run tells the parent that its time limit begins
 
 
@@ -149,12 +151,23 @@ class ChildRun:
     def _obey_parent(self) -> None:
         """Send what is known when the parent says that time is up, and end this process if the parent has died."""
         with suppress(EOFError, OSError):
-            while True:
+            self._connection.recv()
+            if self._plan.client_time_skip and self._test.is_in_body and not self._test.is_in_test_code():
+                self._skip_client_time()
                 self._connection.recv()
+            while True:
                 self._note_hang()
                 self._send(RunResult(self._outcome))
+                self._connection.recv()
         shutil.rmtree(self._directory, ignore_errors=True)
         ProcessTree(os.getpid()).kill()
+
+    def _skip_client_time(self) -> None:
+        self._send(SKIP_ALLOWANCE)
+        skip_client_time(self._plan.client_time_skip)
+        if self._test.task is not None:
+            # The event loop may be asleep until a timer that is due by now.
+            self._test.task.get_loop().call_soon_threadsafe(lambda: None)
 
     @property
     def _accepts_failure(self) -> bool:

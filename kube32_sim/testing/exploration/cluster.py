@@ -45,6 +45,7 @@ class RunPlan(NamedTuple):
         is_shown: The user sees this run's output and reports, and may debug it.
         spares_fixtures: Faults begin and end with the test function.
         patience: The real seconds for which a client may be silent after the test and still be expected to recover.
+        client_time_skip: The seconds by which the clocks of the code under test jump before the run counts as hung.
     """
 
     fault: Fault | None = None
@@ -53,6 +54,7 @@ class RunPlan(NamedTuple):
     is_shown: bool = False
     spares_fixtures: bool = False
     patience: float = RETRY_WINDOW
+    client_time_skip: float = 0.0
 
 
 class ExploredCluster(Cluster):

@@ -5,11 +5,16 @@ from __future__ import annotations
 import logging
 import re
 import threading
+import traceback
 from collections.abc import Iterator
+from types import FrameType
 from typing import Any
 
 from kube32_sim.testing.exploration.outcome import CONNECTION_ERROR, LoggedError, Outcome
 
+CLIENT_LIBRARIES = frozenset(
+    "kubernetes kubernetes_asyncio kr8s lightkube pykube aiohttp httpcore httpx requests urllib3 websocket".split()  # noqa: SIM905
+)
 MAX_TEXT_LENGTH = 200
 # Subclasses do not count, because code derives errors such as `NotFound(KeyError)` in order to raise them on purpose.
 PROGRAMMING_ERRORS = (TypeError, KeyError, AttributeError, IndexError, NameError, UnboundLocalError, ZeroDivisionError)
@@ -20,6 +25,10 @@ _CRASH_LINE = re.compile(rf"({'|'.join(kind.__name__ for kind in PROGRAMMING_ERR
 _ERROR_LINE = re.compile(r"^[\w.]*(Error|Exception)\b|^Traceback |\b(ERROR|CRITICAL|FATAL)\b|^E\d{4} |level\W+error")
 
 
+def get_package(frame: FrameType) -> str:
+    return str(frame.f_globals.get("__name__")).partition(".")[0]
+
+
 def summarize(error: BaseException) -> str:
     lines = f"{type(error).__name__}: {error}".splitlines()
     return " ".join(" ".join(lines[:2]).split())[:MAX_TEXT_LENGTH]
@@ -27,7 +36,12 @@ def summarize(error: BaseException) -> str:
 
 def is_programming_error(error: BaseException) -> bool:
     """Return whether an exception is a programming error. One that is raised `from` another is deliberate."""
-    return type(error) in PROGRAMMING_ERRORS and error.__cause__ is None and not error.__suppress_context__
+    if type(error) not in PROGRAMMING_ERRORS or error.__cause__ is not None or error.__suppress_context__:
+        return False
+    # A client library that fails while it handles an error is only passing that error on. The official client raises
+    # AttributeError like this whenever the request for an exec session is refused.
+    packages = [get_package(frame) for frame, _ in traceback.walk_tb(error.__traceback__)]
+    return error.__context__ is None or CLIENT_LIBRARIES.isdisjoint(packages[-1:])
 
 
 def find_status(error: BaseException) -> int | None:

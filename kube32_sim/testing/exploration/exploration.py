@@ -22,6 +22,9 @@ OVERDUE_MARGIN = 2.0  # seconds
 INITIAL_RUNS = 2  # without faults, before the first fault
 CONTROL_RUNS = 2  # without faults, after the first suspected finding
 CLIENT_TIMEOUT = 65.0  # seconds; kopf retries a handler, and KubeSpawner gives up on a pod, after 60
+# Longer timeouts are common too, such as Airflow's 120 seconds for a pod to start. Waiting for them would make every
+# hang take minutes, so the clocks of the code under test skip this many seconds instead.
+CLIENT_TIME_SKIP = 120.0
 OUTAGE_ALLOWANCE = 5.0  # seconds; the duration of an outage
 
 
@@ -106,9 +109,10 @@ class Exploration:
         """Return the plan and the limit of a run. A patient run waits long enough for a client's own timeouts."""
         plan = self._plan._replace(fault=fault, baseline=self._baseline)
         allowance = OUTAGE_ALLOWANCE if fault.name == "outage" else 0.0
-        if is_patient:
-            return plan._replace(patience=self._timeout or CLIENT_TIMEOUT), self.limit + allowance
-        return plan, self._first_limit + allowance
+        if not is_patient:
+            return plan, self._first_limit + allowance
+        skip = CLIENT_TIME_SKIP if self._timeout is None else 0.0
+        return plan._replace(patience=self._timeout or CLIENT_TIMEOUT, client_time_skip=skip), self.limit + allowance
 
     def repeat(self, fault: Fault) -> Judgment:
         """Run the test once with a fault, in a way that the user can watch and debug."""

@@ -227,7 +227,9 @@ class Explorer:
     def _format_once(self, item: pytest.Item, group: Sequence[Judgment], limit: float) -> str:
         """Describe a group of findings, or refer to the test that had the same finding in the same function."""
         finding = group[0]
-        where = "" if finding.outcome.failure is None else finding.outcome.failure.where
+        failure = finding.outcome.failure
+        # Unrelated bugs end in the same helper of the suite, such as its polling loop, so that place proves nothing.
+        where = "" if failure is None or failure.is_in_test_code else failure.where
         first_test = self._reported.setdefault((finding.verdict, finding.fault.id, where or item.nodeid), item.nodeid)
         if first_test != item.nodeid:
             return f"{report.format_heading(finding)}\n  as reported for {first_test}"

@@ -23,13 +23,11 @@ import pytest
 
 from kube32_sim.cluster.sync import ClientRequest
 from kube32_sim.testing.exploration import errors
+from kube32_sim.testing.exploration.errors import CLIENT_LIBRARIES, get_package
 from kube32_sim.testing.exploration.outcome import AFTER_TEST, BEFORE_TEARDOWN, BEFORE_TEST, Failure
 
 Frames = Sequence[tuple[FrameType, int]]  # with their line numbers, outermost first
 
-CLIENT_LIBRARIES = frozenset(
-    "kubernetes kubernetes_asyncio kr8s lightkube pykube aiohttp httpcore httpx requests urllib3 websocket".split()  # noqa: SIM905
-)
 TEST_TOOLS = frozenset(["kube32_sim", "_pytest", "pytest", "pluggy", "pytest_asyncio", "anyio", "xdist", "__main__"])
 # The wrappers of these packages appear on the stack between a caller and the function that it meant to call.
 DECORATORS = frozenset(["pydantic", "tenacity", "backoff"])
@@ -40,18 +38,14 @@ _TEST_DIRECTORY = re.compile(r"(.*[-_])?tests?|e2e")
 _HELPER_MODULE = re.compile(r"(.*_)?(helpers?|utils?)|test_.*")
 
 
-def _get_package(frame: FrameType) -> str:
-    return str(frame.f_globals.get("__name__")).partition(".")[0]
-
-
 def _is_tool(frame: FrameType) -> bool:
     path = frame.f_code.co_filename
     is_standard = path.startswith(_STANDARD_LIBRARY) and "site-packages" not in path
-    return is_standard or path.startswith("<") or _get_package(frame) in TEST_TOOLS | DECORATORS
+    return is_standard or path.startswith("<") or get_package(frame) in TEST_TOOLS | DECORATORS
 
 
 def _locate(frames: Frames) -> str:
-    callers = takewhile(lambda entry: _get_package(entry[0]) not in CLIENT_LIBRARIES, frames)
+    callers = takewhile(lambda entry: get_package(entry[0]) not in CLIENT_LIBRARIES, frames)
     for frame, line in reversed(list(callers)):
         if not _is_tool(frame):
             path = re.split(r"(?:site|dist)-packages/", os.path.relpath(frame.f_code.co_filename))[-1]
@@ -78,7 +72,7 @@ def _is_test_file(path: str, test_path: str) -> bool:
 def _is_sending_write(frame: FrameType) -> bool:
     if frame.f_globals.get("__name__") == "http.client":
         return getattr(frame.f_locals.get("self"), "_method", None) in WRITE_METHODS
-    if _get_package(frame) not in CLIENT_LIBRARIES:
+    if get_package(frame) not in CLIENT_LIBRARIES:
         return False
     method = frame.f_locals.get("method") or getattr(frame.f_locals.get("request"), "method", None)
     return isinstance(method, str) and method.upper() in WRITE_METHODS
@@ -191,11 +185,11 @@ class TestObserver:
 
     def is_running_command_line_client(self) -> bool:
         """Return whether the test is waiting for kubectl or Helm."""
-        frames = (frame for frame, _ in self._list_current_frames() if _get_package(frame) == "subprocess")
+        frames = (frame for frame, _ in self._list_current_frames() if get_package(frame) == "subprocess")
         return any(_is_command_line_client(frame.f_locals.get("self")) for frame in frames)
 
     def _has_only_test_code(self, frames: Frames) -> bool:
-        callers = takewhile(lambda frame: _get_package(frame) not in CLIENT_LIBRARIES, (frame for frame, _ in frames))
+        callers = takewhile(lambda frame: get_package(frame) not in CLIENT_LIBRARIES, (frame for frame, _ in frames))
         callees = [frame.f_code for frame in callers if not _is_tool(frame)][1:]  # The first is a test or fixture.
         test_path = "" if self.code is None else self.code.co_filename
         return all(_is_test_file(code.co_filename, test_path) and code not in self._writers for code in callees)
@@ -241,12 +235,12 @@ class TestObserver:
         return self._classify_in_test_code(error, frames, failure)
 
     def _classify_in_test_code(self, error: BaseException, frames: Frames, failure: Failure) -> Failure:
-        if failure.status == 404 or any(_get_package(frame) in CLIENT_LIBRARIES for frame, _ in frames):
+        if failure.status == 404 or any(get_package(frame) in CLIENT_LIBRARIES for frame, _ in frames):
             return failure._replace(kind="own-request")
         if isinstance(error, TimeoutError | subprocess.TimeoutExpired):
             return failure._replace(kind="timeout")
         origin = frames[-1][0]
-        is_raised_by_test = origin.f_code is self.code or _get_package(origin) in TEST_TOOLS
+        is_raised_by_test = origin.f_code is self.code or get_package(origin) in TEST_TOOLS
         # A KeyError in test code is a check too, as in `widget["status"]` for a status that was never written.
         if is_raised_by_test or isinstance(error, AssertionError) or errors.is_programming_error(error):
             return failure._replace(kind="check")

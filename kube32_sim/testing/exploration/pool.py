@@ -58,6 +58,7 @@ class _Run:
             self._limit = self._started_at + self.job.limit
         elif message is not None:
             self._limit += message
+            self._is_overdue = False
         elif (code := self._launcher.reap(self._pid, os.WNOHANG)) is not None:
             self._has_exited = True
             return self._build_result(Failure("error", f"the process exited with {code}"))

@@ -8,7 +8,7 @@ import warnings
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 
-from kube32_sim.testing.exploration.observer import CLIENT_LIBRARIES
+from kube32_sim.testing.exploration.errors import CLIENT_LIBRARIES
 
 # Other packages are left out, because importing them may start a thread or connect to the cluster.
 _OWN_AND_STANDARD = {"kube32_sim", "kube32_controllers", *sys.stdlib_module_names}

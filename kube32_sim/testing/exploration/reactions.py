@@ -77,8 +77,10 @@ def has_retried(outcome: Outcome, failure: Failure) -> bool:
 
 def was_still_recovering(baseline: Baseline, outcome: Outcome, failure: Failure) -> bool:
     """Return whether the code made progress, or retried for the first time, after the test had failed."""
-    # A leader must step down while it cannot renew its Lease, so a renewal that succeeds later excuses nothing.
-    steps = [request.retry_step for request in outcome.disrupted if request.resource not in CHATTER]
+    # A leader must step down while it cannot renew its Lease, so a later renewal does not excuse a failed check. It
+    # does excuse a wait, such as one for a candidate to become the leader during an outage.
+    is_wait = has_timed_out(baseline, outcome, failure)
+    steps = [request.retry_step for request in outcome.disrupted if is_wait or request.resource not in CHATTER]
     steps += [write.step for write in baseline.list_progress(outcome)]
     return any(step is not None and step > failure.step for step in steps)
 

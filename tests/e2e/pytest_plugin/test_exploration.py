@@ -222,6 +222,29 @@ def test_wait_that_times_out_after_a_lost_pod_is_a_hang_only_if_the_code_still_w
 
 
 @pytest.mark.slow
+def test_timeout_of_the_code_itself_is_not_a_hang(suite: Suite) -> None:
+    suite.write(
+        conftest="""
+        from kube32_sim.testing.exploration import exploration
+
+        exploration.RETRY_ALLOWANCE = exploration.CLIENT_TIMEOUT = 1.0
+        """,
+        app="""
+        import asyncio
+
+        async def wait(status):
+            if status != 200:
+                await asyncio.wait_for(asyncio.Event().wait(), 60)
+        """,
+    )
+    write_tests(suite, "import app\n@pytest.mark.asyncio\nasync def test_waits(kube32): await app.wait(send(kube32))")
+    result = suite.run(*FIRST_FAULT, "--junitxml=report.xml")
+    result.stdout.fnmatch_lines(["*test_waits: 1 fault: 1 gave up"])
+    (case,) = ElementTree.parse(suite.home / "report.xml").iter("testcase")
+    assert float(case.attrib["time"]) >= 3, "the duration includes both runs, which lasted until their limits"
+
+
+@pytest.mark.slow
 def test_test_that_relies_on_real_time_is_still_explored(suite: Suite) -> None:
     write_tests(
         suite,

@@ -116,7 +116,7 @@ def test_bodies_that_send_requests_are_explored_on_new_clusters(suite: Suite) ->
     result.stderr.fnmatch_lines(["  found in test_method: Wrong result: *"])
     result.stdout.fnmatch_lines(
         [
-            f"  repeat: pytest test_it.py::TestClass::test_method {' '.join(CLUSTER)} --kube32-fault get-namespaces-1:500",
+            f"  repeat: pytest test_it.py::TestClass::test_method {' '.join(CLUSTER)} --kube32-fault get-name*",
             "*test_method: 1 fault: 1 wrong result",
             "  3 faults left out *",
             "*test_async: 1 fault: 1 inconclusive",

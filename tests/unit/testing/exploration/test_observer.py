@@ -20,6 +20,12 @@ def fail(error, cause=None):
 def call(function):
     function()
 
+def fail_in_library():
+    try:
+        get(500)
+    except Exception:
+        httpx.URL(None)
+
 def catch(error):
     try:
         fail(error)
@@ -69,6 +75,7 @@ def classify(body: str) -> Failure:
         ("fail(KeyError('pod'), OSError())", "error"),
         ("errors = catch(OSError()); assert not errors", "error"),
         ("errors = catch(TypeError()); assert not errors", "crash"),
+        ("fail_in_library()", "error"),
         ("get(500)", "own-request"),
         ("call(lambda: get(500))", "error"),
         ("helper(CalledProcessError(1, ['/bin/kubectl', 'get']))", "own-request"),
