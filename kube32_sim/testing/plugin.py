@@ -102,7 +102,8 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     """Add the state of the test's clusters to the report of a failure."""
     report: pytest.TestReport = (yield).get_result()
-    if not report.failed:
+    run = item.config.pluginmanager.get_plugin(RUN_PLUGIN)
+    if not report.failed or (run is not None and not run.is_shown):
         return
     for entry in item.config.stash[CLUSTERS]:
         has_requests = entry.cluster.cluster.log_requests().count > entry.first_request

@@ -61,12 +61,14 @@ class ChildRun:
 
     Attributes:
         fixture: The name of the fixture whose cluster gets the fault.
+        is_shown: The user sees this run's reports.
         terminal: Copies of the standard file descriptors, if those have been redirected until the test begins.
     """
 
     def __init__(self, plan: RunPlan, fixture: str, connection: Connection, directory: str) -> None:
         """Take over the current process, which from now on ends when the parent does."""
         self.fixture = fixture
+        self.is_shown = plan.is_shown
         self.terminal: list[int] = []
         self._plan = plan
         self._connection = connection
@@ -78,7 +80,7 @@ class ChildRun:
         self._handle: BlockingCluster | None = None
         self._cluster: ExploredCluster | None = None
         self._send_lock = threading.Lock()
-        self._inherited_modules = set(sys.modules) if plan.fault is None else None
+        self._inherited_count = len(sys.modules)
         os.setsid()
         adopt_orphans()
         os.environ["TMPDIR"] = tempfile.tempdir = directory
@@ -104,9 +106,7 @@ class ChildRun:
             self._send(STARTED)
         with warnings.catch_warnings(record=True) as caught:
             runtestprotocol(item, nextitem=None)
-        result = RunResult(self._outcome)
-        if self._inherited_modules is not None:
-            result = result._replace(modules=list_preloadable_modules(self._inherited_modules))
+        result = RunResult(self._outcome, modules=list_preloadable_modules(self._inherited_count))
         if self._plan.is_shown:
             serialize = config.hook.pytest_report_to_serializable
             result = result._replace(

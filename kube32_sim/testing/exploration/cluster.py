@@ -30,6 +30,7 @@ from kube32_sim.testing.exploration.recorder import Recorder
 T = TypeVar("T")
 
 RETRY_WINDOW = 3.0  # real seconds after a fault within which a client is expected to try again
+QUIET_AFTER_RETRY = 0.5  # real seconds without activity that show that a client has finished its retry
 MAX_QUIET_WINDOWS = 3  # after this many retry windows with writes, a client is taken to write periodically
 RECOVERY_POLL = 1.0  # real seconds between two comparisons of the final state
 MIN_IDLE_SKIP = 900.0  # seconds on the cluster's clock; more than the longest back-off and the eviction delay
@@ -171,8 +172,15 @@ class ExploredCluster(Cluster):
         pacer = self.pacer
         started_at = pacer.elapsed
         if self.outcome.fault_step is not None:
-            await self._wait(lambda: pacer.elapsed >= pacer.fault_at + RETRY_WINDOW, inf)
+            await self._wait(self._has_had_time_to_retry, inf)
         return pacer.elapsed > started_at
+
+    def _has_had_time_to_retry(self) -> bool:
+        pacer = self.pacer
+        retries = [request.retry_step for request in self.outcome.disrupted]
+        if retries and None not in retries and pacer.elapsed >= pacer.quiet_since + QUIET_AFTER_RETRY:
+            return True
+        return pacer.elapsed >= pacer.fault_at + RETRY_WINDOW
 
     async def _wait_until_quiet(self) -> None:
         """Wait until clients have stopped writing, or else note the fields that they keep changing."""

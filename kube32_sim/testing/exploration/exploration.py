@@ -101,9 +101,7 @@ class Exploration:
         return True
 
     def _run_baseline(self, plan: RunPlan) -> RunResult:
-        result = self._pool.run_one(plan, self.baseline_limit)
-        self._pool.launcher.preload(result.modules)
-        return result
+        return self._pool.run_one(plan, self.baseline_limit)
 
     def _prepare_run(self, fault: Fault, *, is_patient: bool) -> tuple[RunPlan, float]:
         """Return the plan and the limit of a run. A patient run waits long enough for a client's own timeouts."""

@@ -20,7 +20,7 @@ MAX_SPEEDUP = 100.0
 MAX_EVICTION_DELAY = 600.0  # seconds from the loss of a node until its pods are evicted
 
 
-async def pause(seconds: float = TICK) -> None:
+async def pause(seconds: float) -> None:
     """Wait in real time. Unlike `RealClock.step`, wait for as long as requested."""
     await RealClock().sleep(seconds)
 
@@ -35,6 +35,7 @@ class Pacer:
         fixture_waits: The number of the fixture's waits in progress. They do not count as the test's own waiting.
         max_idle_skip: Skipping ends once no object has changed for this many seconds on the cluster's clock.
         fault_at: The value of `elapsed` when the fault was injected, or when the outage ended.
+        quiet_since: Its value at the last change of an object, or the last request that was not a repeated poll.
         client_seen_at: Its last value at which a client had a stream open, or had just sent a request.
     """
 
@@ -55,7 +56,7 @@ class Pacer:
         self._clock = recorder.cluster.clock
         self._tree = ProcessTree(os.getpid())
         self._stopwatch = Stopwatch(self._tree, ignore_own_thread=True)
-        self._quiet_since = 0.0
+        self.quiet_since = 0.0
 
     @property
     def elapsed(self) -> float:
@@ -69,7 +70,7 @@ class Pacer:
         """Wait until a condition holds, or `elapsed` has grown by `seconds`."""
         until = self.elapsed + seconds
         while self.elapsed < until and not condition():
-            await pause()
+            await pause(SLOW_TICK)
 
     async def run(self) -> None:
         if self._moves_clock:
@@ -79,7 +80,7 @@ class Pacer:
         while True:
             activity = recorder.activity
             requests = recorder.request_count
-            await pause(SLOW_TICK if self.elapsed - self._quiet_since > 1 else TICK)
+            await pause(SLOW_TICK if self.elapsed - self.quiet_since > 1 else TICK)
             seconds = self._stopwatch.sample()
             if not self.fixture_waits:
                 recorder.count_waiting_time(seconds)
@@ -91,7 +92,7 @@ class Pacer:
             was_computing = self._stopwatch.is_computing
             is_quiet = recorder.activity == activity
             if not is_quiet:
-                self._quiet_since = self.elapsed
+                self.quiet_since = self.elapsed
             if self._injector is not None:
                 await self._injector.on_tick(is_quiet and (is_idle or recorder.is_polling))
             is_waiting = recorder.is_polling or (is_idle and recorder.open_streams > 0)

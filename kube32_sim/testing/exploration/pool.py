@@ -91,7 +91,7 @@ class RunPool:
     """Runs one test with different plans, up to `size` at a time."""
 
     def __init__(self, item: pytest.Function, launcher: Launcher, size: int, cpus: int) -> None:
-        self.launcher = launcher
+        self._launcher = launcher
         self._item = item
         self._size = size
         self._cpus = cpus
@@ -121,7 +121,7 @@ class RunPool:
                 # the runs would slow each other down until the timeouts in the tests expire.
                 computing = sum(run.stopwatch.is_computing for run in self._runs)
                 for _ in range(min(len(self._queue), self._size - len(self._runs), self._cpus - computing)):
-                    self._runs.append(_Run(self._queue.popleft(), self.launcher, self._item))
+                    self._runs.append(_Run(self._queue.popleft(), self._launcher, self._item))
                 wait([run.connection for run in self._runs], POLL_INTERVAL)
                 self._collect()
                 on_poll()
@@ -135,4 +135,5 @@ class RunPool:
             if (result := run.poll()) is not None:
                 run.kill()
                 self._runs.remove(run)
+                self._launcher.preload(result.modules)
                 run.job.on_result(result)

@@ -5,8 +5,9 @@ from __future__ import annotations
 import importlib
 import sys
 import warnings
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 from contextlib import suppress
+from itertools import islice
 
 from kube32_sim.testing.exploration.errors import CLIENT_LIBRARIES
 
@@ -15,10 +16,11 @@ _OWN_AND_STANDARD = {"kube32_sim", "kube32_controllers", *sys.stdlib_module_name
 _LIBRARIES = {"uvloop", "yaml", "jwt", "cryptography", *CLIENT_LIBRARIES}
 
 
-def list_preloadable_modules(known: Collection[str] = ()) -> list[str]:
-    """Return the imported modules, other than the `known` ones, that are safe to import before a run."""
-    modules = list(sys.modules.items())
-    return [name for name, module in modules if name not in known and _is_preloadable(name, module)]
+def list_preloadable_modules(start: int = 0) -> list[str]:
+    """Return the imported modules, apart from the first `start`, that are safe to import before a run."""
+    # Count from the end, because merely looking at an inherited name makes a forked process copy its page of memory.
+    newest = list(islice(reversed(sys.modules.items()), max(0, len(sys.modules) - start)))
+    return [name for name, module in reversed(newest) if _is_preloadable(name, module)]
 
 
 def _is_preloadable(name: str, module: object) -> bool:
