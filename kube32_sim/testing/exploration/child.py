@@ -211,6 +211,7 @@ class ChildRun:
     def _wrap(self, function: Callable[..., object]) -> Callable[..., object]:
         @wraps(function)
         def call(*args: object, **options: object) -> object:
+            __tracebackhide__ = True
             try:
                 with self._observe_body():
                     return function(*args, **options)
@@ -222,6 +223,7 @@ class ChildRun:
     def _wrap_async(self, function: Callable[..., Any]) -> Callable[..., object]:
         @wraps(function)
         async def call(*args: object, **options: object) -> object:
+            __tracebackhide__ = True
             try:
                 with self._observe_body():
                     return await function(*args, **options)

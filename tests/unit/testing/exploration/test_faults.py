@@ -5,7 +5,13 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.testing import ClientRequest
-from kube32_sim.testing.exploration.faults import EventNamer, RequestNamer, derive_faults, select_stable_faults
+from kube32_sim.testing.exploration.faults import (
+    EventNamer,
+    RequestNamer,
+    derive_faults,
+    describe,
+    select_stable_faults,
+)
 from kube32_sim.testing.exploration.outcome import Fault, Outcome, RequestRecord
 from tests.support.outcomes import END_STEP, pod, run
 
@@ -105,3 +111,14 @@ def test_only_faults_of_both_runs_are_stable() -> None:
     first = [Fault("get-pods-2", "500"), Fault("pod-1-running", "deleted", 3.0)]
     second = [Fault("pod-1-running", "deleted", 2.0), Fault("get-pods-3", "500")]
     assert select_stable_faults(first, second) == second[:1]
+
+
+def test_productive_kinds_get_more_turns() -> None:
+    requests = [RequestRecord(f"get-{resource}-1", "get") for resource in "abcdef"]
+    names = [fault.name for fault in derive_faults(run(requests=requests, watch_events=["watch-a-deleted-1"]))]
+    assert " ".join(names[:10]) == "expire-before 500 500 close-before 500 outage 500 500 500 outage"
+
+
+def test_only_the_conflict_of_a_create_is_about_a_quota() -> None:
+    faults = [Fault("create-pods-1", "conflict"), Fault("create-pods-1", "500"), Fault("update-pods-1", "conflict")]
+    assert ["ResourceQuota" in describe(fault) for fault in faults] == [True, False, False]

@@ -82,6 +82,14 @@ def test_object_that_is_not_always_there_is_not_missed() -> None:
     assert compare(ending(widget()), ending(), ending()) == []
 
 
+def test_objects_after_one_that_is_present_are_still_checked() -> None:
+    assert len(compare(ending(widget("a"), widget("b")), ending(widget("a")))) == 1
+
+
+def test_fields_after_an_ignored_one_are_still_compared() -> None:
+    assert len(compare(ending(widget(a=1, b=1)), ending(widget(a=2, b=2)), ignored=("status.a",))) == 1
+
+
 def test_what_no_client_wrote_is_ignored() -> None:
     pending, running = (widget(phase=phase)._replace(written=frozenset()) for phase in ("Pending", "Running"))
     assert compare(ending(pending, widget("default", "serviceaccounts")), ending(running)) == []

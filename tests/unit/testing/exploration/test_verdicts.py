@@ -254,6 +254,27 @@ def test_value_that_never_occurs_without_faults_is_wrong(
     assert judge(fault, baseline, outcome).verdict == verdict
 
 
+def test_abandoned_pod_is_found_among_pods_that_are_not() -> None:
+    failed = pod(("Running", 1), ("Failed", 2))
+    deleted = pod(("Pending", 3), ("Gone", 6))
+    on_lost_node = pod(("Running", 1), is_victim=True)
+    outcome = run(on_lost_node, failed, deleted, pod(("Running", 7), name="last"), failure=ERROR)
+    judgment = judge(POD_FAULT, Baseline([run(KEPT)]), outcome)
+    assert judgment.evidence == "the code reported a failure, but pods/last kept running"
+
+
+def test_pod_that_only_a_failed_run_creates_is_a_leak() -> None:
+    judgment = judge(API_FAULT, Baseline([run()]), run(STILL_RUNNING, failure=ERROR))
+    assert (judgment.verdict, judgment.evidence) == (
+        Verdict.NOT_RETRIED,
+        "pods/p remained; without the fault, none did",
+    )
+
+
+def test_pod_that_a_delay_lets_finish_is_not_repeated_work() -> None:
+    assert judge(API_FAULT, Baseline([run(KEPT, STILL_RUNNING)]), run(KEPT, KEPT)).verdict == Verdict.SURVIVED
+
+
 def test_pods_that_only_overlap_more_are_no_duplicates() -> None:
     baseline = Baseline([run(pod(("Running", 1), ("Gone", 2)), pod(("Running", 3), ("Gone", 4)))])
     overlapping = pod(("Running", 1), ("Gone", 4))
@@ -312,8 +333,10 @@ def test_findings_with_the_same_cause_form_one_group() -> None:
         ("pod-1-running:evicted", Verdict.CRASH, crash, ""),
         ("get-pods-2:500", Verdict.CRASH, crash, ""),
         ("get-pods-3:500", Verdict.CRASH, crash._replace(where="app.py:2"), ""),
+        ("get-pods-4:500", Verdict.CRASH, None, "the code raised KeyError"),
+        ("delete-jobs-1:500", Verdict.LEAK, None, ""),
         ("patch-widgets-1:500", Verdict.WRONG_RESULT, None, count),
-        ("patch-widgets-1:429", Verdict.WRONG_RESULT, None, count.replace("/w", "/other")),
+        ("patch-widgets-1:429", Verdict.WRONG_RESULT, CHECK, count.replace("/w", "/other")),
         ("patch-widgets-2:500", Verdict.WRONG_RESULT, None, count.replace("count", "size")),
     ]
     judgments = [
@@ -326,8 +349,10 @@ def test_findings_with_the_same_cause_form_one_group() -> None:
         ["watch-pods-1:close", "watch-pods-deleted-1:expire-before"],
         ["pod-1-running:evicted", "get-pods-2:500"],
         ["get-pods-3:500"],
+        ["get-pods-4:500"],
         ["create-pods-1:lost-response"],
         ["get-pods-1:500", "delete-pods-1:reset", "delete-pods-1:lost-response"],
         ["patch-widgets-1:500", "patch-widgets-1:429"],
         ["patch-widgets-2:500"],
+        ["delete-jobs-1:500"],
     ]
