@@ -35,6 +35,14 @@ def find_wrong_values(baseline: Baseline, outcome: Outcome) -> str:
     )
 
 
+def find_false_success(baseline: Baseline, outcome: Outcome) -> str:
+    """Describe the missing successes of pods, if the code went on to record the same results as without the fault."""
+    results = (write for write in baseline.list_progress(outcome) if write.path and write.resource != PODS)
+    if baseline.has_work_left(outcome) or not any(outcome.is_after_fault(write.step) for write in results):
+        return ""
+    return "".join(_compare_successes(baseline, outcome))
+
+
 def _list_field_differences(baseline: Baseline, outcome: Outcome) -> Iterator[tuple[FinalObject, Difference]]:
     aliases = _list_aliases_of_replaced_pods(outcome)
     counterparts = pair_objects(baseline.first.final_state, outcome.final_state)

@@ -95,6 +95,11 @@ class ErrorRecorder:
                 source = " ".join(word for word in line.split() if not re.search(r"[\d-]", word))
                 self.add(LoggedError(source, line[:MAX_TEXT_LENGTH], is_crash=is_crash))
 
+    def note_exit(self) -> None:
+        """Take the latest error for the reason why a local program has just exited."""
+        if self.is_recording and self._outcome.errors:
+            self._outcome.errors[-1] = self._outcome.errors[-1]._replace(is_fatal=True)
+
     def observe_logging(self) -> None:
         # Wrap the factory of records, because a handler would miss the loggers that do not propagate to the root.
         create_record = logging.getLogRecordFactory()

@@ -44,7 +44,8 @@ class Injector:
 
     def _record_injection(self) -> None:
         outcome = self._recorder.outcome
-        outcome.fault_line = self._recorder.test.get_line()
+        if self._recorder.test.is_in_test_code():
+            outcome.fault_line = self._recorder.test.get_line()
         outcome.fault_step = self._recorder.add_to_timeline(f"FAULT: {describe(self._fault)}")
 
     def on_request(self, record: RequestRecord, request: ClientRequest, user: str) -> bool:

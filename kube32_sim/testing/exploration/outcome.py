@@ -79,12 +79,12 @@ class DisruptedRequest:
     """A request or stream that the fault hit.
 
     Attributes:
-        is_own_read: The test itself sent it to look at the cluster.
+        is_own: The test itself sent it, so what follows says nothing about the code under test.
         retry_step: When the client sent the request again without being disrupted, or None if it never did.
     """
 
     resource: str
-    is_own_read: bool = False
+    is_own: bool = False
     retry_step: int | None = None
 
 
@@ -188,7 +188,7 @@ class LoggedError(NamedTuple):
     Attributes:
         source: Is equal for the same error in different runs, such as the line that logged it.
         is_crash: It is a programming error, such as a `TypeError`.
-        is_fatal: It ended its thread.
+        is_fatal: It ended its thread or its local program.
     """
 
     source: str
@@ -240,7 +240,7 @@ class Outcome:
         final_state: The objects that the run created, and the others of the resources to which clients wrote.
         periodic_fields: The resource and path of each field that clients kept changing long after the test.
         fault_step: When the fault was injected, or None if it was not.
-        fault_line: The test's line at that time.
+        fault_line: The test's line at that time, or BEFORE_TEST if the test was calling the code under test.
         quiet_step: When the test function had ended and clients had made their last change.
         end_step: When faults had ended: with the test function under `--kube32-cluster`, and otherwise with the
             teardown. Later steps only let the cluster finish its work.

@@ -103,7 +103,7 @@ def has_hit_own_request(fault: Fault, baseline: Baseline, outcome: Outcome, fail
 
     The test's request can also fail because of the code, as when it reads an object that the code has not created.
     """
-    if outcome.disrupted and outcome.disrupted[0].is_own_read:
+    if outcome.disrupted and outcome.disrupted[0].is_own:
         return True
     if failure.kind != "own-request" or not outcome.disrupted:
         return False

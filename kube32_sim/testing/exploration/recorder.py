@@ -200,8 +200,9 @@ class Recorder:
     def _note_disruption(self, request: ClientRequest, record: RequestRecord) -> None:
         key = _identify_retry(request, record.is_local)
         if key not in self._disrupted:
-            is_own_read = record.is_own and request.verb not in WRITE_VERBS
-            self._disrupted[key] = DisruptedRequest(request.resource, is_own_read)
+            # If there is no local program, the kubectl commands that write may be all the code that the suite tests.
+            is_own = record.is_own and (request.verb not in WRITE_VERBS or bool(self._local_senders))
+            self._disrupted[key] = DisruptedRequest(request.resource, is_own)
             self.outcome.disrupted.append(self._disrupted[key])
 
     def _observe_watch(self) -> WatchFault:
@@ -294,6 +295,8 @@ class Recorder:
             self._errors.add(LoggedError(text, text))
         if is_client and plural not in CHATTER and self.test.get_line() != AFTER_TEST:
             self.objects.record_write(event)
+        if stored.uid in self._local_senders and _has_exited_with_error(stored):
+            self._errors.note_exit()
         if plural in UNRECORDED:
             return
         self._note_activity()
@@ -310,6 +313,12 @@ class Recorder:
 def _identify_retry(request: ClientRequest, is_local: bool) -> tuple[object, ...]:
     """Return a key that is equal for a request and its retry. A client may also resume a watch with a list."""
     return is_local, "list" if request.verb == "watch" else request.verb, urlsplit(request.uri).path
+
+
+def _has_exited_with_error(pod: StoredObject) -> bool:
+    """Return whether a container has the exit code of an uncaught Python exception or of a Go panic."""
+    statuses = get_nested(pod.get_object(), "status.containerStatuses") or ()
+    return any(get_nested(status, "state.terminated.exitCode") in (1, 2) for status in statuses)
 
 
 def _get_user(pod: StoredObject | None) -> str:

@@ -70,12 +70,13 @@ def _judge_passed_test(fault: Fault, baseline: Baseline, outcome: Outcome) -> De
         return Verdict.DUPLICATE, evidence
     differences = damage.compare_final_state(baseline, outcome)
     report = reactions.find_final_report(fault, baseline, outcome)
-    if differences and any(request.is_own_read for request in outcome.disrupted):
+    leak = damage.find_leak(baseline.first, outcome)
+    if (differences or leak) and outcome.disrupted and outcome.disrupted[0].is_own:
         return Verdict.INCONCLUSIVE, "the fault hit a request of the test itself"
     if differences and not report:
         return Verdict.WRONG_RESULT, differences
-    if evidence := damage.find_leak(baseline.first, outcome):
-        return Verdict.LEAK, evidence
+    if leak:
+        return Verdict.LEAK, leak
     return (Verdict.GAVE_UP, report) if differences else (Verdict.SURVIVED, "")
 
 
@@ -142,6 +143,8 @@ def _judge_unreported_failure(fault: Fault, baseline: Baseline, outcome: Outcome
     # `restartCount == 0`, so only the state of the cluster can show a bug.
     if wrong_values or not (fault.is_pod_fault or fault.name == "killed"):
         return Verdict.WRONG_RESULT, wrong_values or "the code reported no error, but a check of the test failed"
+    if evidence := damage.find_false_success(baseline, outcome):
+        return Verdict.WRONG_RESULT, evidence
     if fault.is_pod_fault and (evidence := damage.find_abandoned_work(baseline.first, outcome, is_reported=False)):
         return Verdict.ABANDONED_WORK, evidence
     if evidence := damage.find_leak(baseline.first, outcome):

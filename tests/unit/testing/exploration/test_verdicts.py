@@ -76,7 +76,7 @@ def decide(fault: Fault, without_fault: ObjectRecord, outcome: Outcome) -> Verdi
         (run(pod(("Running", 1), ("Succeeded", FAILURE_STEP + 1), ("Gone", 12))), Verdict.WRONG_RESULT),
         (run(pod(("Running", 1), ("Terminating", 7), success_step=8)), Verdict.WRONG_RESULT),
         (run(errors=[LOGGED]), Verdict.WRONG_RESULT),
-        (run(disrupted=[DisruptedRequest("pods", is_own_read=True)]), Verdict.INCONCLUSIVE),
+        (run(disrupted=[DisruptedRequest("pods", is_own=True)]), Verdict.INCONCLUSIVE),
         (run(CLEANED_UP, errors=[LOGGED_CRASH]), Verdict.SURVIVED),
         (run(CLEANED_UP, errors=[LOGGED_CRASH._replace(is_fatal=True)]), Verdict.CRASH),
     ],
@@ -103,7 +103,7 @@ def test_passed_test_is_judged_by_its_pods_after_an_api_fault(outcome: Outcome, 
         ({"failure": CHECK, "disrupted": [DisruptedRequest("pods", retry_step=11)]}, Verdict.INCONCLUSIVE),
         ({"failure": ERROR, "disrupted": [DisruptedRequest("pods", retry_step=11)]}, Verdict.GAVE_UP),
         ({"failure": CHECK, "disrupted": [DisruptedRequest("leases", retry_step=11)]}, Verdict.WRONG_RESULT),
-        ({"failure": CHECK, "disrupted": [DisruptedRequest("pods", is_own_read=True)]}, Verdict.INCONCLUSIVE),
+        ({"failure": CHECK, "disrupted": [DisruptedRequest("pods", is_own=True)]}, Verdict.INCONCLUSIVE),
         ({"failure": CHECK._replace(examines_requests=True), "disrupted": RETRIED}, Verdict.INCONCLUSIVE),
         ({"failure": CHECK._replace(examines_requests=True), "disrupted": NEVER_RETRIED}, Verdict.WRONG_RESULT),
         ({"failure": OWN_REQUEST._replace(status=500), "disrupted": NEVER_RETRIED}, Verdict.INCONCLUSIVE),
@@ -273,6 +273,13 @@ def test_pod_that_only_a_failed_run_creates_is_a_leak() -> None:
 
 def test_pod_that_a_delay_lets_finish_is_not_repeated_work() -> None:
     assert judge(API_FAULT, Baseline([run(KEPT, STILL_RUNNING)]), run(KEPT, KEPT)).verdict == Verdict.SURVIVED
+
+
+@pytest.mark.parametrize(("phase", "verdict"), [("Done", Verdict.WRONG_RESULT), ("Unknown", Verdict.INCONCLUSIVE)])
+def test_recording_a_lost_pod_as_a_success_is_wrong_even_if_the_test_notices(phase: str, verdict: Verdict) -> None:
+    baseline = Baseline([run(KEPT, writes=[write("finished", True), write("phase", "Done")])])
+    outcome = run(VICTIM, failure=CHECK, writes=[write("finished", True), write("phase", phase)])
+    assert judge(POD_FAULT, baseline, outcome).verdict == verdict
 
 
 def test_pods_that_only_overlap_more_are_no_duplicates() -> None:
