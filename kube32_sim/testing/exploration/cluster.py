@@ -124,6 +124,7 @@ class ExploredCluster(Cluster):
         baseline = self.plan.baseline
         outcome.quiet_step = self.recording.add_to_timeline("the test function ends")
         outcome.has_active_client = False
+        outcome.threads = {thread.name for thread in threading.enumerate()}
         await self._finish_deletions()
         if self._has_background_work():
             ended_at = self.pacer.elapsed

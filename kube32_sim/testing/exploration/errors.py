@@ -122,8 +122,8 @@ class ErrorRecorder:
 
         def record_and_report(ending: threading.ExceptHookArgs) -> None:
             if (error := ending.exc_value) is not None:
-                is_crash = is_programming_error(error)
-                self.add(LoggedError(type(error).__name__, summarize(error), is_crash=is_crash, is_fatal=True))
+                logged = LoggedError(type(error).__name__, summarize(error), is_crash=is_programming_error(error))
+                self.add(logged._replace(is_fatal=True, thread=threading.current_thread().name))
             report(ending)
 
         threading.excepthook = record_and_report

@@ -189,6 +189,7 @@ class LoggedError(NamedTuple):
         source: Is equal for the same error in different runs, such as the line that logged it.
         is_crash: It is a programming error, such as a `TypeError`.
         is_fatal: It ended its thread or its local program.
+        thread: The name of the thread that it ended, if any.
     """
 
     source: str
@@ -196,6 +197,7 @@ class LoggedError(NamedTuple):
     step: int = 0
     is_crash: bool = False
     is_fatal: bool = False
+    thread: str = ""
 
 
 class Failure(NamedTuple):
@@ -247,6 +249,7 @@ class Outcome:
         objects_after_test: The number of recorded objects that existed when the final state was taken.
         expected_timeouts: The lines at which a wait of the fixture timed out.
         waits: For each line, the seconds that the test spent in its own code, as in a loop that polls and sleeps.
+        threads: The names of the threads that were alive when the test function ended.
         has_active_client: A client was still polling or watching when the run was judged.
         was_cut_short: The run was ended while the code under test might still have recovered.
     """
@@ -269,6 +272,7 @@ class Outcome:
     objects_after_test: int = 0
     expected_timeouts: set[int] = field(default_factory=set)
     waits: dict[int, float] = field(default_factory=dict)
+    threads: set[str] = field(default_factory=set)
     has_active_client: bool = False
     was_cut_short: bool = False
 

@@ -26,7 +26,18 @@ def list_new_errors(baseline: Baseline, outcome: Outcome) -> list[LoggedError]:
 
 def find_logged_report(baseline: Baseline, outcome: Outcome) -> str:
     """Describe the first error that the code logged because of the fault, or return ""."""
-    return next((f"the code logged {error.text}" for error in list_new_errors(baseline, outcome)), "")
+    reports = (error for error in list_new_errors(baseline, outcome) if error.thread not in baseline.first.threads)
+    return next((f"the code logged {error.text}" for error in reports), "")
+
+
+def find_dead_thread(baseline: Baseline, outcome: Outcome) -> str:
+    """Describe the exception that ended a thread which normally outlives the test, or return "".
+
+    That is no report, because nobody waits for the result of such a thread. If the one that renews a Lease dies, the
+    rest of the program goes on acting as the leader.
+    """
+    deaths = (error for error in list_new_errors(baseline, outcome) if error.thread in baseline.first.threads)
+    return next((f"a background thread died of {error.text}" for error in deaths), "")
 
 
 def find_final_report(fault: Fault, baseline: Baseline, outcome: Outcome) -> str:
@@ -50,6 +61,8 @@ def _states_failure(baseline: Baseline, write: Write) -> bool:
             return set()
         return set(_FAILURE_WORD.findall(" ".join((*write.path, value))))
 
+    if write.path[:3] == ("status", "kopf", "progress"):
+        return False  # kopf keeps the error of a handler here while it is still retrying that handler.
     return bool(find_words(write.value).difference(*map(find_words, baseline.get_written_values(write))))
 
 

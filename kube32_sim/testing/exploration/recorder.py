@@ -25,6 +25,7 @@ from kube32_sim.testing.exploration.object_recorder import ObjectRecorder, get_s
 from kube32_sim.testing.exploration.observer import COMMAND_LINE_CLIENTS, TestObserver
 from kube32_sim.testing.exploration.outcome import (
     AFTER_TEST,
+    BEFORE_TEARDOWN,
     PODS,
     DisruptedRequest,
     LoggedError,
@@ -103,7 +104,8 @@ class Recorder:
     @property
     def allows_faults(self) -> bool:
         """Whether what happens now can be the target of a fault."""
-        return self.test.is_in_body or not self._spares_fixtures
+        # How long clients are given after the test differs between runs, so a fault at that time might not be reached.
+        return self.test.is_in_body if self._spares_fixtures else self.test.get_line() != BEFORE_TEARDOWN
 
     @property
     def _is_in_spared_teardown(self) -> bool:

@@ -62,6 +62,8 @@ def judge(fault: Fault, baseline: Baseline, outcome: Outcome) -> Judgment:
     for error in reactions.list_new_errors(baseline, outcome):
         if error.is_crash and verdict != Verdict.CRASH and (error.is_fatal or not has_recovered):
             return Judgment(fault, outcome, Verdict.CRASH, f"the code raised {error.text}")
+    if verdict.is_finding and (death := reactions.find_dead_thread(baseline, outcome)):
+        evidence += f"\n{death}"
     return Judgment(fault, outcome, verdict, evidence)
 
 
@@ -98,7 +100,7 @@ def _judge_failed_test(fault: Fault, baseline: Baseline, outcome: Outcome, failu
     if failure.kind == "hang" and not failure.is_in_test_code:
         return Verdict.HANG, "without the fault, the test passes"
     if not report and reactions.has_timed_out(baseline, outcome, failure):
-        return _judge_timeout(fault, outcome, failure)
+        return _judge_timeout(fault, baseline, outcome, failure)
     if evidence := damage.find_duplicate(baseline.first, outcome):
         return Verdict.DUPLICATE, evidence
 
@@ -132,8 +134,9 @@ def _blame_test(fault: Fault, baseline: Baseline, outcome: Outcome, failure: Fai
     return ""
 
 
-def _judge_timeout(fault: Fault, outcome: Outcome, failure: Failure) -> Decision:
-    if fault.is_pod_fault and failure.kind != "hang" and not outcome.has_active_client:
+def _judge_timeout(fault: Fault, baseline: Baseline, outcome: Outcome, failure: Failure) -> Decision:
+    had_client = outcome.has_active_client or reactions.find_dead_thread(baseline, outcome)
+    if fault.is_pod_fault and failure.kind != "hang" and not had_client:
         return Verdict.INCONCLUSIVE, "the test waited in vain, but no client was left that could replace the pod"
     return Verdict.HANG, "without the fault, the test passes"
 

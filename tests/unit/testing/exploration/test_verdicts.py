@@ -190,6 +190,7 @@ def test_run_that_lost_a_pod_gets_its_verdict(outcome: Outcome, verdict: Verdict
         ([write("conditions.Failed.status", "True")], Verdict.GAVE_UP),
         ([write("conditions.Failed.status", "False")], Verdict.HANG),
         ([write("conditions.Ready.reason", "PodLost")], Verdict.GAVE_UP),
+        ([write("kopf.progress.create.message", "Error 409")], Verdict.HANG),
         ([write("failedAttempts", 1)], Verdict.HANG),
         ([write("progress", '{"failure": false}')], Verdict.HANG),
         ([write("phase", "Done", step=FAILURE_STEP)], Verdict.HANG),
@@ -280,6 +281,17 @@ def test_recording_a_lost_pod_as_a_success_is_wrong_even_if_the_test_notices(pha
     baseline = Baseline([run(KEPT, writes=[write("finished", True), write("phase", "Done")])])
     outcome = run(VICTIM, failure=CHECK, writes=[write("finished", True), write("phase", phase)])
     assert judge(POD_FAULT, baseline, outcome).verdict == verdict
+
+
+def test_exception_in_a_thread_is_a_report_only_if_the_thread_is_meant_to_end() -> None:
+    baseline = Baseline([run(threads={"elector"})])
+    launcher, elector = ([LOGGED._replace(is_fatal=True, thread=name)] for name in ("launcher", "elector"))
+    assert judge(API_FAULT, baseline, run(failure=CHECK, errors=launcher)).verdict == Verdict.GAVE_UP
+    assert judge(POD_FAULT, baseline, run(failure=TIMEOUT, errors=elector)).verdict == Verdict.HANG
+    assert judge(API_FAULT, baseline, run(failure=CHECK, errors=elector)).evidence.splitlines() == [
+        "the code reported no error, but a check of the test failed",
+        "a background thread died of failed",
+    ]
 
 
 def test_pods_that_only_overlap_more_are_no_duplicates() -> None:
