@@ -29,6 +29,11 @@ def get_package(frame: FrameType) -> str:
     return str(frame.f_globals.get("__name__")).partition(".")[0]
 
 
+def is_in_client_library(frame: FrameType) -> bool:
+    """Return whether a frame belongs to an installed client library. A checkout of one is the code under test."""
+    return get_package(frame) in CLIENT_LIBRARIES and "-packages" in frame.f_code.co_filename
+
+
 def summarize(error: BaseException) -> str:
     lines = f"{type(error).__name__}: {error}".splitlines()
     return " ".join(" ".join(lines[:2]).split())[:MAX_TEXT_LENGTH]
@@ -40,8 +45,8 @@ def is_programming_error(error: BaseException) -> bool:
         return False
     # A client library that fails while it handles an error is only passing that error on. The official client raises
     # AttributeError like this whenever the request for an exec session is refused.
-    packages = [get_package(frame) for frame, _ in traceback.walk_tb(error.__traceback__)]
-    return error.__context__ is None or CLIENT_LIBRARIES.isdisjoint(packages[-1:])
+    frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
+    return error.__context__ is None or not any(map(is_in_client_library, frames[-1:]))
 
 
 def find_status(error: BaseException) -> int | None:

@@ -9,6 +9,7 @@ from math import inf
 from typing import NamedTuple
 
 from kube32_sim.testing.exploration.baseline import Baseline
+from kube32_sim.testing.exploration.causes import group_by_cause
 from kube32_sim.testing.exploration.child import RunResult
 from kube32_sim.testing.exploration.cluster import RunPlan
 from kube32_sim.testing.exploration.faults import derive_faults, select_stable_faults
@@ -125,12 +126,19 @@ class Exploration:
 
     def _submit(self, fault: Fault, *, is_confirmation: bool) -> None:
         plan, limit = self._prepare_run(fault, is_patient=is_confirmation)
-        self._pool.submit(plan, limit, partial(self._on_result, fault), is_urgent=is_confirmation)
+        # Confirming a hang takes over a minute, so more instances of a known bug must not delay the search for others.
+        is_urgent = is_confirmation and self._is_first_of_its_cause(fault)
+        self._pool.submit(plan, limit, partial(self._on_result, fault), is_urgent=is_urgent)
+
+    def _is_first_of_its_cause(self, fault: Fault) -> bool:
+        known = [*self.judgments.values(), *(runs[-1] for runs in self.suspected.values())]
+        return any(group[0].fault == fault for group in group_by_cause(known))
 
     def _on_result(self, fault: Fault, result: RunResult) -> None:
         judgment = judge(fault, self._baseline, result.outcome)
         if self.accepted.covers(judgment):
             self.judgments[fault.id] = judgment
+            self.suspected.pop(fault, None)
             return
         runs = self.suspected.setdefault(fault, [])
         runs.append(judgment)

@@ -23,7 +23,7 @@ import pytest
 
 from kube32_sim.cluster.sync import ClientRequest
 from kube32_sim.testing.exploration import errors
-from kube32_sim.testing.exploration.errors import CLIENT_LIBRARIES, get_package
+from kube32_sim.testing.exploration.errors import get_package, is_in_client_library
 from kube32_sim.testing.exploration.outcome import AFTER_TEST, BEFORE_TEARDOWN, BEFORE_TEST, Failure
 
 Frames = Sequence[tuple[FrameType, int]]  # with their line numbers, outermost first
@@ -45,7 +45,7 @@ def _is_tool(frame: FrameType) -> bool:
 
 
 def _locate(frames: Frames) -> str:
-    callers = takewhile(lambda entry: get_package(entry[0]) not in CLIENT_LIBRARIES, frames)
+    callers = takewhile(lambda entry: not is_in_client_library(entry[0]), frames)
     for frame, line in reversed(list(callers)):
         if not _is_tool(frame):
             path = re.split(r"(?:site|dist)-packages/", os.path.relpath(frame.f_code.co_filename))[-1]
@@ -72,7 +72,7 @@ def _is_test_file(path: str, test_path: str) -> bool:
 def _is_sending_write(frame: FrameType) -> bool:
     if frame.f_globals.get("__name__") == "http.client":
         return getattr(frame.f_locals.get("self"), "_method", None) in WRITE_METHODS
-    if get_package(frame) not in CLIENT_LIBRARIES:
+    if not is_in_client_library(frame):
         return False
     method = frame.f_locals.get("method") or getattr(frame.f_locals.get("request"), "method", None)
     return isinstance(method, str) and method.upper() in WRITE_METHODS
@@ -189,7 +189,7 @@ class TestObserver:
         return any(_is_command_line_client(frame.f_locals.get("self")) for frame in frames)
 
     def _has_only_test_code(self, frames: Frames) -> bool:
-        callers = takewhile(lambda frame: get_package(frame) not in CLIENT_LIBRARIES, (frame for frame, _ in frames))
+        callers = takewhile(lambda frame: not is_in_client_library(frame), (frame for frame, _ in frames))
         callees = [frame.f_code for frame in callers if not _is_tool(frame)][1:]  # The first is a test or fixture.
         test_path = "" if self.code is None else self.code.co_filename
         return all(_is_test_file(code.co_filename, test_path) and code not in self._writers for code in callees)
@@ -235,7 +235,7 @@ class TestObserver:
         return self._classify_in_test_code(error, frames, failure)
 
     def _classify_in_test_code(self, error: BaseException, frames: Frames, failure: Failure) -> Failure:
-        if failure.status == 404 or any(get_package(frame) in CLIENT_LIBRARIES for frame, _ in frames):
+        if failure.status == 404 or any(is_in_client_library(frame) for frame, _ in frames):
             return failure._replace(kind="own-request")
         if isinstance(error, TimeoutError | subprocess.TimeoutExpired):
             return failure._replace(kind="timeout")
