@@ -73,7 +73,7 @@ async def measure_exploration(bench: Bench) -> list[Measurement]:
     run_cpu = (explored.cpu - once.cpu) / (explored.runs - once.runs)
     note = f"{explored.runs} runs of {run_cpu:.2f} s CPU; the test itself takes {own_cpu:.2f} s"
     return [
-        Measurement("explore", "exploring the how-to's launcher", explored.wall, "s", 60),
+        Measurement("explore", "exploring the launcher, 17 s limit", explored.wall, "s", 60),
         Measurement("explore-run", "CPU that a run adds to the test's own", run_cpu - own_cpu, "s", 0.2, note=note),
         _measure_suite(bench),
     ]
