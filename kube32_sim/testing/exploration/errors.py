@@ -111,8 +111,13 @@ class ErrorRecorder:
 
         def create_and_record(*args: Any, **options: Any) -> logging.LogRecord:
             record = create_record(*args, **options)
-            if (record.levelno or 0) >= logging.ERROR and not record.name.startswith(("kube32_", "aiohttp.server")):
-                error = record.exc_info[1] if record.exc_info else None
+            error = record.exc_info[1] if isinstance(record.exc_info, tuple) else None
+            if (record.levelno or 0) < logging.ERROR or record.name.startswith("aiohttp.server"):
+                return record
+            if record.name.startswith(("kube32_sim", "kube32_controllers")):
+                if error is not None and is_programming_error(error) and self.is_recording:
+                    self._outcome.simulator_error = summarize(error)
+            else:
                 source = f"{record.pathname}:{record.lineno} {type(error).__name__}"
                 if error is None:
                     self.add(LoggedError(source, str(record.msg)[:MAX_TEXT_LENGTH]))

@@ -252,6 +252,7 @@ class Outcome:
         threads: The names of the threads that were alive when the test function ended.
         has_active_client: A client was still polling or watching when the run was judged.
         was_cut_short: The run was ended while the code under test might still have recovered.
+        simulator_error: Describes a crash of one of the simulator's own components, or is "".
     """
 
     requests: list[RequestRecord] = field(default_factory=list)
@@ -275,6 +276,7 @@ class Outcome:
     threads: set[str] = field(default_factory=set)
     has_active_client: bool = False
     was_cut_short: bool = False
+    simulator_error: str = ""
 
     def is_after_fault(self, step: int) -> bool:
         return self.fault_step is not None and step > self.fault_step

@@ -51,6 +51,8 @@ Decision = tuple[Verdict, str]
 
 def judge(fault: Fault, baseline: Baseline, outcome: Outcome) -> Judgment:
     """Judge the outcome of a run with `fault`."""
+    if outcome.simulator_error:
+        return Judgment(fault, outcome, Verdict.INCONCLUSIVE, f"a bug in kube32-sim: {outcome.simulator_error}")
     if outcome.fault_step is None:
         return Judgment(fault, outcome, Verdict.NOT_REACHED)
     if outcome.failure is None:
