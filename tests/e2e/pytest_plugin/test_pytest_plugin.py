@@ -250,8 +250,10 @@ def test_nothing_is_imported():
         "kube32_sim.apimachinery.util.usage_errors",
         "kube32_sim.testing",
         "kube32_sim.testing.clients",
+        "kube32_sim.testing.clusters",
         "kube32_sim.testing.options",
         "kube32_sim.testing.plugin",
+        "kube32_sim.testing.suite",
     }
 """
 
