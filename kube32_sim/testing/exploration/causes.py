@@ -43,5 +43,7 @@ def _identify_cause(finding: Judgment, reset: Judgment | None) -> tuple[object, 
         # The same missing cleanup abandons a pod that is still running, and leaks one that has finished.
         return (family, "error")
     if failure is not None and finding.verdict == Verdict.HANG:
-        return (family, finding.verdict, failure.line)
+        # A test may call the same faulty function from several of its lines.
+        function = "" if failure.is_in_test_code else re.sub(r":\d+", "", failure.where)
+        return (family, finding.verdict, function or failure.line)
     return (family, finding.verdict, *_FIELD.findall(finding.evidence))

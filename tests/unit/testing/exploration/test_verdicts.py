@@ -376,3 +376,9 @@ def test_findings_with_the_same_cause_form_one_group() -> None:
         ["patch-widgets-2:500"],
         ["delete-jobs-1:500"],
     ]
+
+
+@pytest.mark.parametrize(("is_in_test_code", "groups"), [(False, 1), (True, 2)])
+def test_hangs_in_one_function_of_the_code_have_one_cause(is_in_test_code: bool, groups: int) -> None:
+    hangs = [HANG._replace(line=line, where=f"a.py:{line} in wait", is_in_test_code=is_in_test_code) for line in (1, 2)]
+    assert len(group_by_cause([Judgment(POD_FAULT, run(failure=hang), Verdict.HANG) for hang in hangs])) == groups
