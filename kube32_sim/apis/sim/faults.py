@@ -39,6 +39,7 @@ def build_definitions() -> dict[str, JsonObject]:
         "FaultScenarioList": build_list_schema("FaultScenario"),
         "FaultScenarioSpec": spec,
         **_build_rule_schemas(),
+        **_build_effect_schemas(),
         **_build_status_schemas(),
     }
 
@@ -85,6 +86,10 @@ def _build_rule_schemas() -> dict[str, JsonObject]:
             "first": describe_integer("Apply the rule to only the first N matching requests."),
         },
     )
+    return {"FaultRule": rule, "FaultMatch": match}
+
+
+def _build_effect_schemas() -> dict[str, JsonObject]:
     effect = describe_object(
         "The effect on a request: a delay, a failure, an outage or the disruption of a stream.",
         {
@@ -134,7 +139,7 @@ def _build_rule_schemas() -> dict[str, JsonObject]:
             "dropBookmarks": describe_boolean("Drop all bookmarks except the one that ends the initial events."),
         },
     )
-    return {"FaultRule": rule, "FaultMatch": match, "FaultEffect": effect, "FaultWatch": watch}
+    return {"FaultEffect": effect, "FaultWatch": watch}
 
 
 def _build_status_schemas() -> dict[str, JsonObject]:
