@@ -126,6 +126,27 @@ and body. For a command, they compare the exit code and output. These cases are 
 {client_table()}
 The JavaScript client is tested on Node.js {programs.NODE.version}.
 
+## Real projects
+
+These results were measured by hand for version 0.3.0, and the tests do not repeat them. Each suite ran with its files
+unchanged, under [`--kube32-cluster`](../how-to/testing.md#run-a-suite-written-for-kind) and the `kubernetes` profile.
+
+| Suite | Passed | What was added |
+| --- | --- | --- |
+| KubeSpawner 7.1.0 | 207 of 207 | Answers to `exec` |
+| ClusterSecret, conformance | 10 of 10 | A rule that runs the operator locally, and a fixture for `helm install` |
+| lightkube, end-to-end | 22 of 22 | An answer to `exec`, and a pod in `kube-system` |
+| kr8s 0.20.15 | 272 of 295 | The same, and a plugin that keeps pytest-kind from creating a cluster |
+
+Of kr8s's other tests, ten expect kind's username or client certificate, nine forward ports and were not run, and one
+expects no Metrics API. Two get their expected error inside an `ExceptionGroup`, and one is an expected failure.
+
+We [explored](../how-to/explore.md) up to 40 faults of one test each for Airflow, ClusterSecret, Dagster, kr8s,
+KubeSpawner, luigi and the Python client's leader election. Of 13 reports, nine were distinct defects, all within the
+first 18 runs. Two repeated one of those, one was no defect, and one could not be reproduced. Exploration was adjusted
+for these projects. Calrissian and prefect-kubernetes were tried only afterward, and all three of their reports were
+defects. We judged each report from the project's source; no maintainer has confirmed one.
+
 ## Served resources
 
 All generally available resources are served. Parentheses list subresources, and the verbs if a resource lacks some.
