@@ -29,7 +29,8 @@ def restore_pod_state(pod: JsonObject, now: float) -> PodState | None:
         for condition in pod["status"].get("conditions") or ()
     )
     if lacks_sandbox and not any(map(has_had_turn, state.all_containers)):
-        # The status does not say what the pod was waiting for, so the next admission attempt checks everything.
+        # The status does not say why the pod has no sandbox. Mark the pod as blocked, with FailedMount as a placeholder
+        # reason, so that the next admission attempt checks its volumes, devices and sandbox again.
         return state._replace(blocked=Rejection(FAILED_MOUNT, ""))
     return _resume_pulls(pod, state)
 

@@ -36,14 +36,17 @@ def _identify_cause(finding: Judgment, reset: Judgment | None) -> tuple[object, 
     elif fault.name in REQUEST_ERRORS:
         family = "request"
     elif fault.name == "lost-response" and reset is not None and reset.verdict != Verdict.SURVIVED:
-        # To the client, a lost response looks like a reset. It is a separate bug only if the code survives a reset.
+        # To the client, a lost response looks like a connection reset. The code did not survive a reset of this request
+        # either, so group the finding with the request errors instead of reporting a separate bug.
         family = "request"
 
     if failure is not None and failure.kind == "error" and finding.verdict in (Verdict.ABANDONED_WORK, Verdict.LEAK):
-        # The same missing cleanup abandons a pod that is still running, and leaks one that has finished.
+        # Give both verdicts the same key, because they have one cause: the code does not clean up after an error. The
+        # pod that it leaves behind counts as abandoned work if it is still running, and as a leak if it has finished.
         return (family, "error")
     if failure is not None and finding.verdict == Verdict.HANG:
-        # A test may call the same faulty function from several of its lines.
+        # Group hangs by the function that hung, because a test may call it from several lines. If the test's own code
+        # hung, group them by the test's line instead.
         function = "" if failure.is_in_test_code else re.sub(r":\d+", "", failure.where)
         return (family, finding.verdict, function or failure.line)
     return (family, finding.verdict, *_FIELD.findall(finding.evidence))

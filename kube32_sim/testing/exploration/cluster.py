@@ -94,7 +94,8 @@ class ExploredCluster(Cluster):
         self.recording.listener = self._injector
         self.pacer = Pacer(self.recording, self._injector, plan.skip_after)
         if plan.baseline is not None:
-            # Otherwise, hours would pass while a run hangs, until a pod that was meant to outlast the test finished.
+            # Limit how far the clock skips while no object changes. Otherwise, hours of cluster time would pass during
+            # a hang, and a pod that was meant to outlast the test would finish.
             self.pacer.max_idle_skip = MIN_IDLE_SKIP + max(
                 (time for time, _ in plan.baseline.first.timeline), default=0
             )

@@ -128,7 +128,8 @@ def find_abandoned_work(baseline: Outcome, outcome: Outcome, *, is_reported: boo
     line = outcome.failure.line
     if line == AFTER_TEST:
         return ""
-    # Without a reported error, only work that outlasts the test shows that the code stopped waiting for it.
+    # If the code reported an error, consider the work that had not ended at the time of the fault. Otherwise, consider
+    # only work that had not ended when the test failed, because the code may have waited for the rest.
     since = outcome.fault_step if is_reported else outcome.failure.step
     for resource in (JOBS, PODS):
         counterparts = _list_work(baseline, resource)

@@ -228,7 +228,8 @@ class Explorer:
         """Describe a group of findings, or refer to the test that had the same finding in the same function."""
         finding = group[0]
         failure = finding.outcome.failure
-        # Unrelated bugs end in the same helper of the suite, such as its polling loop, so that place proves nothing.
+        # Do not merge the findings of different tests by a location in test code. Unrelated bugs often fail in the same
+        # helper of the suite, such as its polling loop.
         where = "" if failure is None or failure.is_in_test_code else failure.where
         first_test = self._reported.setdefault((finding.verdict, finding.fault.id, where or item.nodeid), item.nodeid)
         if first_test != item.nodeid:

@@ -23,7 +23,9 @@ from kube32_sim.testing.exploration.outcome import (
     State,
 )
 
-MAX_REPEATS = 2  # of one poll, between two writes
+# Identical reads between two writes are a poll, and only this many of them become targets of faults. The same number
+# limits the targets among similar watch events, and among requests for Events and Leases.
+MAX_REPEATS = 2
 CHATTER = ("events", "leases")  # Clients write these at times that have nothing to do with their work.
 MINOR_TARGET_FACTOR = 2  # multiplies the cost of a fault whose target seldom reveals a bug that others do not
 

@@ -215,8 +215,8 @@ class TestObserver:
         own_frames = [entry for entry in frames if not _is_tool(entry[0])]
         examined = _list_examined_values(*own_frames[-1]) if is_assertion and own_frames else []
         if is_assertion:
-            # An assertion may only pass on an error of the code, as in `assert not errors`, or when `pytest.raises`
-            # gets an error with another message.
+            # The assertion may have failed only because the code under test raised an exception, as in `assert not
+            # errors`, or when `pytest.raises` gets the wrong message. Classify that exception instead.
             received = (value for value in (error.__context__, *examined) if isinstance(value, Exception))
             if (cause := next(received, None)) is not None:
                 error = cause

@@ -18,7 +18,8 @@ _LIBRARIES = {"uvloop", "yaml", "jwt", "cryptography", *CLIENT_LIBRARIES}
 
 def list_preloadable_modules(start: int = 0) -> list[str]:
     """Return the imported modules, apart from the first `start`, that are safe to import before a run."""
-    # Count from the end, because merely looking at an inherited name makes a forked process copy its page of memory.
+    # Iterate from the end, to avoid touching the entries that a forked process has inherited. Reading an object changes
+    # its reference count, which makes the kernel copy the page of memory that it is on.
     newest = list(islice(reversed(sys.modules.items()), max(0, len(sys.modules) - start)))
     return [name for name, module in reversed(newest) if _is_preloadable(name, module)]
 

@@ -74,7 +74,8 @@ def has_timed_out(baseline: Baseline, outcome: Outcome, failure: Failure) -> boo
     """
     if failure.kind in ("timeout", "hang"):
         return True
-    # An outage makes the test's own client retry for a while, before it raises the server's error.
+    # A slow failure with an API error is not a timeout: during an outage, the test's own client retries for a while and
+    # then raises the error. A 404 can be one, because the test may have polled for an object that never appeared.
     if not failure.is_in_test_code or failure.status not in (None, 404):
         return False
     waited = sum(outcome.waits.values())
@@ -90,8 +91,9 @@ def has_retried(outcome: Outcome, failure: Failure) -> bool:
 
 def was_still_recovering(baseline: Baseline, outcome: Outcome, failure: Failure) -> bool:
     """Return whether the code made progress, or retried for the first time, after the test had failed."""
-    # A leader must step down while it cannot renew its Lease, so a later renewal does not excuse a failed check. It
-    # does excuse a wait, such as one for a candidate to become the leader during an outage.
+    # Retries for Leases and Events (`CHATTER`) count as recovery only if the test timed out, for example while it
+    # waited for a leader to be elected during an outage. A failed assertion may instead have caught a leader that did
+    # not step down when it could not renew its Lease, and that is a bug even if a later renewal succeeds.
     is_wait = has_timed_out(baseline, outcome, failure)
     steps = [request.retry_step for request in outcome.disrupted if is_wait or request.resource not in CHATTER]
     steps += [write.step for write in baseline.list_progress(outcome)]

@@ -104,7 +104,8 @@ class Recorder:
     @property
     def allows_faults(self) -> bool:
         """Whether what happens now can be the target of a fault."""
-        # How long clients are given after the test differs between runs, so a fault at that time might not be reached.
+        # Never target the period between the test function and its teardown, in which clients finish their work. Its
+        # length varies, so a request that one run sends then might not occur in the run that injects the fault.
         return self.test.is_in_body if self._spares_fixtures else self.test.get_line() != BEFORE_TEARDOWN
 
     @property
@@ -177,7 +178,8 @@ class Recorder:
             self._follow_logs(sender)
         if request.verb in WRITE_VERBS and request.resource not in CHATTER:
             self.outcome.written_resources.add(qualify_resource(request.group, request.resource))
-            # If the code under test is a local program, a helper that writes is only preparing its input.
+            # A function that sends a write normally counts as code under test, even in the test's own file. Once a
+            # local program has sent a request, that program is the code under test, and such functions are only setup.
             if not self._local_senders:
                 self.test.note_writers()
         if self.allows_faults:
@@ -202,7 +204,8 @@ class Recorder:
     def _note_disruption(self, request: ClientRequest, record: RequestRecord) -> None:
         key = _identify_retry(request, record.is_local)
         if key not in self._disrupted:
-            # If there is no local program, the kubectl commands that write may be all the code that the suite tests.
+            # A failure is blamed on the test if the fault hit one of the test's own requests. Without a local program,
+            # do not count writes as such, because commands like `kubectl apply` may be the very thing that is tested.
             is_own = record.is_own and (request.verb not in WRITE_VERBS or bool(self._local_senders))
             self._disrupted[key] = DisruptedRequest(request.resource, is_own)
             self.outcome.disrupted.append(self._disrupted[key])
@@ -215,8 +218,8 @@ class Recorder:
         def on_event(kind: str, stored: StoredObject) -> bool:
             if request is None or record is None or record.is_own or request.resource == "events":
                 return False
-            # A watch begins with past events. Those are covered by the faults of the request, and a watch that resumes
-            # after the fault must get them.
+            # Do not target the events from before the watch was opened. Faults on the watch request already test their
+            # loss, and a client that reconnects after a fault must receive them to catch up.
             if stored.revision <= opened_at or not self.allows_faults:
                 return False
             state = get_state(qualify_resource(*stored.group_resource), stored)

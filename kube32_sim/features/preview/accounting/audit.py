@@ -38,7 +38,7 @@ class Audit:
     def report(self, census: Census, reported: Collection[str], notes: Notes) -> None:
         """Add to `notes` what the user must know beyond the answer, which names the pods whose keys are `reported`."""
         self._report_backends(census, notes)
-        # An answer names a pod that fails or is preempted, and lets it stand for its replacements.
+        # Do not warn about the replacement of a failed or preempted pod, because the answer names the original pod.
         replacements = set(self._cluster.experiment.log.replacements.values())
         for uid, (pod, fate) in census.affected.items():
             is_reported = uid in replacements or get_pod_key(pod) in reported

@@ -154,7 +154,9 @@ class NewPodChecks:
         name = pod["metadata"]["namespace"]
         namespace = cluster.registry.lookup.get(NAMESPACES, "", name) or {"metadata": {}}
         annotations = list_restricting_annotations(namespace)
-        if OPENSHIFT_NODE_SELECTOR in annotations:  # The copy has repeated it in the annotation of PodNodeSelector.
+        # The copy simulates OpenShift's node selector by adding it to PodNodeSelector's annotation. Name only
+        # OpenShift's annotation, because the real namespace may not have the other.
+        if OPENSHIFT_NODE_SELECTOR in annotations:
             annotations = [OPENSHIFT_NODE_SELECTOR]
         for annotation in annotations:
             plugin = PLUGINS_BY_ANNOTATION[annotation]
@@ -257,7 +259,8 @@ class NewPodChecks:
 
     def _lacks_driver(self, node: str, driver: str) -> bool:
         csi_node = self._store.get(CSI_NODES, node)
-        # The copy also uses CSI volumes for other provisioners, such as rancher.io/local-path. Only these have a slash.
+        # The copy represents the volumes of non-CSI provisioners, such as rancher.io/local-path, as CSI volumes too.
+        # They need no driver on the node. Recognize them by the slash, which a CSI driver's name cannot contain.
         if csi_node is None or "/" in driver or self._cluster.state.server_profile:
             return False
         return all(item.get("name") != driver for item in get_nested(csi_node.get_object(), "spec.drivers") or ())

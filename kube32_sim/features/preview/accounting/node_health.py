@@ -43,7 +43,8 @@ class NodeProblem(NamedTuple):
 def find_node_problems(cluster: ClusterCopy, failing_pods: Iterable[JsonObject]) -> dict[str, list[NodeProblem]]:
     """Return the problems by node name. `failing_pods` are the existing pods that do not become ready."""
     problems = defaultdict(list)
-    # The loader marks every node that is being deleted or has an unusual condition as active.
+    # There is no need to decode all nodes: `loaded.active` includes every node that was being deleted or had an unusual
+    # condition when it was loaded.
     for node in filter(None, (cluster.store.get(NODES, name) for name in cluster.loaded.active[NODES])):
         if node.deleting:
             problems[node.name].append(NodeProblem("it is being deleted"))

@@ -126,7 +126,8 @@ def list_omitted_pods(cluster: ClusterCopy, risk: Risk | None = None) -> list[tu
     """
     store = cluster.store
     loaded = cluster.loaded
-    # A pod that has a node needs room only because of that node, so it is found through the nodes below.
+    # For NEEDS_ROOM, skip the bound pods here. Such a pod needs room elsewhere only if it may have to leave its node,
+    # and the loop below adds all pods of those nodes.
     keys = (key for key, node in loaded.unusual_pods.items() if not node or risk is not Risk.NEEDS_ROOM)
     pods = {pod.uid: pod for key in keys if (pod := store.get(PODS, key))}
     restricted = (name for name in loaded.active[NODES] if (node := store.get(NODES, name)) and _may_lose_pods(node))

@@ -377,7 +377,9 @@ class StateLoader:
 
         The copy would start such a pod at once, because it lacks the cause, such as a volume that cannot be mounted.
         """
-        if self._state.server_profile:  # A simulator's kubelets are those of the copy, which therefore has the cause.
+        # If the source cluster is itself a simulator, the copy runs the same kubelet code. Whatever blocks the pod
+        # there also blocks it in the copy, so the pod needs no special treatment.
+        if self._state.server_profile:
             return False
         if not is_active(pod) or not pod["spec"].get("nodeName") or not list_container_statuses(pod["status"]):
             return False

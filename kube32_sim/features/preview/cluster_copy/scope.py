@@ -106,8 +106,8 @@ class RunScope:
         # The node lifecycle controller needs all nodes, because its eviction rate depends on the share of healthy ones.
         if group_resource == NODES and controller == "node-lifecycle":
             return self.store.list(NODES)
-        # Such a controller starts only after the first pod that needs it has been created, and so has missed that
-        # event. Give it the pending pods as well.
+        # A controller that is triggered by pods starts only after the first pod that needs it has been created, and so
+        # has missed that pod's watch event. Give it the pending pods as well.
         if group_resource == PODS and is_trigger:
             indexed = self._list(PODS, self.loaded.indexed_pods)
             pending = (pod for pod in indexed if pod.get_field_value("status.phase") == "Pending")

@@ -92,7 +92,8 @@ async def count_needed_nodes(
 
     async with open_copy(cluster.state, cluster.profile, cluster.factory, manifests) as fresh:
         if result.unplaced:
-            # Take the types of node from the first copy, because they are told apart by what its pending pods select.
+            # `list_node_templates` groups nodes by the labels that pending pods select. Call it on `cluster`, because
+            # the manifests have not been applied to `fresh`, which therefore lacks their pending pods.
             templates = [template for template in list_node_templates(cluster) if template.name not in new_nodes]
             found = await _NodeSearch(fresh, templates, progress, manifests).run()
             problem = f"there is no room for {format_names(result.unplaced)}"
@@ -145,7 +146,8 @@ async def _apply_and_add_nodes(
         if added := await _NodeSearch(cluster, list_node_templates(cluster), progress).run():
             new_nodes |= added
             await add_nodes(cluster, added)
-        # If a hook was waiting for a node, the rest of the release is still to come.
+        # A Helm hook that gets no node interrupts the release. If nodes were added for it, apply the manifests again,
+        # because the rest of the release may need further nodes.
         if not added or not application.is_interrupted or len(new_nodes) >= MAX_NODES:
             return application, pending
 
@@ -252,7 +254,8 @@ class _NodeSearch:
         self._progress = progress
         self._manifests = manifests
         self._templates = {template.name: template for template in templates}
-        # Without manifests, a trial without nodes would change nothing.
+        # The results of trials, by the number of nodes added from each template. If there are no manifests to apply,
+        # adding no nodes changes nothing, so that result is known without a trial.
         self._gains: dict[frozenset[tuple[str, int]], _Gain] = {} if manifests else {frozenset(): _Gain()}
 
     async def reduce(self, nodes: Mapping[str, NodeTemplate]) -> dict[str, NodeTemplate]:

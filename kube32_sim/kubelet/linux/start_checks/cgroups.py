@@ -11,7 +11,8 @@ from kube32_sim.kubelet.runtime.interface import is_sidecar
 # runc needs memory inside the cgroup while it sets a container up. How much depends on its version and on the kernel.
 FATAL_MEMORY_LIMIT = 1 << 20
 SAFE_MEMORY_LIMIT = 6 << 20
-# Linux accepts a quota below 2**44 microseconds, and a CPU is 100,000 of them. `500M` instead of `500m` exceeds that.
+# Linux accepts a CFS quota below 2**44 microseconds, and each CPU of a limit adds 100,000 microseconds. A typo such as
+# `cpu: 500M` for `cpu: 500m` exceeds this maximum.
 _MAX_CPUS = (1 << 44) // 100_000
 
 LimitedResource = Literal["cpu", "memory"]

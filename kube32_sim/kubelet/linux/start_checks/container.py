@@ -79,7 +79,8 @@ def check_container(inputs: ContainerInputs) -> Iterator[Finding]:
         yield build_start_error(problem)
     if 0 < memory < cgroups.SAFE_MEMORY_LIMIT:
         yield Assumption("the node's container runtime can work within a memory limit below 6Mi")
-    # A test that describes a container often uses an image such as busybox as a mere placeholder, so ignore its files.
+    # A test that sets a container's behavior, for example with a ContainerBehavior, often names an image such as
+    # busybox as a placeholder. Treat the image's files as unknown then, so that a program that it lacks is no error.
     files = Filesystem(find_stock_image(spec.get("image", "")) if inputs.description == "none" else None)
     if mounts:
         yield from mount_all(pod, files, mounts)

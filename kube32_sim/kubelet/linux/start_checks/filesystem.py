@@ -217,7 +217,8 @@ def build_empty_dir_tree(pod: JsonObject, spec: JsonObject, name: str) -> Tree:
             if "subPathExpr" in mount or (not mount.get("readOnly") and other["name"] != spec["name"]):
                 unknown.append(root)
             elif not mount.get("readOnly"):
-                # runc creates mount points here, which the container's other mounts of the volume then have too.
+                # If another mount is nested in this one, runc creates its mount point inside the emptyDir. That path
+                # then also appears wherever else the container mounts the emptyDir, so do not treat it as absent.
                 unknown += (clean_path(root, path) for path in _iter_nested_paths(mount, mounts))
         if other["name"] == spec["name"] and kind != "container":
             break  # The later containers wait for this one.

@@ -77,7 +77,8 @@ def _iter_assumptions(pod: JsonObject, files: Filesystem, mount: Mount) -> Itera
     outer = files.find_mount(path)
     if outer is not None:
         inner = outer.locate(files.resolve(path))
-        # The node has the mount point if that is the very host path which is being mounted.
+        # With the hostPath /a mounted at /x and the hostPath /a/b at /x/b, the inner mount point is the node's /a/b.
+        # That is also the source of the inner mount, so it exists and nothing has to be assumed.
         is_own_source = "hostPath" in outer.volume and "hostPath" in mount.volume and inner == mount.root
         if outer.is_read_only and not is_own_source and not _is_prepared(pod, outer, path):
             yield Assumption(f'the read-only volume "{outer.volume["name"]}" already has the mount point {path}')

@@ -162,7 +162,8 @@ async def _check_containers(worker: PodWorker, pod: JsonObject, node: JsonObject
             continue
         environment = await PodData(runtime).read_environment(spec, with_services=has_many_services)
         container = ContainerInputs(pod, spec, node, environment, sources)
-        # Check without the description first, so that a cached result also holds for pods that have none.
+        # The cache key leaves out any behavior that a test has set for the container (its `description`), which can
+        # suppress findings. Check without it first, so that a cached pass also holds for pods that have none.
         if any(True for _ in check_container(container)):
             is_faultless = False
             report.add(name, check_container(container._replace(description=runtime.get_description(name))))

@@ -146,7 +146,8 @@ def _get_execute_bits(context: JsonObject) -> int:
     overriding = {"ALL", "DAC_OVERRIDE"}
     dropped = {name.upper() for name in get_nested(context, "capabilities.drop") or ()}
     added = {name.upper() for name in get_nested(context, "capabilities.add") or ()}
-    # runc keeps the container's capabilities until `execve`, even for a user other than root.
+    # CAP_DAC_OVERRIDE lets a process run a file that has any execute bit. Containers have it by default, and runc keeps
+    # it until `execve` even for a user other than root. Such a user is restricted only if it is dropped.
     if not context.get("runAsUser") or context.get("privileged") or added & overriding or not dropped & overriding:
         return 0o111
     return 0o011 if "fsGroup" in context or _may_be_in_root_group(context) else 0o001

@@ -116,7 +116,9 @@ def list_pending_pod_warnings(cluster: ClusterCopy, placement: Placement) -> lis
     census = take_census(cluster)
     audit = Audit(cluster)
     audit.report(census, {placement.pod.key, *(victim.pod for victim in placement.victims)}, notes)
-    if not placement.node:  # Any suggestion takes room that other pods may need, or that they may soon release.
+    # The pod has no node, so the explanation will suggest ways to fit it in. Warn about other pods that may need the
+    # same room later, or that may soon free some.
+    if not placement.node:
         audit.report_full_cluster(census, notes)
     others = [key for key in list_pods_scheduled_first(cluster) if key != placement.pod.key]
     return [*iter_initial_warnings(cluster), *iter_scheduled_first_warnings(others), *notes.list_warnings()]

@@ -38,7 +38,9 @@ from kube32_sim.features.preview.source.kinds import DYNAMIC_ADMISSION_KINDS
 # Up to this many pods are always created in the copy to confirm the count. More are created only if something besides
 # the scheduler, such as a quota, may limit them.
 ALWAYS_CONFIRMED = 250
-MAX_CONFIRMED = 4000  # pods
+# A count is confirmed by creating up to about this many pods in the copy. Beyond that, it rests on the scheduler alone,
+# and quotas, volumes and admission policies are not checked.
+MAX_CONFIRMED = 4000
 _QUOTA_ERROR = "exceeded quota"
 
 
@@ -110,7 +112,8 @@ class CapacityAnalysis:
             pod = CandidatePod(decode_existing(manifest, POD)[0], source=manifest.display_name)
         else:
             raise PreviewError("\n".join(prediction.rejections or prediction.warnings))
-        # The sample belongs to a renamed copy of the workload, so it has not been compared with the existing pods.
+        # Warn if existing pods of this workload are failing. `predict` could not find them, because `_scale` gives the
+        # sample's workload a different name.
         workload = (manifest.namespace, f"{manifest.kind}/{manifest.name}")
         for text, subject in self._new_pod_checks.evidence.iter_failing_peers(workload, pod.obj):
             self.notes.add(text, subject)
@@ -133,8 +136,8 @@ class CapacityAnalysis:
         name = manifest.name.rstrip("-")
         if Applier(self._cluster).find_existing(manifest) is not None:
             name = f"{name}-more"
-            # The additional pods belong to a renamed copy of the workload. Give it the same sample, so that they get
-            # what webhooks added to the running pods.
+            # `loaded.samples` holds an existing pod of each workload, which shows what webhooks inject, such as
+            # sidecars. Register that pod under the new name too, so that the additional pods get the same injections.
             samples = self._cluster.loaded.samples
             if sample := samples.get((manifest.namespace, f"{manifest.kind}/{manifest.name}")):
                 samples[manifest.namespace, f"{manifest.kind}/{name}"] = sample
@@ -154,7 +157,8 @@ class CapacityAnalysis:
     async def _create(self, counts: Sequence[int]) -> tuple[list[int], StopReason | None]:
         """Create pods in the current trial. Return how many of each template run, and why the first other does not."""
         scaled = [self._scale(manifest, count) for manifest, count in zip(self._workloads, counts, strict=True)]
-        # The sample has run the scripts already, but each pod of these kinds has an identity that they can depend on.
+        # `_create_sample` has already run the container scripts for one pod. Run them for more pods of a StatefulSet or
+        # Job, because a script may behave differently for each ordinal or completion index.
         has_identities = any(
             manifest.kind in ("StatefulSet", "Job") and runs_script(self._cluster, template.pod.obj["spec"])
             for manifest, template in zip(self._workloads, self._templates, strict=True)
