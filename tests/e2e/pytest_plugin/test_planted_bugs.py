@@ -55,16 +55,6 @@ BUGS = {
     "test_local_program": {"marks-done-first": ("Hang", "create-configmaps-1:killed")},
     "test_cache": {"trusts-cache": ("Wrong result", "watch-secrets-1:late")},
 }
-# Other tests in this module inject the same faults, and tests/unit/testing/exploration checks the same verdicts on
-# stored outcomes. So only the long tests explore these bugs.
-REDUNDANT_BUGS = (
-    "fails-on-already-exists",
-    "ignores-failed-delete",
-    "ignores-deletion",
-    "ignores-eviction",
-    "ignores-terminating",
-    "never-retries",
-)
 KIND_BUGS = {
     "test_task": {
         "counts-twice": ("Wrong result", "patch-configmaps-1:lost-response"),
@@ -100,8 +90,7 @@ def write_suite(suite: Suite, faults_by_bug: dict[str, dict[str, tuple[str, ...]
 
 @pytest.mark.parametrize("test", BUGS)
 def test_each_planted_bug_is_found(suite: Suite, test: str) -> None:
-    left_out = choose_size(REDUNDANT_BUGS, long=())
-    bugs = {bug: expected for bug, expected in BUGS[test].items() if bug not in left_out}
+    bugs = BUGS[test]
     write_suite(suite, {test: {bug: choose_size(faults[1:], long=()) for bug, faults in bugs.items()}})
     result = suite.run("--kube32-explore", "--kube32-explore-timeout=3s", "-v", "-k", test)
 
