@@ -31,6 +31,7 @@ DRAIN = ("--drain", "a")
 SURVIVE = ("--survive", "node")
 NETWORK_AGENT = failing("cni", "ab", "DaemonSet", **mounting(hostPath={"path": "/etc/cni/net.d"}))
 CSI_PLUGIN = failing("csi", "ab", "DaemonSet", **mounting(hostPath={"path": f"/var/lib/kubelet/plugins/{DRIVER}"}))
+CSI_NODE = storage_object("CSINode", "b", spec={"drivers": [{"name": DRIVER, "nodeID": "b"}]})
 DEADLOCKED = updated(node("b"), "status", conditions=[READY, {"type": "KernelDeadlock", "status": "True"}])
 UNREADY = {"phase": "Running", "conditions": [{"type": "Ready", "status": "False"}]}
 REFUSAL = {"type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": "denied"}
@@ -52,7 +53,7 @@ def restarting_replica(last_exit):
 
 DOUBTFUL_DRAINS = {
     "network agent default/cni-1": [*NODES, *WEB, *NETWORK_AGENT],
-    "CSI plugin default/csi-1": [*NODES, *bound_claim(), *running("web", "a", **mounting()), *CSI_PLUGIN],
+    "CSI plugin default/csi-1": [*NODES, *bound_claim(), *running("web", "a", **mounting()), *CSI_PLUGIN, CSI_NODE],
     "KernelDeadlock, so it may be unable to run Deployment/web": [node("a"), DEADLOCKED, *WEB],
     "it is being deleted": [
         node("a"),
