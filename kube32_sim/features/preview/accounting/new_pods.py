@@ -25,7 +25,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished, is_ready
-from kube32_sim.apiserver.admission.plugins.placement import list_resource_tolerations
+from kube32_sim.apiserver.admission.plugins.placement import NODE_SELECTOR, list_resource_tolerations
 from kube32_sim.apiserver.admission.plugins.pod_security import list_forbidden_reasons
 from kube32_sim.features.preview.accounting.census import Census, Fate
 from kube32_sim.features.preview.accounting.evidence import FailureEvidence
@@ -157,7 +157,7 @@ class NewPodChecks:
         # The copy simulates OpenShift's node selector by adding it to PodNodeSelector's annotation. Name only
         # OpenShift's annotation, because the real namespace may not have the other.
         if OPENSHIFT_NODE_SELECTOR in annotations:
-            annotations = [OPENSHIFT_NODE_SELECTOR]
+            annotations = [annotation for annotation in annotations if annotation != NODE_SELECTOR]
         for annotation in annotations:
             plugin = PLUGINS_BY_ANNOTATION[annotation]
             subject = f"the annotation {annotation} of namespace {name}"

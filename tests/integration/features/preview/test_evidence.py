@@ -14,6 +14,7 @@ from tests.integration.features.preview.exports import (
     control_plane,
     failing,
     mounting,
+    namespace,
     node,
     restarted,
     running,
@@ -200,3 +201,11 @@ def test_pod_with_a_finalizer_is_named_in_a_recreate_rollout(preview_files):
     deployment = updated(WEB[0], "spec", strategy={"type": "Recreate"})
     pod = updated(WEB[1], "metadata", finalizers=["example.com/keep"])
     assert "(default/web-0) can delay" in preview_files([*NODES, deployment, pod], [restarted(deployment)])[2]
+
+
+def test_openshift_node_selector_does_not_hide_the_warning_about_tolerations(preview_files):
+    tolerations = "scheduler.alpha.kubernetes.io/defaultTolerations"
+    annotations = {"openshift.io/node-selector": "pool=app", tolerations: '[{"key": "spot", "operator": "Exists"}]'}
+    existing = [node("a", {"pool": "app"}), namespace("team", annotations)]
+    code, _, err = preview_files(existing, [workload("web", namespace="team")])
+    assert (code, [name in err for name in annotations], err.count("Warning")) == (0, [True, True], 2), err
