@@ -10,6 +10,8 @@ from contextlib import closing
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Protocol
 
+from kube32_controllers.common.node_monitor import LEASE_NAMESPACE
+
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_conditions, get_nested
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
@@ -527,8 +529,9 @@ class ConditionWaiter:
         store = self._cluster.registry.store
         resource = self._target.resource
         nodes = forecast.list_nodes_of(pods)
-        if resource == NODES and (stored := store.get(NODES.group_resource, obj["metadata"]["name"])):
-            nodes = [obj]
+        names_node = resource == NODES or (resource == LEASES and obj["metadata"]["namespace"] == LEASE_NAMESPACE)
+        if names_node and (stored := store.get(NODES.group_resource, obj["metadata"]["name"])):
+            nodes = [stored.get_object()]
             pods = list_pods(store, "Node", stored)
         upcoming = forecast.describe(nodes=nodes, jobs=[obj] if resource == JOBS else [], pods=pods)
         hints = [f"  hint: {hint}" for hint in forecast.explain_failures(nodes)]

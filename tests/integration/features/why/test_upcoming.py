@@ -164,3 +164,10 @@ def test_eviction_counts_from_the_last_renewal_of_a_node_that_stayed_unknown(clu
     cluster.advance("20s")
     (line,) = explain(cluster, "Pod", "p")["upcoming"]
     assert_happens_on_time(cluster, line, "pod/p", lambda obj: obj["spec"].get("nodeName") != "desk")
+
+
+def test_failed_wait_for_the_lease_of_a_node_says_when_it_expires(cluster: Kube32) -> None:
+    name = start_pod(cluster)
+    cluster.fault(name, "stopped")
+    with pytest.raises(TimeoutError, match=rf"due next:\n.*Lease of node {name} "):
+        cluster.wait_for(f"lease/{name}", "delete", "kube-node-lease", timeout="1s")
