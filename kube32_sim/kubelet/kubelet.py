@@ -335,7 +335,9 @@ class Kubelet:
                 return [Step("queue-pod", key) for key in self.state.list_due_pods(self._clock.now())]
             case "queue-pod":
                 await self._wait_for_turn()
-                if self._node.fault == self.state.fault:  # Otherwise, the pod waits until the new fault is applied.
+                # If the node's injected fault has changed since this round began, skip the pod. It stays due, and is
+                # synced after the next round's "apply-fault" step.
+                if self._node.fault == self.state.fault:
                     return self._after_latency(Step("sync-pod", step.pod))
             case "sync-pod":
                 await self._sync_pod(step.pod)

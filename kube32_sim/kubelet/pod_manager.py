@@ -13,7 +13,8 @@ from kube32_sim.kubelet.runtime.cached_pod import CachedPod
 from kube32_sim.kubelet.state.kubelet import PodKey
 from kube32_sim.kubelet.state.pod import AdvanceResult
 
-MAX_CHECKPOINTS = 100  # per pod; older ones are dropped
+# A pod keeps at most this many intermediate statuses that wait to be published. Older ones are dropped.
+MAX_CHECKPOINTS = 100
 
 
 class PodManager:
@@ -36,7 +37,9 @@ class PodManager:
         result = self._platform.advance(pod, entry.state, worker.runtime, now)
         # If a script ends as soon as it starts, go on at once instead of publishing a status that is already outdated.
         while self.apply(worker, result):
-            entry.due = due  # The script's exit has requested a sync, which is no longer needed.
+            # The script's exit has changed `entry.due` to request another sync. Undo that, because the next line
+            # already handles the exit.
+            entry.due = due
             result = self._platform.advance(pod, result.state, worker.runtime, self._clock.now())
         return result
 
@@ -102,7 +105,9 @@ class PodManager:
         if is_finished(pod) and entry.is_active:
             self._on_finished_by_client(worker, pod)
         if entry.state is not None and not entry.needs_resume and get_annotations(old) != get_annotations(pod):
-            self.advance(worker, self._clock.now())  # The old annotations decide what the containers did until now.
+            # Annotations can set what containers do, such as when they exit. Bring the pod up to date under the old
+            # ones first, so that the new ones do not change the past.
+            self.advance(worker, self._clock.now())
         worker.set_pod(cached)
         self._platform.on_pod_update(worker, old)
         entry.outbox.unseen_writes = ()
@@ -136,7 +141,9 @@ class PodManager:
             return
         entry = worker.entry
         entry.state = state
-        entry.outbox.warnings = validate_sim_annotations("Pod", pod["metadata"])  # The earlier kubelet reported them.
+        # The kubelet that started this pod has already warned about its invalid annotations. Remember those warnings,
+        # so that they are not reported again.
+        entry.outbox.warnings = validate_sim_annotations("Pod", pod["metadata"])
         if not state.is_terminal:
             entry.needs_resume = True
             self._platform.restore_allocations(worker, state, self._context)

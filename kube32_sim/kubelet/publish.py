@@ -16,7 +16,8 @@ from kube32_sim.kubelet.pods.worker import PodWorker
 from kube32_sim.kubelet.runtime.cached_pod import CachedPod
 from kube32_sim.kubelet.state.pod import AdvanceResult, PodLifecycleEvent, PodState
 
-MAX_EVENTS_PER_SYNC = 300  # per pod; older ones are dropped
+# One sync records at most this many Events for a pod. If more have accumulated, the oldest are dropped.
+MAX_EVENTS_PER_SYNC = 300
 
 
 class PodPublisher:

@@ -134,7 +134,8 @@ class PodSyncer:
 
     def _inject_fault(self, worker: PodWorker, fault: PodFault, now: float) -> None:
         """Change a pod's state so that its next advance carries out a fault."""
-        state = self._manager.advance(worker, now).state  # The fault hits the attempt that is running at `now`.
+        # Bring the pod up to date first, so that the fault hits the attempt that is running at `now`.
+        state = self._manager.advance(worker, now).state
         if fault.kind == "evict":
             self._platform.evict(worker, self._context, now)
         else:

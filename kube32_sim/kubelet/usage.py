@@ -16,7 +16,8 @@ from kube32_sim.kubelet.runtime.interface import is_wasm_container
 from kube32_sim.storage.interface import Store
 
 _ANNOTATIONS = {"cpu": CPU_USAGE, "memory": MEMORY_USAGE}
-# Some launchers kill a pod whose usage reaches its limit, so the default usage stays below it.
+# A container's default usage is capped at this percentage of its limit, because some programs that launch pods kill a
+# pod whose usage reaches its limit.
 _MAX_PERCENT_OF_LIMIT = 90
 
 PodUsage = dict[str, dict[str, int]]

@@ -16,7 +16,8 @@ DOWNLOAD_SECONDS = 5.0
 CONFIRM_SECONDS = 30.0
 REQUEST_RETRY_SECONDS = 1.0
 MIN_STEP_SECONDS = 0.1
-ROLLBACK_SECONDS = 300.0  # limit on running an unconfirmed image
+# A board rolls back to its previous firmware if a new image is still unconfirmed after this long.
+ROLLBACK_SECONDS = 300.0
 
 # Holds the previous image's values of `_IDENTITY_ANNOTATIONS`, separated by commas, until the new image is confirmed.
 _FALLBACK_ANNOTATION = "kube32.io/firmware-fallback"

@@ -22,7 +22,8 @@ from kube32_sim.kubelet.node.objects import (
 from kube32_sim.kubelet.node.types import KIB
 from kube32_sim.version import KUBE32_VERSION
 
-MEMORY_PRESSURE_THRESHOLD = 24 * KIB  # of free memory on a board
+# A board reports the MemoryPressure condition while it has fewer free bytes than this.
+MEMORY_PRESSURE_THRESHOLD = 24 * KIB
 _BOARD_INFO = {
     "kubeletVersion": KUBE32_VERSION,
     "osImage": "ESP-IDF v6.1",
@@ -45,7 +46,8 @@ class BoardNodeBuilder(NodeBuilder):
     foreign_entries = ("DiskPressure", "PIDPressure", "Hostname")
 
     def build_annotations(self, existing: Mapping[str, str]) -> dict[str, str]:
-        # Firmware that has been installed survives a restart of the simulator.
+        # Prefer the Node's existing annotations to the factory values, so that a firmware update survives a restart of
+        # the simulator.
         annotations = {key: existing.get(key, factory) for key, factory in _FACTORY_FIRMWARE.items()}
         if self.node_type.definition:
             annotations[BOARD_DEFINITION] = self.node_type.definition

@@ -46,7 +46,8 @@ def admit(worker: PodWorker, problems: StartProblems, context: NodeContext, now:
         return reject_pod(state, error, now)
     worker.runtime.record.start_failures = problems.failures or None
     for name, clauses in problems.assumptions.items():
-        # Later checks skip the volumes and the sandbox, so keep the first text, which is that of the Event.
+        # Keep the notice from the pod's first check, which the user has seen as an Event. Later checks skip the volumes
+        # and the sandbox, so their notice could list fewer assumptions.
         if (name, unsimulated.START) not in worker.runtime.record.notices:
             worker.runtime.add_notice(name, unsimulated.START, unsimulated.format_start_notice(clauses))
     if is_new or state.blocked is not None:
@@ -74,7 +75,8 @@ def needs_another_check(worker: PodWorker, state: PodState) -> bool:
     """Return whether a new spec or a pending start requires another check of an admitted pod's containers."""
     if state.is_terminal or state.blocked is not None or state.stopping_since is not None:
         return False
-    # The cause of a failure may have been corrected while the container was waiting for its turn.
+    # `start_failures` holds the failures that the previous check predicted. Check again, because their cause may have
+    # been corrected while the container was waiting to start.
     if worker.entry.needs_resize or worker.runtime.record.start_failures:
         return True
     if state.admit_at is None and any(container.waiting for container in state.all_containers):

@@ -20,7 +20,8 @@ SHUTDOWN_SECONDS = 30.0
 CRITICAL_SHUTDOWN_SECONDS = 10.0
 SHUTDOWN_MESSAGE = "Pod was terminated in response to imminent node shutdown."
 
-_CONDITION_EVENTS = {  # the reasons at the start and at the end of a fault
+# For each node fault, these are the reasons of the Events that are recorded when it begins and when it ends.
+_CONDITION_EVENTS = {
     "memory-pressure": ("NodeHasInsufficientMemory", "NodeHasSufficientMemory"),
     "disk-pressure": ("NodeHasDiskPressure", "NodeHasNoDiskPressure"),
     "shutdown": ("NodeNotReady", "NodeReady"),

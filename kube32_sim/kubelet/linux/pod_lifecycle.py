@@ -254,7 +254,8 @@ class _PodLifecycle:
             after = self.containers[index] = self.lifecycles[index].step(before, now, may_start=self._may_start(index))
             if after.in_post_start and not is_blocked:
                 is_blocked = True
-                # No status is written during the hook, so publish the one from just before the first start.
+                # The kubelet writes no status while a postStart hook runs. If this is the container's first start,
+                # publish the pod's state from just before it, which clients then see during the hook.
                 if before.last_terminated is None:
                     self._checkpoints.append(self.state.with_containers(tuple(previous)))
         if any(map(_awaits_probe, previous, self.containers)) and not is_waiting_for_hook(self.containers):

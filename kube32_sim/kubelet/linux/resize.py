@@ -26,7 +26,9 @@ from kube32_sim.kubelet.state.kubelet import PodEntry
 from kube32_sim.kubelet.state.pod import AdvanceResult, PodLifecycleEvent, PodState
 from kube32_sim.kubelet.state.rejection import RESIZE_DEFERRED, RESIZE_INFEASIBLE, Rejection
 
-_NANOS_PER_UNIT = {"memory": 10**9, "cpu": 10**6}  # bytes and millicores, in the order in which upstream checks them
+# Dividing a quantity's `nanos` by these gives bytes and millicores. The resources are listed in the order in which
+# upstream checks them.
+_NANOS_PER_UNIT = {"memory": 10**9, "cpu": 10**6}
 
 
 def resize_pod(worker: PodWorker, state: PodState, context: NodeContext, now: float) -> AdvanceResult:

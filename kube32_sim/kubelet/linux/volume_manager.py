@@ -42,5 +42,6 @@ def _find_new_volumes_in_use(entries: Collection[PodEntry], node: JsonObject) ->
     in_use = sorted({name for entry in users for name in entry.volumes or ()})
     if in_use == sorted((node.get("status") or {}).get("volumesInUse") or ()):
         return None
-    # After a restart, omitting the volumes of a pod that is not synced yet would let them be detached.
+    # After a kubelet restart, `entry.volumes` is None until the pod's first sync. Write nothing until then, because the
+    # attach/detach controller could detach a volume that is missing from the list.
     return None if any(entry.volumes is None for entry in entries) else in_use

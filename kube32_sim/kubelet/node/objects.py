@@ -23,7 +23,8 @@ RESOURCE_ALIASES = {name: name.replace("esp32.io/", "esp.io/") for name in (*COU
 _OPTIONAL_RESOURCES = frozenset({*RESOURCE_ALIASES, *RESOURCE_ALIASES.values(), SD, "ephemeral-storage", "pods"})
 BYTE_RESOURCES = ("memory", "ephemeral-storage", PSRAM, RESOURCE_ALIASES[PSRAM], SD)
 
-# A kubelet removes those of these annotations that its node type does not have, in case the type has changed.
+# The kubelet manages these annotations of its Node. It removes any that its node type does not set, because they may be
+# left over from a time when the Node had another type.
 _OWNED_ANNOTATIONS = (
     kube32.FIRMWARE_VERSION,
     kube32.FIRMWARE_SHA256,

@@ -283,7 +283,8 @@ class NodeStatusManager:
             log.info("node %s was deleted", self.name)
             self._set_node(None)
         else:
-            # `_observe` replaces the mapping if the capacity changed during the request, which needs another report.
+            # Mark the amounts as reported only if the Node's capacity did not change during the request. If it did,
+            # `_observe` has replaced `capacity_changes` with a new dict, and another report must follow.
             if changes is self.state.capacity_changes:
                 self.state.reported = free
                 self.state.capacity_changes = {}

@@ -268,7 +268,8 @@ class AttemptRuntime:
         if isinstance(result, bool):
             return result
         self._owner.report_assumed_success(self.name, f"{kind} hook", command, result)
-        # The hook is assumed to have done its work, which may have been to write files.
+        # The hook was not simulated, but is assumed to have succeeded. It might have written to any file of the
+        # container or its writable volumes, so mark their contents as unknown.
         for location in self._owner.list_written_volumes(self.name):
             location.volume.forget()
         self.record.forget_files()
@@ -276,7 +277,8 @@ class AttemptRuntime:
 
     def _find_obstacle(self, command: Sequence[str]) -> str:
         obstacle = self._owner.find_shell_obstacle(self.name)
-        # Once the shell has run a command, that may have created the program, so only the shell can tell if it exists.
+        # If the container's shell has already run a command, that command may have created the program. Skip the check
+        # below, which knows only the spec, and let the shell look for the program.
         if obstacle or self.record.shell is not None:
             return obstacle
         return commands.find_program_obstacle(self._owner.get_container_spec(self.name), command[0])

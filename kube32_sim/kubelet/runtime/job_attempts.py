@@ -37,7 +37,8 @@ async def count_earlier_failures(client: Client, pod: JsonObject) -> int:
     siblings = [other for other in failed.items if _has_owner(other, job["metadata"]["uid"])]
     is_serial = job["spec"].get("parallelism", 1) <= 1
     earlier = sum(_failed_before(sibling, pod, is_serial=is_serial) for sibling in siblings)
-    # The Job's status also counts failed pods that have been deleted since.
+    # Failed pods that have been deleted are missing from the list above, but the Job's status still counts them. Add
+    # the difference.
     status = job.get("status") or {}
     counted = (status.get("failed") or 0) + len((status.get("uncountedTerminatedPods") or {}).get("failed") or ())
     return earlier + max(0, int(counted) - len(siblings))

@@ -18,7 +18,8 @@ SYNC_SECONDS = 60  # the kubelet's default `syncFrequency`
 MAX_JITTER_SECONDS = 30
 
 DataResource = Literal["configmaps", "secrets"]
-SourceKey = tuple[DataResource, str]  # with the object's name
+# This identifies a ConfigMap or Secret in a pod's namespace, by its resource and name.
+SourceKey = tuple[DataResource, str]
 SourceVersions = Mapping[SourceKey, JsonObject | None]  # None is an object that does not exist
 SourceUsers = dict[tuple[str, SourceKey], dict[tuple[str, str], bool]]
 """For each object of a namespace, the UID and node of each pod that mounts it, and whether the pod requires it."""
@@ -59,5 +60,6 @@ def list_mounted_sources(pod: JsonObject) -> dict[SourceKey, bool]:
 def compute_next_sync(pod_uid: str, synced_at: float, now: float) -> float:
     """Return the first periodic sync after `now` of a pod whose latest other sync was at `synced_at`."""
     period = SYNC_SECONDS + zlib.crc32(pod_uid.encode()) % MAX_JITTER_SECONDS
-    # A virtual clock rounds the time of a timer, which must not then fire just before the sync.
+    # Round the time to microseconds, as a virtual clock does for its timers. Otherwise, a timer that is set for this
+    # sync could fire just before the sync is due.
     return round_to_micros(synced_at + ((now - synced_at) // period + 1) * period)

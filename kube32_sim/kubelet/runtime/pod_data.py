@@ -22,7 +22,8 @@ from kube32_sim.kubelet.runtime.records import AttemptRecord
 
 _REFERENCE = re.compile(r"\$\$|\$\(([^)]*)\)")
 _SUBSCRIPT = re.compile(r"metadata\.(labels|annotations)\['(.*)'\]")
-_TOKEN_RENEWAL_FRACTION = 0.8  # of a token's lifetime, as in the upstream kubelet
+# Like upstream's kubelet, renew a ServiceAccount token once this fraction of its lifetime has passed.
+_TOKEN_RENEWAL_FRACTION = 0.8
 
 
 def expand_references(text: str, variables: Mapping[str, str | None]) -> str:
@@ -47,7 +48,8 @@ class PodData:
     def __init__(self, owner: PodHandle) -> None:
         self._owner = owner
         self._client = owner.client
-        self._tokens: dict[tuple[str, int], tuple[str, float]] = {}  # each with the time of its renewal
+        # For each audience and lifetime in seconds, this caches the token and the time at which to renew it.
+        self._tokens: dict[tuple[str, int], tuple[str, float]] = {}
 
     async def read_token(self, source: JsonObject) -> str | None:
         """Return the pod's token for a `serviceAccountToken` projection, or None if none can be issued."""

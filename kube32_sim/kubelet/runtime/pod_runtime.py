@@ -169,7 +169,7 @@ class PodRuntime:
     def get_container_spec(self, name: str) -> JsonObject:
         return self.cached.find_container(name)[0]
 
-    # The `Runtime` interface, through which the pod lifecycle asks what containers do.
+    # The `RuntimeView` interface, through which the pod lifecycle asks what containers do.
 
     def get_image_pull(self, name: str) -> ImagePull | None:
         behavior = self._find_behavior(name)
@@ -575,7 +575,8 @@ class PodRuntime:
 
     def find_writable_volume(self, name: str) -> VolumeLocation | None:
         spec = self.pod["spec"]
-        # If some containers are not run, a new volume is unknown: a script may count on what they would write.
+        # If this node does not run all of the pod's containers, give a new volume unknown contents instead of none. A
+        # script may rely on files that the skipped containers would have written.
         has_others = len(spec["containers"]) > 1 or "initContainers" in spec
         has_skipped_containers = has_others and not self._node.features.runs_all_containers
         return locate_volume(
@@ -586,7 +587,9 @@ class PodRuntime:
         mounts = self.get_container_spec(container).get("volumeMounts") or ()
         locations = (self.find_writable_volume(mount["name"]) for mount in mounts if not mount.get("readOnly"))
         written = [location for location in locations if location is not None]
-        if shared_memory := self.record.volumes.get(SHARED_MEMORY):  # It exists only once a script could use it.
+        # Every container can also write to the pod's /dev/shm. That volume may not exist yet, because it is created
+        # only when a script first needs it.
+        if shared_memory := self.record.volumes.get(SHARED_MEMORY):
             written.append(VolumeLocation(shared_memory))
         return written
 
@@ -595,7 +598,9 @@ class PodRuntime:
             self._write_log(record, data, stream, time)
 
     def _write_log(self, record: AttemptRecord, data: bytes, stream: Stream, time: float) -> None:
-        if self._identity is None:  # Decoding the pod for every line would be slow.
+        # The log store needs only a few fields of the pod. Build a stub with those once, because decoding the whole pod
+        # for every line would be slow.
+        if self._identity is None:
             metadata = {"namespace": self.key[0], "name": self.key[1], "uid": self.uid}
             self._identity = {"metadata": metadata, "spec": {"nodeName": self._node_name}}
         attempt = record.attempt

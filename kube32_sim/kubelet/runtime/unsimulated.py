@@ -16,7 +16,8 @@ from kube32_sim.apis.sim.container_behaviors import GENERATED_NAME, ContainerBeh
 from kube32_sim.kubelet.runtime.interface import ContainerKind, ProbeKind, ProbeResult
 from kube32_sim.kubelet.runtime.records import AttemptRecord
 
-REASON = "NotSimulated"  # of the Event, and of a container that fails
+# This is the reason of the Events about what is not simulated, and of a container that fails because of that.
+REASON = "NotSimulated"
 EXIT_CODE = 127
 COMMAND = "command"  # the subject of a notice about a container's own command
 START = "start"  # the subject of a notice about what the start checks have assumed

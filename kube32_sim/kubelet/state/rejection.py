@@ -16,7 +16,9 @@ FAILED_SANDBOX = "FailedCreatePodSandBox"
 CONTAINER_CREATING = "ContainerCreating"
 RESIZE_DEFERRED = "Deferred"
 RESIZE_INFEASIBLE = "Infeasible"
-SANDBOX_REASONS = (FAILED_MOUNT, FAILED_DEVICES, FAILED_SANDBOX)  # shown in an Event, but not in the status
+# A pod that is blocked for one of these reasons has no sandbox yet. The reason appears only in an Event, and the status
+# just shows PodReadyToStartContainers as False.
+SANDBOX_REASONS = (FAILED_MOUNT, FAILED_DEVICES, FAILED_SANDBOX)
 # A pod that waits for its volumes is synced as soon as they are attached. Nothing triggers a sync if a volume stops
 # requiring attachment, so the kubelet also checks again at this interval.
 ATTACHMENT_RETRY_SECONDS = 120.0

@@ -47,13 +47,16 @@ def is_cacheable(spec: JsonObject) -> bool:
 def _encode(spec: JsonObject, *others: object) -> bytes:
     text = orjson.dumps([spec, *others])
     for volume in spec.get("volumes") or ():
-        if volume["name"].startswith(TOKEN_VOLUME_PREFIX):  # Its name has a random suffix.
+        # Remove the name of the ServiceAccount token volume. It has a random suffix, which would give each replica a
+        # different cache key.
+        if volume["name"].startswith(TOKEN_VOLUME_PREFIX):
             return text.replace(volume["name"].encode(), b"")
     return text
 
 
 def _remove_strings(spec: JsonObject) -> JsonObject:
-    # Keep the names, because a harmless variable can override a value from a Secret that Linux would refuse.
+    # Drop the literal values of variables other than PATH, but keep their names. A name matters because it can override
+    # a variable from `envFrom` whose value Linux would refuse.
     variables = [
         each if "valueFrom" in each or each["name"] == "PATH" else each["name"] for each in spec.get("env") or ()
     ]

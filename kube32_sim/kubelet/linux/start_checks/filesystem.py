@@ -221,7 +221,9 @@ def build_empty_dir_tree(pod: JsonObject, spec: JsonObject, name: str) -> Tree:
                 # then also appears wherever else the container mounts the emptyDir, so do not treat it as absent.
                 unknown += (clean_path(root, path) for path in _iter_nested_paths(mount, mounts))
         if other["name"] == spec["name"] and kind != "container":
-            break  # The later containers wait for this one.
+            # The containers that follow an init container start after it, so they cannot have written to the volume
+            # yet.
+            break
     for path in sub_paths:
         entries |= dict.fromkeys((*list_parents(path), path), DIRECTORY)
     return Tree(entries, unknown)
@@ -266,8 +268,10 @@ def _list_projected_files(volume: JsonObject, sources: SourceVersions) -> tuple[
         keys: Mapping[str, bytes] = {}
         if source_key := get_source_key(kind, settings):
             keys = decode_keys(source_key[0], sources.get(source_key) or {})
-            # An object without any data may be a placeholder, which an operator fills or a preview has made up. A
-            # missing one may be a Secret that is assumed to exist, or an optional one that a preview has not read.
+            # If the ConfigMap or Secret is empty or missing, its file names are certain only if `items` lists them and
+            # the source is not optional. An empty object may be a placeholder, which an operator fills or a preview has
+            # made up. A missing one may be a Secret that is assumed to exist, or an optional object that a preview has
+            # not read.
             is_complete &= any(keys.values()) or (bool(items) and not settings.get("optional"))
             items = items or [{"key": key, "path": key} for key in keys]
         for item in items:

@@ -9,7 +9,8 @@ from kube32_sim.kubelet.runtime.program import RUNC_ERROR_PREFIX, START_ERROR_EX
 from kube32_sim.kubelet.state.pod import PodLifecycleEvent
 from kube32_sim.kubelet.state.rejection import FAILED_MOUNT, Rejection
 
-_EXEC_FAILURE_EXIT_CODE = 255  # since runc 1.2
+# Since runc 1.2, a container exits with this code if the `execve` call for its program fails.
+_EXEC_FAILURE_EXIT_CODE = 255
 
 
 class Assumption(NamedTuple):

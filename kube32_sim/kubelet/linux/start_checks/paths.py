@@ -5,7 +5,8 @@ from __future__ import annotations
 import posixpath
 from functools import lru_cache
 
-MAX_NAME_BYTES = 255  # of one component of a path
+# Linux limits each component of a path to this length (NAME_MAX).
+MAX_NAME_BYTES = 255
 
 
 @lru_cache(maxsize=1024)

@@ -29,7 +29,8 @@ from kube32_sim.kubelet.runtime.program import StartFailure
 from kube32_sim.kubelet.state.pod import PodLifecycleEvent
 from kube32_sim.kubelet.state.rejection import FAILED_SANDBOX, Rejection
 
-# Listing the Services for each pod is slow. With fewer than this, their variables are far below Linux's limit.
+# The start checks count the environment variables of Services only in a cluster with at least this many Services.
+# Listing them for each pod is slow, and with fewer, they stay far below Linux's limit on an environment's size.
 MANY_SERVICES = 500
 
 
@@ -85,7 +86,9 @@ async def check_start(worker: PodWorker, context: NodeContext) -> StartProblems:
     report.config_errors += await check_environment(worker.runtime, pod)
     if is_linux:
         await _check_containers(worker, pod, node, report)
-    if not context.rules.reports_progress:  # A preview shows no logs, so it needs the cause in the status.
+    # A preview's kubelets run with `reports_progress` off. A preview shows no container logs, so if a failure has no
+    # message for the pod's status, use its log as the message.
+    if not context.rules.reports_progress:
         for name, failure in report.failures.items():
             report.failures[name] = failure._replace(message=failure.message or failure.log.strip())
     return StartProblems(
@@ -152,7 +155,8 @@ async def _check_containers(worker: PodWorker, pod: JsonObject, node: JsonObject
         keys.append(key)
     skipped = {error.container for error in report.config_errors}
     if (state := worker.entry.state) is not None:
-        # An ephemeral container never restarts, so it does not matter what becomes of its target once it has started.
+        # Skip the ephemeral containers that have already started. They never restart, so it no longer matters whether
+        # they could start now, for example after their target container has exited.
         skipped.update(each.name for each in state.ephemeral_containers if each.running or each.terminated)
     is_faultless = not skipped
     for spec, _ in iter_containers(pod):

@@ -20,11 +20,13 @@ from kube32_sim.kubelet.linux.start_checks.paths import clean_path
 from kube32_sim.kubelet.runtime.program import StartFailure
 from kube32_sim.kubelet.runtime.stock_images import DEFAULT_PATH
 
-MAX_STRING_BYTES = (128 << 10) - 1  # of one argument, or of one variable with its name and "="
+# Linux refuses to start a program if one argument, or one variable in the form NAME=value, is longer than this.
+MAX_STRING_BYTES = (128 << 10) - 1
 # All strings together may take a quarter of the stack limit, which is usually 8 MiB, and never more than 6 MiB.
 USUAL_TOTAL_BYTES = 2 << 20
 MAX_TOTAL_BYTES = 6 << 20
-_STRING_OVERHEAD = 9  # a pointer and the final null byte
+# Each string adds this many bytes to the total, for a pointer to it and for its final null byte.
+_STRING_OVERHEAD = 9
 _SYSTEM_DIRECTORIES = ("/bin", "/usr/bin", "/lib", "/lib64", "/usr/lib")
 _NO_SUCH_FILE = "no such file or directory"
 
@@ -89,7 +91,8 @@ def check_system_directories(files: Filesystem) -> Iterator[Assumption]:
     """Yield an assumption if a volume hides the programs or the libraries of the image."""
     directories: Sequence[str] = _SYSTEM_DIRECTORIES
     if files.image is not None and files.image.name == "busybox":
-        directories = ("/bin", "/lib", "/lib64")  # Its /usr is almost empty.
+        # The busybox image has almost nothing in /usr, so a volume that is mounted there does no harm.
+        directories = ("/bin", "/lib", "/lib64")
     if hidden := next((path for path in directories if _is_hidden(files, path)), None):
         yield Assumption(f"its program needs nothing from the image's {hidden}, which a volume hides")
 
@@ -102,7 +105,8 @@ def _is_hidden(files: Filesystem, directory: str) -> bool:
 
 def _check_search(files: Filesystem, program: str, search_path: str | None, context: JsonObject) -> Iterator[Finding]:
     directories = (DEFAULT_PATH if search_path is None else search_path).split(":")
-    # Go refuses a program that it finds through a relative entry, such as an unexpanded `$PATH`.
+    # Search only the absolute directories. runc uses Go's `exec.LookPath`, which refuses a program that it finds
+    # through a relative entry, such as an unexpanded `$PATH`.
     paths = [clean_path(directory, program) for directory in directories if directory.startswith("/")]
     entries = {path: _find_program(files, path) for path in paths}
     found = next((path for path in paths if not _find_lookup_error(program, entries[path], context)), None)

@@ -13,7 +13,8 @@ from kube32_sim.kubelet.linux.start_checks.findings import Assumption
 APPARMOR_ANNOTATION_PREFIX = "container.apparmor.security.beta.kubernetes.io/"
 _IDS_PER_POD = 1 << 16
 _CATEGORIES = r"c\d{1,4}(\.c\d{1,4})?"
-# These popular official images start as root. Doubting every image's user would put an Event on most hardened pods.
+# These popular official images usually start as root, so `runAsNonRoot` without `runAsUser` gets a warning for them.
+# Warning about every image would put an Event on most hardened pods.
 _ROOT_IMAGES = (
     *("golang", "httpd", "mariadb", "mongo", "mysql", "nginx", "node", "php", "postgres", "python", "rabbitmq"),
     *("redis", "ruby", "tomcat", "wordpress"),

@@ -52,7 +52,8 @@ class RuleBindings:
             return None  # The pod has been removed, and its kubelet has not noticed yet.
         bound = pod if read_bound is None else read_bound()
         rule = _select_rules(self._rules, bound).get(container["name"])
-        # A new image can take a container off the host, because the rule's command no longer stands for it.
+        # The rule was selected for the pod as it was when it was bound. Check it against the current container too:
+        # after a change of the image, the rule's command may no longer be the right program to run.
         return rule if rule is not None and matches_container(rule.match, bound, container) else None
 
     def handle_pod_event(self, event: Event) -> None:

@@ -134,7 +134,8 @@ class ContainerVolumes:
     async def _update_projections(self) -> None:
         clock = self._owner.clock
         self._cancel_timer()
-        # The kubelet only computes the times of periodic syncs, so a pending change needs a timer of its own.
+        # A change to a ConfigMap or Secret reaches the volume at the pod's next periodic sync, at `held.until`. The
+        # kubelet sets no timer for those syncs, so set one here to rewrite the files at that time.
         pending = [held.until for held in self._owner.record.held_sources.values() if clock.now() < held.until < inf]
         if pending and self._projections:
             self._cancel_timer = clock.call_at(min(pending), self.schedule_update)

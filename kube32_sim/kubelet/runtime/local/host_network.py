@@ -110,7 +110,8 @@ class HostNetwork:
         """Return whether a container that is starting may find one of its ports taken."""
         others = [other for other in self.users.values() if other.pod_uid != user.pod_uid]
         twins = [other for other in others if other.is_twin(user)]
-        # Replicas often start together, so a port that is free now says nothing about them.
+        # Expect a clash if another pod declares one of the same ports, or is a replica with the same controller.
+        # Checking the open ports is not enough, because replicas often start together and may not be listening yet.
         if any(other.ports & user.ports for other in others) or user.controller in [twin.controller for twin in twins]:
             return True
         if not user.ports and not twins:

@@ -40,7 +40,8 @@ from kube32_sim.options import OptionError
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event
 
-MAX_PROGRAMS = 64  # at the same time, in one cluster
+# One cluster may run at most this many local programs at the same time.
+MAX_PROGRAMS = 64
 
 
 class LocalPrograms:
@@ -78,7 +79,8 @@ class LocalPrograms:
         self._workspace: Workspace | None = None
         self._networks: dict[str, IsolatedNetwork] = {}  # by the UID of the pod
         self._local_pods: set[str] = set()  # the store keys of the pods that have a rule
-        self._service_problems: dict[str, str] = {}  # what has been reported, by the UID of the Service
+        # This holds the last problem that was reported for each Service, by UID, so that its Event is not repeated.
+        self._service_problems: dict[str, str] = {}
         self._is_service_update_due = False
         self._unsubscribe = store.subscribe(self._on_event, [CONFIG_MAPS, SECRETS, PODS, SERVICES])
 

@@ -18,11 +18,16 @@ from kube32_sim.apimachinery.util.hosts import is_loopback
 from kube32_sim.kubelet.runtime.interface import HookKind, ProbeKind, ProbeResult, find_handler_port, get_hook
 from kube32_sim.version import KUBERNETES
 
-_RETRY_SECONDS = 0.2  # between two checks whether a new program has opened its port
-_POST_START_SECONDS = 10.0  # how long a postStart hook waits for that
-_MAX_REQUESTS = 10  # in a chain of redirects, as upstream
-_MAX_BODY_BYTES = 10 << 10  # as upstream
-_MAX_HEADER_BYTES = 10 << 20  # as in Go
+# While a new program refuses connections, a probe or hook tries again at this interval.
+_RETRY_SECONDS = 0.2
+# A postStart hook waits at most this long for the program to open its port.
+_POST_START_SECONDS = 10.0
+# Like upstream's kubelet, give up on a chain of redirects after this many requests.
+_MAX_REQUESTS = 10
+# Like upstream's kubelet, read at most this much of a response's body.
+_MAX_BODY_BYTES = 10 << 10
+# Accept response headers up to this size, which is the default limit of Go's HTTP client.
+_MAX_HEADER_BYTES = 10 << 20
 _DIAL_SECONDS = 10.0
 _REDIRECTS = (301, 302, 303, 307, 308)
 _HOST = "127.0.0.1"

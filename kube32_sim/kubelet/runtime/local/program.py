@@ -44,7 +44,9 @@ from kube32_sim.kubelet.runtime.records import AttemptRecord
 from kube32_sim.kubelet.runtime.unsimulated import format_message, is_task
 from kube32_sim.storage.logs import Stream
 
-STARTUP_SECONDS = 5.0  # real time that a server gets to start before the clock may run faster again
+# A local program gets this much real time to start up, before the cluster's clock may run faster again. A program whose
+# ports may be taken must also survive this long to become ready, unless a probe decides that.
+STARTUP_SECONDS = 5.0
 LOST_PROCESS = "its process ended with the server that ran it"
 _OUTPUT_TAIL_BYTES = 16 << 10  # how much of a failed program's output is searched for the cause
 # The pod must not set these, because its values may belong to a real cluster on the user's network.
@@ -115,7 +117,9 @@ class LocalProgram:
 
     def start(self) -> None:
         if self._record.lacks_history:
-            if self._is_meant_to_finish:  # Starting it again would repeat its work.
+            # The simulator has restarted, and the earlier process is gone. Do not rerun a program that is meant to
+            # finish, such as a Job's or an init container's, because that would repeat its work.
+            if self._is_meant_to_finish:
                 self._owner.record.has_lost_state = True
                 self._listener.give_up(LOST_PROCESS)
                 return
@@ -177,7 +181,8 @@ class LocalProgram:
                 f"its {subject} would not reach it on a real node, where a loopback address leads to the node itself; "
                 "remove `host`",
             )
-        # Many programs need none of the view, so only `why` and pytest's report show this, and there is no Event.
+        # The view is what a program would see inside its pod, such as volumes at their mount paths. Many programs work
+        # without it, so store the notice for `kube32-sim why` and pytest's report, but record no Event.
         key = (self._spec["name"], "view")
         if not self._has_namespaces:
             self._owner.record.notices[key] = view.format_missing_view(self._host.namespace_obstacle)
@@ -211,7 +216,8 @@ class LocalProgram:
             self._directory = workspace.create_directory("container")
             launch = await self._prepare(self._directory, volumes)
             process = self._process = SupervisedProcess(self._directory, launch, self._write_output)
-        except (LaunchError, OSError, ValueError) as error:  # ValueError is a null character in a path.
+        except (LaunchError, OSError, ValueError) as error:
+            # Python raises ValueError if a path contains a null character.
             self._fail_to_start(str(error))
             return
         if self._port_user is not None:

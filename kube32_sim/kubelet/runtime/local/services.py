@@ -49,7 +49,8 @@ def find_local_service(service: JsonObject, candidates: Iterable[Backend]) -> Lo
     problem = " and ".join(
         f"its port {port['port']} differs from its target port {port['targetPort']}" for port in mapped
     )
-    # If no port works, the name would only lead to whatever else listens on the host.
+    # If every port differs from its target port, give the Service no host name. Ports are not translated, so the name
+    # would only lead to whatever else listens on the host.
     return LocalService(service, backends, [name] if len(mapped) < len(ports) else (), problem)
 
 

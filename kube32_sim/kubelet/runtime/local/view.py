@@ -99,7 +99,8 @@ def explain_hidden_file(command: Sequence[str], view: View, output: str) -> str:
         if not covering or path not in output or not os.path.isfile(path):
             continue
         innermost = covering[-1]
-        # A file that shows through has a mount point at the top level of the volume, so this also finds those.
+        # Check only the path's first component below the mount. If a host file was kept visible, that component exists
+        # in the volume as a mount point, so the file is not reported as hidden.
         entry = Path(path).relative_to(innermost["target"]).parts[:1]
         if not os.path.lexists(os.path.join(innermost["source"], *entry)):
             return (

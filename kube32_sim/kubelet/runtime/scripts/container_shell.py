@@ -294,7 +294,8 @@ class ContainerShell:
         return next((f"{kind} hook" for kind, hook in hooks.items() if hook is session), "exec probe")
 
     def _add_notice(self, subject: str, notice: str) -> None:
-        # Keep the first text for a subject, so that `why` shows the same as the Event.
+        # Only the first notice about a subject becomes an Event. Do not overwrite it, so that `kube32-sim why` shows
+        # the same text as that Event.
         name = self._record.attempt.name
         if (name, subject) not in self._owner.record.notices:
             self._owner.add_notice(name, subject, notice)

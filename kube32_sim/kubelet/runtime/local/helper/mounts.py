@@ -97,7 +97,8 @@ def build_view(view: View) -> None:
             _check_required_paths(view["required_paths"], target, kept)
         if mount["read_only"]:
             read_only.append(target)
-    # This comes last, because the mount point of an inner volume is created in the outer one.
+    # Make the volumes read-only after all are mounted, because mounting a nested volume creates its mount point inside
+    # the outer one.
     for target in read_only:
         _make_read_only(target)
 
