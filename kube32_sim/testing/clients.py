@@ -9,7 +9,9 @@ from typing import Any, Protocol
 IN_CLUSTER_ENV_VARS = ("KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT")
 """Removed so that tests running in a pod do not connect to the surrounding cluster."""
 DEFAULT_LOCATION_ATTR = "KUBE_CONFIG_DEFAULT_LOCATION"
-CLIENT_PACKAGES = ("kubernetes", "kubernetes.aio", "kubernetes_asyncio")  # read $KUBECONFIG at import time
+# These client libraries read $KUBECONFIG when they are imported. If one has been imported already, changing the
+# variable is not enough, and its stored default must be patched too.
+CLIENT_PACKAGES = ("kubernetes", "kubernetes.aio", "kubernetes_asyncio")
 
 
 class MonkeyPatchLike(Protocol):

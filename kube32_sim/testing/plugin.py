@@ -174,7 +174,9 @@ def _start_cluster(
         return start_cluster(request.config, request.fixturename or NAME, markers, kubeconfig)
     except pytest.UsageError as error:
         reason = str(error)
-    pytest.fail(reason, pytrace=False)  # Outside the handler, so that pytest does not print the message twice.
+    # Fail outside the `except` block. Inside it, the exceptions would be chained, and pytest would print the message
+    # twice.
+    pytest.fail(reason, pytrace=False)
 
 
 def _close_cluster(cluster: BlockingCluster) -> None:

@@ -17,7 +17,8 @@ from kube32_sim.testing.clients import use_kubeconfig
 from kube32_sim.testing.clusters import CLUSTERS, raise_background_errors, start_cluster
 from kube32_sim.testing.options import SESSION_FIXTURE
 
-# The name of an attribute of a test's report. Reports are what xdist workers and exploration's runs send back.
+# This attribute of a test's report says whether the cluster has received requests. It is stored there because reports
+# are what xdist workers and fault exploration's runs send back to the main pytest process.
 HAS_REQUESTS = "kube32_has_requests"
 NO_REQUESTS = (
     "kube32-sim: no request arrived at the cluster of --kube32-cluster. If these tests use Kubernetes, they load "

@@ -35,7 +35,9 @@ from kube32_sim.testing.exploration.processes import ProcessTree, adopt_orphans
 from kube32_sim.testing.options import RUN_PLUGIN
 
 TRACEBACK = "Traceback (most recent call last)"
-SKIP_ALLOWANCE = 12.0  # seconds for a polling client to notice that its deadline has passed, and to clean up
+# After the clocks of the code under test have skipped ahead, a run gets this many more seconds. That lets a polling
+# client notice that its deadline has passed, and clean up.
+SKIP_ALLOWANCE = 12.0
 STARTED = "started"  # the message with which a run tells the parent that its time limit begins
 
 

@@ -33,8 +33,12 @@ RETRY_WINDOW = 3.0  # real seconds after a fault within which a client is expect
 QUIET_AFTER_RETRY = 0.5  # real seconds without activity that show that a client has finished its retry
 MAX_QUIET_WINDOWS = 3  # after this many retry windows with writes, a client is taken to write periodically
 RECOVERY_POLL = 1.0  # real seconds between two comparisons of the final state
-MIN_IDLE_SKIP = 900.0  # seconds on the cluster's clock; more than the longest back-off and the eviction delay
-CLEANUP_TIME = 120.0  # seconds on the cluster's clock for grace periods and garbage collection
+# While no object changes, the cluster's clock may skip this many seconds beyond the length of a run without faults.
+# That is more than the longest back-off, and than the delay before a lost node's pods are evicted.
+MIN_IDLE_SKIP = 900.0
+# After the test, the cluster's clock advances by up to this many seconds, so that grace periods and garbage collection
+# can finish.
+CLEANUP_TIME = 120.0
 
 
 class RunPlan(NamedTuple):
@@ -197,10 +201,12 @@ class ExploredCluster(Cluster):
     async def _wait_for_recovery(self, baseline: Baseline) -> None:
         """Wait until more time could not change the verdict, or clients have made no progress for too long."""
         pacer = self.pacer
-        # Even a state that looks right may yet be spoiled, as when a lost response makes the client repeat its write.
+        # Wait for retries even if the cluster already looks right. A retry can still do damage, as when a lost response
+        # makes the client repeat a write that had succeeded.
         await self.wait_for_retries()
         if self.outcome.failure is not None:
-            await self._wait(lambda: False, RETRY_WINDOW)  # This shows whether a client is still polling.
+            # Let a whole retry window pass, so that a client that is still polling has time to send another request.
+            await self._wait(lambda: False, RETRY_WINDOW)
         progress = -1
         deadline = inf
         while self._may_still_recover(baseline):
@@ -271,7 +277,8 @@ class PatientOperations(ClusterOperations):
         if cluster.test.get_line() in baseline.first.expected_timeouts:
             return False
         cluster.note_active_client()
-        # Code that has reported a failure may still retry, as an operator does after it has set a condition.
+        # Code that has reported a failure may still retry, as an operator does after it has set a condition. So a
+        # report ends the wait only once `patience` seconds have passed since the fault.
         has_reported = bool(reactions.find_final_report(fault, baseline, cluster.outcome))
         if has_reported and cluster.pacer.elapsed > cluster.pacer.fault_at + cluster.plan.patience:
             return False

@@ -17,16 +17,25 @@ from kube32_sim.testing.exploration.outcome import Fault, Outcome
 from kube32_sim.testing.exploration.pool import RunPool
 from kube32_sim.testing.exploration.verdicts import Judgment, Verdict, confirm, find_variation, judge
 
-BASELINE_LIMIT = 120.0  # seconds
-RETRY_ALLOWANCE = 15.0  # seconds; enough for waits of 1, 2, 4 and 8 seconds
-OVERDUE_MARGIN = 2.0  # seconds
-INITIAL_RUNS = 2  # without faults, before the first fault
-CONTROL_RUNS = 2  # without faults, after the first suspected finding
-CLIENT_TIMEOUT = 65.0  # seconds; kopf retries a handler, and KubeSpawner gives up on a pod, after 60
+# By default, a test's first runs, which have no faults, may each take this many seconds.
+BASELINE_LIMIT = 120.0
+# The time limit of a run with a fault includes this many seconds for retries. That is enough for a client that backs
+# off for 1, 2, 4 and 8 seconds.
+RETRY_ALLOWANCE = 15.0
+# If a test needs an undisturbed clock, time is skipped only once it has run this many seconds longer than usual.
+OVERDUE_MARGIN = 2.0
+# A test's baseline starts with this many runs without faults, before any fault is injected.
+INITIAL_RUNS = 2
+# After the first suspected finding, the test runs this many more times without faults, to detect a flaky test.
+CONTROL_RUNS = 2
+# A run that confirms a finding waits this many seconds longer, so that the client's own timeouts can expire. For
+# example, kopf retries a handler after 60 seconds, and KubeSpawner gives up on a pod after the same time.
+CLIENT_TIMEOUT = 65.0
 # Longer timeouts are common too, such as Airflow's 120 seconds for a pod to start. Waiting for them would make every
 # hang take minutes, so the clocks of the code under test skip this many seconds instead.
 CLIENT_TIME_SKIP = 120.0
-OUTAGE_ALLOWANCE = 5.0  # seconds; the duration of an outage
+# An `outage` fault lasts this many seconds, which are added to the time limit of its run.
+OUTAGE_ALLOWANCE = 5.0
 
 
 class Accepted(NamedTuple):
@@ -126,7 +135,8 @@ class Exploration:
 
     def _submit(self, fault: Fault, *, is_confirmation: bool) -> None:
         plan, limit = self._prepare_run(fault, is_patient=is_confirmation)
-        # Confirming a hang takes over a minute, so more instances of a known bug must not delay the search for others.
+        # Move a confirming run to the front of the queue only for the first finding with its cause. Confirming a hang
+        # takes over a minute, so further instances of a known bug would delay the search for other bugs.
         is_urgent = is_confirmation and self._is_first_of_its_cause(fault)
         self._pool.submit(plan, limit, partial(self._on_result, fault), is_urgent=is_urgent)
 

@@ -32,8 +32,10 @@ from kube32_sim.testing.options import ACCEPT_MARKER, FIXTURE, SUITE_PLUGIN
 
 RUNS_PER_CPU = 8
 MAX_DEFAULT_JOBS = 32
-PROGRESS_INTERVAL = 5.0  # seconds
-# The name of an attribute of a test's report. Reports are what an xdist worker sends to the controller.
+# The terminal gets a line about the exploration's progress at most once in this many seconds.
+PROGRESS_INTERVAL = 5.0
+# The exploration's summary is stored in this attribute of a test's report, because reports are what an xdist worker
+# sends to the main pytest process.
 SUMMARY = "kube32_exploration"
 DOES_NOT_PASS = "not explored: it does not pass without faults"
 SHARING_ADVICE = "if runs share a port or a database, use --kube32-explore-jobs=1"
@@ -270,7 +272,8 @@ def _log_reports(item: pytest.Item, result: _TestResult, duration: float) -> Non
         call.outcome = "failed"
         call.longrepr = "\n\n".join(result.failures)
         call.sections = []  # The captured output is that of the run without faults, so it would mislead.
-        # pytest does not count the failure of a test that is marked xfail, and would exit with 0.
+        # Remove the report's xfail mark. Otherwise, pytest would not count the findings as a failure, and would exit
+        # with 0.
         vars(call).pop("wasxfail", None)
     elif not result.is_complete and call.passed:
         call.outcome = "skipped"

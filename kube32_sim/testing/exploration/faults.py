@@ -26,8 +26,12 @@ from kube32_sim.testing.exploration.outcome import (
 # Identical reads between two writes are a poll, and only this many of them become targets of faults. The same number
 # limits the targets among similar watch events, and among requests for Events and Leases.
 MAX_REPEATS = 2
-CHATTER = ("events", "leases")  # Clients write these at times that have nothing to do with their work.
-MINOR_TARGET_FACTOR = 2  # multiplies the cost of a fault whose target seldom reveals a bug that others do not
+# Clients write Events and Leases at times that have nothing to do with their work, so only the first few requests for
+# these resources become targets of faults.
+CHATTER = ("events", "leases")
+# Faults with a higher cost are tried later. The cost is multiplied by this factor if the fault's target, such as a
+# request for Events, seldom reveals a bug that other targets do not.
+MINOR_TARGET_FACTOR = 2
 
 
 class FaultKind(NamedTuple):

@@ -26,7 +26,8 @@ class Injector:
         self._fault = fault
         self._recorder = recorder
         self._cluster = recorder.cluster
-        self._pod_uid = ""  # of the target, once it is in the fault's phase
+        # This is the UID of the pod that the fault targets. It stays empty until that pod reaches the targeted phase.
+        self._pod_uid = ""
         self._is_due = False
         self._lost_node = ""
         self._may_return_node = False
@@ -138,7 +139,8 @@ class Injector:
             else:
                 await inject_node_fault(client, [node], "stopped")
                 self._lost_node = node
-        except (ApiError, FaultError):  # The fault does not apply to the pod as it is now.
+        except (ApiError, FaultError):
+            # The fault cannot be applied to the pod in its current state, so undo the record of its injection.
             self._recorder.outcome.fault_step = None
             return
         for victim in victims:

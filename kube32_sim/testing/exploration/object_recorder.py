@@ -48,14 +48,17 @@ class ObjectRecorder:
         self._add_to_timeline = add_to_timeline
         self._targets_by_owner: Counter[str] = Counter()
         self._generated_names: set[str] = set()
-        self._written_fields: dict[str, set[FieldPath]] = {}  # by UID
-        self._ordinals: dict[str, dict[str, int]] = {}  # by resource and UID
+        # For each object's UID, this holds the fields that clients have written.
+        self._written_fields: dict[str, set[FieldPath]] = {}
+        # For each resource, this numbers the objects' UIDs in the order in which clients first wrote to them.
+        self._ordinals: dict[str, dict[str, int]] = {}
 
     def _flatten(self, stored: StoredObject) -> Fields:
         return flatten(stored.copy_without_managed_fields(), self._generated_names)
 
     def _note_generated_name(self, stored: StoredObject) -> None:
-        # The pods of a StatefulSet have a `generateName` too, but end with their ordinal.
+        # Record only names with a random suffix. The pods of a StatefulSet have a `generateName` too, but their names
+        # end with an ordinal, and are the same in every run.
         prefix = stored.get_object()["metadata"].get("generateName")
         if prefix and not stored.name.removeprefix(prefix).isdecimal():
             self._generated_names.add(stored.name)
@@ -69,7 +72,8 @@ class ObjectRecorder:
             changes = {(): None}
         elif event.previous is None:
             self._note_generated_name(stored)
-            # The server fills in the status of a new object, and its controllers go on to change it.
+            # Do not count a new object's status as written by the client. The server fills it in, and controllers go on
+            # to change it.
             changes = {path: value for path, value in self._flatten(stored).items() if path[0] != "status"}
         else:
             before, after = self._flatten(event.previous), self._flatten(stored)

@@ -13,11 +13,15 @@ from kube32_sim.testing.exploration.injector import Injector
 from kube32_sim.testing.exploration.processes import ProcessTree, Stopwatch
 from kube32_sim.testing.exploration.recorder import Recorder
 
-TICK = 0.025  # real seconds
-SLOW_TICK = 0.1  # once nothing has happened for a second
-# A client that seems idle may be sleeping before a retry. Without a limit, hours of cluster time would pass.
+# The pacer checks the clients' activity and moves the cluster's clock at this interval, in real seconds.
+TICK = 0.025
+# The pacer uses this longer interval once nothing has happened for a second.
+SLOW_TICK = 0.1
+# While clients wait, the pacer speeds the cluster's clock up to this multiple of real time. A client that seems idle
+# may be sleeping before a retry, and without a limit, hours of cluster time would pass meanwhile.
 MAX_SPEEDUP = 100.0
-MAX_EVICTION_DELAY = 600.0  # seconds from the loss of a node until its pods are evicted
+# After the loss of a node, the clock may skip this many seconds at once, to reach the eviction of the node's pods.
+MAX_EVICTION_DELAY = 600.0
 
 
 async def pause(seconds: float) -> None:

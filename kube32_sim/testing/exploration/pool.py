@@ -19,7 +19,8 @@ from kube32_sim.testing.exploration.launchers import Launcher
 from kube32_sim.testing.exploration.outcome import Failure, Outcome
 from kube32_sim.testing.exploration.processes import ProcessTree, Stopwatch
 
-POLL_INTERVAL = 0.1  # seconds
+# The pool waits at most this many seconds for a message before it checks all of its runs again.
+POLL_INTERVAL = 0.1
 STARTUP_LIMIT = 300.0  # seconds for a run to import its suite and to get to where faults begin
 REPORT_TIMEOUT = 3.0  # seconds for a hung run to describe itself, which it cannot do while it holds the GIL
 
@@ -73,7 +74,8 @@ class _Run:
         return self._build_result(Failure("hang", ""))
 
     def _build_result(self, failure: Failure) -> RunResult:
-        # The run could not describe itself. If it got as far as the test, assume that the fault is the reason.
+        # The run's process has died or hung without sending a result, so it is unknown whether the fault was injected.
+        # If the run got as far as the test, assume that it was, at step 0.
         fault_step = None if self._started_at is None else 0
         return RunResult(Outcome(failure=failure, fault_step=fault_step, was_cut_short=failure.kind == "hang"))
 

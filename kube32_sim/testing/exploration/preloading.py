@@ -11,7 +11,8 @@ from itertools import islice
 
 from kube32_sim.testing.exploration.errors import CLIENT_LIBRARIES
 
-# Other packages are left out, because importing them may start a thread or connect to the cluster.
+# Only the packages in these two sets are imported ahead of a run. Importing any other package might start a thread or
+# connect to the cluster.
 _OWN_AND_STANDARD = {"kube32_sim", "kube32_controllers", *sys.stdlib_module_names}
 _LIBRARIES = {"uvloop", "yaml", "jwt", "cryptography", *CLIENT_LIBRARIES}
 
@@ -28,7 +29,8 @@ def _is_preloadable(name: str, module: object) -> bool:
     package = name.partition(".")[0]
     if package not in _LIBRARIES:
         return package in _OWN_AND_STANDARD
-    # If a client library is itself the project under test, its package also contains the tests.
+    # Preload only installed modules that are not tests. If a client library is itself the project under test, its
+    # package also contains the test suite, which each run must import for itself.
     return "test" not in name and "-packages" in str(getattr(module, "__file__", ""))
 
 

@@ -20,7 +20,9 @@ if TYPE_CHECKING or sys.platform != "linux":
     import psutil
 
 PR_SET_CHILD_SUBREAPER = 36
-MAX_INTERVAL = 0.2  # seconds; a longer interval between two samples means that the observer was not running either
+# The time between two samples counts as at most this many seconds. A longer gap means that the sampling process was not
+# running either, so the gap must not count against the test.
+MAX_INTERVAL = 0.2
 COMPUTING_SHARE = 0.2  # of one CPU; where thread states are unknown, a tree that uses more than this is computing
 
 

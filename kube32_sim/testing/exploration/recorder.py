@@ -35,7 +35,9 @@ from kube32_sim.testing.exploration.outcome import (
     TimelineEntry,
 )
 
-UNRECORDED = (*CHATTER, "nodes", "endpoints", "endpointslices")  # The cluster itself keeps changing these.
+# Changes to these resources are not recorded and do not count as activity, because the cluster itself keeps changing
+# them.
+UNRECORDED = (*CHATTER, "nodes", "endpoints", "endpointslices")
 
 
 class RunListener(Protocol):

@@ -14,7 +14,8 @@ MAX_VALUE_LENGTH = 60
 # The server picks these values, and a mere retry changes them. Operators also copy them into their own fields.
 _SERVER_FIELD = re.compile(r"(?i:.*resource[-_]?version)|(observedG|g)eneration|clusterIPs?|(healthCheckN|n)odePort")
 _TOKEN_VOLUME = "kube-api-access-"  # Admission adds this volume to each pod, with a random suffix.
-# Two runs without faults can start within the same second, so comparing them does not reveal every timestamp.
+# This matches timestamps by their format. Looking for values that differ between two runs without faults would miss
+# some, because both runs can start within the same second.
 _TIME = re.compile(
     r"(\d{4}-\d\d-\d\d[T ])?\d\d:\d\d:\d\d([.,]\d+)?(Z|[+-]\d\d:?\d\d)?"  # RFC 3339, or only the time of day
     r"|\b(1[7-9]|20)\d{8}(\d{3})?(\.\d+)?\b"  # Unix time in seconds or milliseconds

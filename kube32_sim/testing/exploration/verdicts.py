@@ -108,7 +108,8 @@ def _judge_failed_test(fault: Fault, baseline: Baseline, outcome: Outcome, failu
 
     report = failure.text if failure.kind == "error" else report
     wrong_values = "" if fault.is_pod_fault else damage.find_wrong_values(baseline, outcome)
-    # An error in the log does not excuse a retry that then writes a wrong value, such as a count that is too high.
+    # An error in the log counts as a report of the failure only if the code wrote no wrong values. Logging does not
+    # excuse a retry that then writes, for example, a count that is too high.
     if not report and not wrong_values:
         report = reactions.find_logged_report(baseline, outcome)
     if not report:
