@@ -11,8 +11,8 @@ from kube32_sim.shell.text import skip
 
 CONTROL_ESCAPES = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v", "\\": "\\"}
 _ESCAPES_PER_STEP = 8
-# Implementations disagree on what a backslash before these letters means. They are accepted only if they are in
-# `extra`.
+# Shells and utilities disagree on what a backslash before these characters means. Such an escape is simulated only if
+# the caller of `decode_escapes` lists the character in its `extra` argument.
 _VARYING = "cuUEe\"'?x"
 
 

@@ -44,8 +44,8 @@ def check_count(count: int) -> None:
 def split_fields(pieces: Sequence[Piece], separators: str, meter: Meter) -> Iterator[list[Piece]]:
     """Split the results of unquoted expansions at the characters of IFS."""
     field: list[Piece] = []
-    # In `a : b` with IFS=" :", the blanks and the colon form one delimiter. This is true while whitespace has just
-    # ended a field, so that the colon does not start an empty one.
+    # In `a : b` with IFS=" :", the blanks and the colon form one delimiter. This flag is set when whitespace has just
+    # ended a field, so that a colon after it does not produce an empty field.
     follows_whitespace = False
     for piece in pieces:
         if piece.kind == "boundary":

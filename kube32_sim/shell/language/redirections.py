@@ -92,8 +92,8 @@ class Redirections:
         if "bash" not in shell.dialects.possible:
             return await expand_text(shell, word)
         if not shell.dialects.is_bash and not all(isinstance(part, Text) for part in word):
-            # Bash splits the target and matches it against files, but not when it runs as `sh`. So all candidates for
-            # an unknown `sh` agree here.
+            # The image's `sh` may be ash, dash or Bash. Bash normally splits the target and matches it against files,
+            # but not when it runs as `sh`, so all three shells expand it as plain text.
             return await expand_text(shell, word)
         targets = await expand_words(shell, [word])
         if len(targets) != 1:

@@ -99,7 +99,8 @@ class FileAccess:
         return result
 
     def _apply_side_effects(self) -> None:
-        # A replay skips the call, but must count the same steps and make the same assumption as the original did.
+        # A forked cluster replays a script from its history, without repeating its system calls. Record this call's
+        # cost in steps and what it assumed about a directory, so that the replay can apply both too.
         steps = self.mounts.visited_entries // _ENTRIES_PER_STEP
         if recorded := self.history.annotate((steps, self.assumed) if steps or self.assumed else None):
             steps, assumed = recorded
@@ -108,8 +109,8 @@ class FileAccess:
             self.meter.charge(steps)
 
     def close(self, handle: int) -> None:
-        # A fork inherits only the handles that were open when it was made. Its replay also closes earlier ones, which
-        # are ignored.
+        # Ignore an unknown handle. A forked cluster inherits only the files that were open at the time of the fork, but
+        # it replays the script from the start, and so also closes handles from before then.
         if opened := self.open_files.pop(handle, None):
             opened.volume.release(opened.node)
 
@@ -295,7 +296,8 @@ class Files(NamedTuple):
         if location is None:
             return
         is_empty = location.is_known or (not may_exist and is_temporary(location.path))
-        # Scripts use the failure of `mkdir` as a lock, and another container could hold such a lock in a volume.
+        # In a volume with unknown contents, do not assume that the container's main script can create the directory.
+        # Scripts use `mkdir` as a lock, and another container could already hold that lock.
         may_be_lock = self.access.is_main and not self._is_in_image(location)
         may_fail = not may_exist and (may_be_lock or location.path in _USUAL_DIRECTORIES)
         if not is_empty and (may_fail or not self._may_change_parent(location)):
@@ -447,7 +449,8 @@ class Files(NamedTuple):
         try:
             return mounts.resolve(self.make_absolute(path), self.access.user, follow=follow)
         except FileNotFoundError:
-            # A real process keeps its working directory when that is renamed or removed. Here it keeps only the path.
+            # A real process stays in its working directory when that is renamed or removed. A simulated process stores
+            # only the directory's path, so it cannot tell whether a relative path would still be found.
             if not path.startswith("/") and not self._has_working_directory():
                 raise unsupported("using a working directory that has been moved or removed") from None
             raise

@@ -11,7 +11,8 @@ from kube32_sim.shell.system.streams import Device, PipeReader, Stream, WaitQueu
 from kube32_sim.shell.text import skip
 
 _MAX_LINE_BYTES = 4095
-# Output is charged by the line, because the container's log stores and timestamps each line.
+# Writing this many lines counts as one step toward a script's limits. The cost depends on the number of lines, because
+# the container's log stores and timestamps each one.
 _LINES_PER_STEP = 2
 _INTERRUPT = "\x03"
 _END_OF_FILE = "\x04"

@@ -177,8 +177,8 @@ async def _transfer(
     is_directory = found is not None and found.kind == "directory"
     is_known = await process.files.is_known(target)
     if not is_directory and (len(sources) > 1 or target.endswith("/")):
-        # With several sources or a trailing slash, the target must be a directory. It is unknown, so assume that it is
-        # one.
+        # With several sources or a trailing slash, the target must be a directory. If it is known not to be one, the
+        # command is not simulated. If nothing is known about it, assume that it is one.
         if is_known:
             raise reject(process, operands)
         is_directory = True
@@ -188,8 +188,8 @@ async def _transfer(
 
     status = await _for_each(process, sources, move_one, action)
     if not (is_known or is_directory or _is_new_name(process, sources[0], target)):
-        # If the unknown target was a directory, the real source is now inside it, and otherwise it has replaced it. So
-        # the target is still unknown.
+        # Nothing was known about the target. In a real container, the source would now be inside it if it was a
+        # directory, and would have replaced it otherwise. Mark the target as unknown again.
         await process.files.forget(target)
     return status
 
