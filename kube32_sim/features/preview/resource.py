@@ -38,10 +38,12 @@ from kube32_sim.options.values import ConfigDocument
 from kube32_sim.storage.gc_pause import pause_gc
 
 KIND = "SchedulingPreview"
-MAX_PODS = 5_000  # per request
+# One SchedulingPreview request may place at most this many pods.
+MAX_PODS = 5_000
 MAX_CACHED_OBJECTS = 20_000  # Kestrel translations are not cached for more nodes and pods than this
 CACHE_TTL = 60.0  # real seconds that translations stay cached after the last preview
-MAX_CAUSES = 50  # field errors per response
+# The response to an invalid request lists at most this many field errors.
+MAX_CAUSES = 50
 
 _LOCATION_PATTERN = re.compile(r"(spec\.(?:pods|objects)\[\d+\])((?:, items\[\d+\])*)")
 _FIELD_PATH = r"(?:metadata|spec|status|apiVersion|kind|items|value)\b[\w.\[\]/()-]*"
@@ -116,7 +118,8 @@ class PreviewResource:
         captured = CapturedState(self._registry, request.manifests, may_list, blobs=self._strict)
         max_pods = min(MAX_PODS, MAX_NODE_RESULTS // max(1, len(captured.nodes)))
         check_manifests(request.manifests, len(captured.nodes), max_pods)
-        # Nearly everything that a preview allocates lives until its end, so collections would free nothing.
+        # Pause Python's garbage collector. Nearly everything that a preview allocates lives until the preview ends, so
+        # the collector would take time and free almost nothing.
         with pause_gc():
             is_kestrel = is_kestrel_preview(request.manifests, request.profile)
             if is_kestrel and (prediction := await self._place_offloaded(request, captured)):

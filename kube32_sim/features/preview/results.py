@@ -10,7 +10,9 @@ from typing import NamedTuple
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.options import CommandError
 
-MAX_NODE_RESULTS = 250_000  # per response; one result takes a few hundred bytes as JSON and ten times that in memory
+# One response holds at most this many results, each for one pod on one node. A result takes a few hundred bytes as
+# JSON, and ten times that in memory.
+MAX_NODE_RESULTS = 250_000
 
 
 class PreviewError(CommandError):

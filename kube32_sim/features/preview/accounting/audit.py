@@ -79,10 +79,13 @@ class Audit:
             if omission.risk is Risk.COUNTS_AS_READY:
                 matters = has_changed_workload(pod) or shares_budget(pod)
             elif omission.risk is Risk.HOLDS_ROOM:
-                # A StatefulSet also waits for a terminating pod, because the replacement needs its name.
+                # Even if there is enough room, a terminating pod matters when its own workload has changed. A
+                # StatefulSet must wait for it, because the replacement needs the same name.
                 matters = lacks_room or (pod.deleting and has_changed_workload(pod))
             else:
-                matters = omission.risk is Risk.ALWAYS  # `select_without_room` decides about the pods that need room.
+                # Pods with the risk NEEDS_ROOM get no warning here. `select_without_room` checks whether they still
+                # fit.
+                matters = omission.risk is Risk.ALWAYS
             if matters:
                 notes.add(omission.text, pod.key)
 

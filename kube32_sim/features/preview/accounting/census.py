@@ -67,7 +67,8 @@ def take_census(cluster: ClusterCopy, displaced: Sequence[JsonObject] = (), node
             affected[uid] = Entry(stored.get_object(), Fate.NOT_PLACED)
         elif uid not in left_out:
             affected[uid] = Entry(stored.get_object(), Fate.PLACED)
-    # Replacements are matched in this order, so the displaced pods get them before any other deleted pod.
+    # List the displaced pods first. Replacements are assigned in this dict's order, so if a workload has too few, they
+    # go to the displaced pods before any other deleted pod.
     departed = {pod["metadata"]["uid"]: pod for pod in displaced}
     for uid, pod in log.deleted.items():
         if uid not in log.created and uid not in log.already_ended:
@@ -93,7 +94,8 @@ def _match_replacements(
     if not departed:
         return
     store = cluster.store
-    # A replacement that is not ready is no worse than a pod that was not ready either.
+    # If a workload's departed pod was already unready, accept replacements that are unready too, because they leave the
+    # workload no worse off.
     were_unready = {find_workload(store, pod) for pod in departed.values() if is_running_but_unready(pod)}
     running = [
         record
@@ -105,7 +107,8 @@ def _match_replacements(
     unmatched = Counter(record.workload for record in running if record.latest.key not in old_names)
     for uid, pod in departed.items():
         workload = find_workload(store, pod)
-        # kube32 moves the pod itself, and a StatefulSet gives the replacement the same name.
+        # Look for an exact match first: kube32 moves a pod to another node with the same UID, and a StatefulSet's
+        # replacement has the same name. Any other pod uses up one of its workload's remaining new pods.
         has_moved = _is_running(store.get_by_uid(uid), nodes, may_be_unready=workload in were_unready)
         if has_moved or get_pod_key(pod) in new_names:
             yield pod, True

@@ -65,7 +65,8 @@ class FailureEvidence:
         for component in self._stopped_components:
             yield f"{component} has too few ready pods, so the control plane may not create or schedule"
         for image in list_images(pod):
-            # `iter_failing_peers` reports the pods of the same workload.
+            # Warn only if the pod that cannot pull the image belongs to another workload. `iter_failing_peers` already
+            # reports the failing pods of this one.
             if (other := self._pods_by_unpullable_image.get(image)) and find_workload(self._store, other) != workload:
                 yield f"{get_pod_key(other)} cannot pull the image {image}, which is also used by"
         if message := self._creation_errors.get(workload):

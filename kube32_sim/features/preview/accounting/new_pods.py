@@ -88,7 +88,8 @@ class NewPodChecks:
                     texts += self._check_volumes(pod, workload, predecessors[workload])
                 else:
                     texts += self._check_resource_taints(pod)
-            # A workload with a pod that gets no node fails anyway, whatever its other pods assume.
+            # Report what the kubelets assumed in order to start the pods, unless a pod got no node (the key ""). The
+            # workload then fails whether or not those assumptions hold.
             for placed in () if "" in pods_by_node else pods_by_node.values():
                 assumptions = self._cluster.experiment.log.start_assumptions.get(placed["metadata"]["uid"], ())
                 texts += (f"assuming that {assumption}, for" for assumption in assumptions)

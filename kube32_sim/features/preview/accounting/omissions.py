@@ -59,7 +59,8 @@ def find_omission(cluster: ClusterCopy, stored: StoredObject) -> Omission | None
     loaded = cluster.loaded
     node = stored.get_field_value("spec.nodeName")
     if stored.deleting and node in loaded.down_nodes:
-        # Such a pod terminates until its node is back or deleted. Only a ReplicaSet replaces it before that.
+        # A deleted pod on a node that is down stays Terminating until the node returns or is deleted. A ReplicaSet
+        # replaces it at once, but other controllers may create their replacement only then.
         pod = stored.get_object()
         is_replaced = (get_controller_ref(pod) or {}).get("kind") in (None, "ReplicaSet")
         return None if is_replaced or is_tied_to_node(pod) else ON_DOWN_NODE

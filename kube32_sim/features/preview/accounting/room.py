@@ -20,7 +20,8 @@ from kube32_sim.features.preview.source.decoding import POD, RESOURCE_TYPES
 from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.storage.objects import StoredObject
 
-# Each future pod costs a scheduling cycle, and `--survive` repeats the check for every node.
+# At most this many future pods, such as those of a CronJob's next run, are checked for room. Each costs a scheduling
+# cycle, and `--survive` repeats the check for every node.
 MAX_FUTURE_PODS = 100
 _CRON_JOB = "no room would be left for the next run of CronJob"
 _SUSPENDED_JOB = "no room would be left for the pods of the suspended Job"
@@ -99,7 +100,8 @@ def _make_schedulable(cluster: ClusterCopy, pod: JsonObject) -> JsonObject:
 def _build_pod(cluster: ClusterCopy, owner: StoredObject, template: JsonObject) -> JsonObject:
     metadata = {**(template.get("metadata") or {}), "namespace": owner.namespace, "name": owner.name}
     pod = {"metadata": metadata, "spec": deepcopy(template["spec"])}
-    # A container that has only limits gets equal requests when it becomes part of a pod.
+    # Apply the defaults of a Pod, which a template does not get. They set a container's missing requests to its limits,
+    # and the scheduler needs those requests.
     POD.strategy.set_defaults(pod)
     return _make_schedulable(cluster, pod)
 

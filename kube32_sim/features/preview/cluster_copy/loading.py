@@ -160,7 +160,8 @@ class StateLoader:
         if resource_type.namespaced:
             obj = {**obj, "metadata": {**obj["metadata"], "namespace": namespace}}
         if kind in ("PersistentVolume", "PersistentVolumeClaim") and not get_nested(obj, "spec.volumeMode"):
-            # Otherwise, a controller's first update would apply the default, and fail because the field is immutable.
+            # Set the default `volumeMode` now. Otherwise, a controller's first update of the object would add it, and
+            # would be rejected because the field is immutable.
             obj = {**obj, "spec": {**(obj.get("spec") or {}), "volumeMode": "Filesystem"}}
         if kind == "Namespace" and not self._state.server_profile:
             obj = translate_project_selector(obj)

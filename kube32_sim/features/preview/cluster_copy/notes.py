@@ -6,7 +6,8 @@ from collections import defaultdict
 
 from kube32_sim.apimachinery.util.terminal import format_names
 
-# Each webhook or backend is a different risk, so a warning lists more of them than it would of pods.
+# A warning names up to this many webhooks or other components. That is more than for pods, because each component is a
+# different risk.
 _MAX_LISTED_COMPONENTS = 20
 
 

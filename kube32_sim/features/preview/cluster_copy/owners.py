@@ -24,7 +24,8 @@ from kube32_sim.features.preview.cluster_copy.injection import Sample
 from kube32_sim.features.preview.source.state import get_object_key
 
 REVISION_LABEL = "controller-revision-hash"
-OUTDATED = "outdated"  # the hash of pods whose template is unknown
+# This takes the place of the template hash for pods that come from an earlier, unknown version of their template.
+OUTDATED = "outdated"
 
 WorkloadKey = tuple[str, str, str]  # kind, namespace, name
 Objects = dict[str, dict[tuple[str, str], JsonObject]]  # by kind, then by namespace and name

@@ -160,7 +160,8 @@ class ClusterCopy:
         self._experiments = [Experiment(ChangeLog(self.store, self.scheduler.algorithm))]
         self._worker: asyncio.Task[None] | None = None
         self._wake_worker = self.clock.new_signal()
-        self._deferred: dict[tuple[str, str], Callable[[], Awaitable[object]]] = {}  # by purpose and object
+        # This holds the work that `defer` has queued for the worker task, by its purpose and the key of its object.
+        self._deferred: dict[tuple[str, str], Callable[[], Awaitable[object]]] = {}
         # The node of each pod that is starting or stopping, and the seconds that this may take, by key.
         self._changing_pods: dict[str, tuple[str, float]] = {}
         self._changed_at = self.clock.now()

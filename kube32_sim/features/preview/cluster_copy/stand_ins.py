@@ -157,7 +157,9 @@ class StandIns:
         key = get_pod_key(pod)
         cluster = self._cluster
         failed_pods = cluster.experiment.failed_pods
-        failed_pods[key] += 1  # Without a limit, a taint that evicts every replacement would cause an endless loop.
+        # Count the replacements of this pod, and stop at MAX_FAILED_PODS. Otherwise, a taint that evicts every
+        # replacement would cause an endless loop.
+        failed_pods[key] += 1
         if cluster.store.get(PODS, key) is not None or failed_pods[key] > MAX_FAILED_PODS:
             return
         if cluster.is_upstream and get_controller_ref(pod) is not None:

@@ -246,7 +246,8 @@ def read_file(path: str) -> ClusterState:
     if not nodes:
         raise PreviewError(f"{path}: the file contains no Node objects")
     is_complete = bool(get_nested(header, "spec.complete"))
-    # Handwritten objects describe the whole cluster, whereas an export may have left out any kind.
+    # A Node with a UID shows that the file was exported from a cluster, so warn about the kinds that the export may
+    # have left out. A handwritten file is taken to describe the whole cluster.
     if not is_complete and "uid" in nodes[0]["metadata"]:
         absent = [kind for kind in ("Pod", *_RESTRICTING_KINDS) if (kind, "") not in collector.listed]
         if absent:

@@ -28,7 +28,8 @@ from kube32_sim.features.preview.source.references import iter_references
 from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.storage.objects import StoredObject
 
-MAX_WATCHED_PODS = 32  # per workload
+# A preview runs the scripts of at most this many pods of each workload, and warns about the ones that it skips.
+MAX_WATCHED_PODS = 32
 _HANDLERS = ("startupProbe", "readinessProbe", "livenessProbe", "lifecycle.postStart")
 # Matches a word of a command that names a shell or a script file.
 _SHELL_WORD = re.compile(r"(^|/)(ba|da|a)?sh$|\.sh$")
@@ -125,7 +126,9 @@ def _select_distinct_pods(cluster: ClusterCopy, pods: Sequence[StoredObject]) ->
     spec = first["spec"]
     if not runs_script(cluster, spec):
         return [pods[0].key]
-    if "hostname" in spec:  # The controllers of StatefulSets and indexed Jobs give each pod an identity.
+    # StatefulSets and indexed Jobs give each pod its own host name. A script may act on the ordinal or index, so every
+    # pod must be run.
+    if "hostname" in spec:
         return [pod.key for pod in pods]
     if spec.get("hostNetwork") or any(field in pods[0].raw for field in _NODE_FIELDS):
         return list({pod.get_field_value("spec.nodeName"): pod.key for pod in pods}.values())
@@ -156,7 +159,8 @@ def _iter_problems(workload: Workload, pod: JsonObject, warning: str, *, is_hook
     # container keeps running.
     if status.get("phase") == "Succeeded" or status.get("reason") == "DeadlineExceeded":
         return
-    # Neither kubectl nor Helm waits for the result of a task that is not a hook.
+    # A pod that runs to completion, such as a Job's, holds up a release only if it is a hook. Otherwise, neither
+    # kubectl nor Helm waits for its result.
     is_awaited = is_hook or pod["spec"].get("restartPolicy", "Always") == "Always"
     period = format_duration(STARTUP_PERIOD)
     has_exited = False

@@ -42,7 +42,8 @@ from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.scheduler.cache import get_pod_key
 
-# The limit applies separately to uncordoning a node, making a node Ready and deleting a pod.
+# An explanation makes at most this many suggestions of each of these kinds: uncordoning a node, making a node Ready and
+# deleting a pod.
 MAX_SUGGESTIONS = 3
 # At most this many candidates of each kind are tried in the copy. Most of them work, so more are rarely needed.
 _MAX_ATTEMPTS = 12

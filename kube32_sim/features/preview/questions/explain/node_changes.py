@@ -27,7 +27,8 @@ from kube32_sim.scheduler.cache import ZONE_LABEL
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kestrel.translation.objects import UNSCHEDULABLE
 
-MAX_REMOVALS = 500  # pod deletions to simulate
+# The search for a pod whose deletion would make room tries at most this many candidates.
+MAX_REMOVALS = 500
 _NOT_READY_TAINTS = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
 _MAX_ZONES = 5
 _MAX_NODE_FIXES = 20  # node fixes to try when searching for a pair of changes

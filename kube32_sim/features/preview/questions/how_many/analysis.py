@@ -169,7 +169,8 @@ class CapacityAnalysis:
             self._has_run_scripts = True
             pods = [item.pod.obj for item in prediction.placements if item.would_run]
             self.warnings += map(str, await find_container_problems(self._cluster, pods))
-        # The sample was on one node only, and the other nodes may lack what these pods need.
+        # Check the new pods on all of their nodes. `_create_sample` placed only one pod, and the other nodes may lack
+        # something that the pods need, such as a CSI driver.
         for text, subject in self._new_pod_checks.iter_doubts(take_census(self._cluster)):
             self.notes.add(text, subject)
         running = []

@@ -68,7 +68,7 @@ def admit_pods(
     if any(needs_scheduling(pod, schedules_all_pods=True) or is_terminating(pod) for pod in state.pods):
         return None
     lenient = select_cluster_profile(state, KestrelAlgorithm.name) == DEFAULT_PROFILE
-    # ServiceAccount admission changes nothing that the scheduler reads.
+    # Admit the pods without the ServiceAccount plugin, because it changes nothing that the scheduler reads.
     config = config or AdmissionConfig(board_annotations=lenient)
     config = replace(config, plugins=config.plugins - {"ServiceAccount"})
     names = set(map(get_object_key, state.pods))
@@ -131,7 +131,8 @@ def _needs_simulation(pod: JsonObject) -> bool:
 def _has_references(pod: JsonObject, state: ClusterState, *, lenient: bool) -> bool:
     """Return whether the objects that a pod needs exist, with the keys that it reads."""
     spec = pod.get("spec") or {}
-    if lenient:  # kube32's kubelets do not wait for the sources of volumes.
+    # Ignore the objects that volumes refer to under the `kube32` profile, whose kubelets start a pod without them.
+    if lenient:
         spec = {**spec, "volumes": []}
     for reference in iter_references(spec):
         # Leave PriorityClasses to the admission plugin, which also knows the built-in ones that an export may lack.
