@@ -124,12 +124,13 @@ class SuggestionTrials:
         reference = get_controller_ref(victim)
         if reference is None or cluster.store.get_by_uid(reference["uid"]) is None or kind not in RESOURCE_TYPES:
             return
+        # Scale the ReplicaSet too, or it might replace the pod before its Deployment scales it down.
+        if reference["kind"] == "ReplicaSet" and kind == "Deployment":
+            await self._remove_replica(REPLICA_SETS, namespace, reference["name"])
         resource = Resource(RESOURCE_TYPES[kind].group, "v1", RESOURCE_TYPES[kind].plural)
-        replicas = (await cluster.client.get(resource, namespace, name))["spec"].get("replicas")
-        if replicas:
-            # Scale the ReplicaSet too, or it might replace the pod before its Deployment scales it down.
-            if reference["kind"] == "ReplicaSet" and kind == "Deployment":
-                await cluster.client.patch(
-                    REPLICA_SETS, namespace, reference["name"], {"spec": {"replicas": replicas - 1}}
-                )
-            await cluster.client.patch(resource, namespace, name, {"spec": {"replicas": replicas - 1}})
+        await self._remove_replica(resource, namespace, name)
+
+    async def _remove_replica(self, resource: Resource, namespace: str, name: str) -> None:
+        client = self._cluster.client
+        if replicas := (await client.get(resource, namespace, name))["spec"].get("replicas"):
+            await client.patch(resource, namespace, name, {"spec": {"replicas": replicas - 1}})
