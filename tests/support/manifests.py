@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 
+from kube32_sim.apimachinery.types import JsonObject
 from tests.support.kubectl import Kubectl
 
 SETTINGS = """
@@ -42,8 +43,13 @@ POD = {
     },
     "spec": {"containers": [{"name": "led", "image": "blinky:1.0", "resources": {"limits": {"memory": "32Ki"}}}]},
 }
+# A Linux node cannot start a container within a memory limit that suits a board.
+LINUX_POD = {
+    **POD,
+    "spec": {"containers": [{"name": "led", "image": "blinky:1.0", "resources": {"limits": {"memory": "32Mi"}}}]},
+}
 
 
-def start_pod(kubectl: Kubectl) -> None:
-    kubectl.run_without_warnings("create", "-f", "-", stdin=json.dumps(POD))
+def start_pod(kubectl: Kubectl, pod: JsonObject = POD) -> None:
+    kubectl.run_without_warnings("create", "-f", "-", stdin=json.dumps(pod))
     kubectl.run_without_warnings("wait", "--for=condition=Ready", "pod/blinky")

@@ -61,7 +61,7 @@ def test_set_and_rollout_commands_update_deployment(kubectl):
     for command in (
         ("image", "deploy/web", "web=web:2"),
         ("env", "deploy/web", "A=b"),
-        ("resources", "deploy/web", "--limits=memory=20Ki"),
+        ("resources", "deploy/web", "--limits=memory=20Mi"),
         ("serviceaccount", "deploy/web", "default"),
     ):
         assert kubectl.run_without_warnings("set", *command).startswith("deployment.apps/web "), command

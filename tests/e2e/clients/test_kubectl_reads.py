@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from tests.support.manifests import start_pod
+from tests.support.manifests import LINUX_POD, start_pod
 from tests.support.text import rows, section
 from tests.support.waiting import WAIT_TIMEOUT, Stopwatch
 
@@ -43,7 +43,7 @@ def test_auth_commands_report_admin_permissions(kubectl):
 
 
 def test_get_supports_output_formats_and_selectors(kubectl, namespace):
-    start_pod(kubectl)
+    start_pod(kubectl, LINUX_POD)
     kubectl.run_without_warnings("create", "configmap", "settings", "--from-literal=a=b")
     assert rows(kubectl.run_without_warnings("get", "pods"))[0]["STATUS"] == "Running"
     assert rows(kubectl.run_without_warnings("get", "pods", "-o", "wide", "--show-labels"))[0]["LABELS"] == "app=blinky"
@@ -73,7 +73,7 @@ def test_get_supports_output_formats_and_selectors(kubectl, namespace):
 
 def test_get_watch_streams_changes(kubectl):
     with kubectl.streaming("get", "pods", "-w") as lines:
-        start_pod(kubectl)
+        start_pod(kubectl, LINUX_POD)
         lines.wait_for(lambda line: "Running" in line and "1/1" in line, "running pod")
         kubectl.run_without_warnings("delete", "pod", "blinky", "--wait=false")
         lines.wait_for(lambda line: line.startswith("blinky") and "Terminating" in line, "terminating pod")
@@ -136,7 +136,7 @@ items:
 - apiVersion: v1
   kind: LimitRange
   metadata: {name: small}
-  spec: {limits: [{type: Container, default: {memory: 20Ki}, defaultRequest: {memory: 10Ki}}]}
+  spec: {limits: [{type: Container, default: {memory: 20Mi}, defaultRequest: {memory: 10Ki}}]}
 - apiVersion: policy/v1
   kind: PodDisruptionBudget
   metadata: {name: one}
@@ -243,7 +243,7 @@ def test_explain_prints_field_documentation(kubectl):
 
 
 def test_logs_and_events_are_available_for_running_pod(kubectl):
-    start_pod(kubectl)
+    start_pod(kubectl, LINUX_POD)
     assert kubectl.run_without_warnings("logs", "blinky") == "LED on\nLED off\n"
     assert kubectl.run_without_warnings("logs", "blinky", "-c", "led", "--tail=1") == "LED off\n"
     assert (
@@ -259,13 +259,13 @@ def test_logs_and_events_are_available_for_running_pod(kubectl):
 
 
 def test_port_forward_fails_with_a_reason(kubectl):
-    start_pod(kubectl)
+    start_pod(kubectl, LINUX_POD)
     reason = "portforward is not supported: pod blinky is simulated and has no network"
     assert reason in kubectl.fails("port-forward", "pod/blinky", ":80")
 
 
 def test_top_lists_pods_and_nodes(kubectl):
-    start_pod(kubectl)
+    start_pod(kubectl, LINUX_POD)
     assert [row["NAME"] for row in rows(kubectl.run_without_warnings("top", "pods"))] == ["blinky"]
     assert rows(kubectl.run_without_warnings("top", "nodes"))[0]["CPU(cores)"].endswith("m")
 
