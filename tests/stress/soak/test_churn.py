@@ -79,6 +79,7 @@ async def take_idle_census(cluster: Cluster) -> Census:
     await cluster.advance("2h")
     cluster.store.compact(cluster.store.revision)
     cluster.journal.clear()
+    cluster.runtime.faultless_specs.clear()  # This cache has a size limit, which test_start_checks.py checks.
     await cluster.store.persist_time(cluster.clock.now())
     return census()
 
