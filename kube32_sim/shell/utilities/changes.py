@@ -276,7 +276,8 @@ async def _copy_file(
     process: Process, found: Stat, source: str, target: str, existing: Stat | None, options: Options
 ) -> None:
     if existing and process.toolset == "busybox" and process.files.is_mount_point(existing):
-        # Most builds of BusyBox remove the target first, which fails for a mount point. Others write into it.
+        # Most builds of BusyBox remove the target first, which fails for a mount point. Others write into it. The
+        # exit code therefore depends on how the image's BusyBox was built, so do not guess it.
         raise unsupported(f"copying over the mounted file {quote(target)} with BusyBox")
     with await process.open(source, "read") as reader:
         try:

@@ -206,8 +206,9 @@ class Recorder:
     def _note_disruption(self, request: ClientRequest, record: RequestRecord) -> None:
         key = _identify_retry(request, record.is_local)
         if key not in self._disrupted:
-            # A failure is blamed on the test if the fault hit one of the test's own requests. Without a local program,
-            # do not count writes as such, because commands like `kubectl apply` may be the very thing that is tested.
+            # A failed run is inconclusive if the fault hit a request of the test, as opposed to the code under test. If
+            # there is a local program, that is the code under test. Otherwise it may be one of the test's own writes,
+            # such as a `kubectl apply`, so only the test's reads count.
             is_own = record.is_own and (request.verb not in WRITE_VERBS or bool(self._local_senders))
             self._disrupted[key] = DisruptedRequest(request.resource, is_own)
             self.outcome.disrupted.append(self._disrupted[key])

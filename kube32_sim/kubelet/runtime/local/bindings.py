@@ -67,7 +67,9 @@ class RuleBindings:
             self._bound[stored.uid] = stored.get_object
 
     async def _try_to_persist(self, uid: str) -> None:
-        with suppress(StoreUnavailableError):  # The pod's next change tries again.
+        # This server keeps the pod's bound revision in memory, so a failure to store it matters only after a restart.
+        # The pod's next change causes another attempt.
+        with suppress(StoreUnavailableError):
             await self._sync_with_store(uid)
 
     async def _sync_with_store(self, uid: str) -> None:
