@@ -72,11 +72,12 @@ def find_start_error(spec: JsonObject) -> str:
     from kube32_sim.shell import is_never_a_program
 
     command = find_command(spec)
-    if command is None or _may_be_provided(spec, command[0]):
+    if command is None:
         return ""
     program = command[0]
     image = find_stock_image(spec.get("image", ""))
-    if not is_never_a_program(program) and not (image is not None and image.lacks_shell(program)):
+    is_missing = is_never_a_program(program) or (image is not None and image.lacks_shell(program))
+    if not is_missing or _may_be_provided(spec, program):
         return ""
     cause = f"stat {program}: no such file or directory" if "/" in program else "executable file not found in $PATH"
     return f'exec: "{program}": {cause}'
