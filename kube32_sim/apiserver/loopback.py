@@ -118,7 +118,7 @@ class LocalClient(EventClient, HeartbeatClient):
 
         `strict` (see `WriteRequest`), `shared_results` and `warn` are not inherited from this client.
         """
-        return LocalClient(
+        client = LocalClient(
             self._registry,
             self._broadcaster,
             user or self._user,
@@ -127,6 +127,9 @@ class LocalClient(EventClient, HeartbeatClient):
             shared_results=shared_results,
             warn=warn,
         )
+        # Every kubelet has its own client and writes few Events, so the writer's cache only helps if they share it.
+        client._event_writer = self._event_writer
+        return client
 
     def _resolve_type(self, resource: Resource, verb: str = "") -> ResourceType:
         """Look up a resource type. Raise 404 if it is unknown, or 405 if it is virtual and lacks `verb`."""
