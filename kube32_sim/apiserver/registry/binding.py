@@ -51,7 +51,7 @@ async def bind(registry: Registry, request: WriteRequest, binding: JsonObject) -
         if metadata.get("annotations"):
             plan = registry.planner.get_plan(request.resource_type, UPDATE, request.subresource)
             plan.plugins.validate(binding, pod, registry.build_write_context(request))
-            pod["metadata"].setdefault("annotations", {}).update(metadata["annotations"])
+            pod["metadata"]["annotations"] = (pod["metadata"].get("annotations") or {}) | metadata["annotations"]
         if added := labels | (metadata.get("labels") or {}):
             pod["metadata"]["labels"] = added | (pod["metadata"].get("labels") or {})
         status = pod.setdefault("status", {})

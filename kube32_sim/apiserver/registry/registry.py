@@ -7,6 +7,7 @@ describes its input as a `Write` and passes it to `Registry._execute`, which run
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Container, Sequence
+from copy import copy
 from dataclasses import replace
 
 import orjson
@@ -385,7 +386,8 @@ class Registry:
         """Update an object without defaulting, admission or validation, for subresources such as binding and eviction.
 
         Args:
-            transform: Takes a copy of the current object and returns the new one, or raises ApiError.
+            transform: Takes a copy of the current object and returns the new one, or raises ApiError. It may set and
+                remove the fields of `metadata`, `spec` and `status`, but their values are shared with the store.
             guarded: Take the same locks as a create, because the result depends on other objects.
         """
         resource_type = request.resource_type
@@ -393,7 +395,7 @@ class Registry:
 
         def compute_update(current: StoredObject) -> JsonObject | RemoveMarker | None:
             nonlocal obj
-            obj = transform(current.copy())
+            obj = transform({name: copy(value) for name, value in current.get_object().items()})
             self._committer.check_size(obj, current)
             if request.dry_run:
                 return None

@@ -121,6 +121,16 @@ async def test_binding_copies_labels_and_annotations_to_pod(cluster: Cluster) ->
     assert (metadata["labels"], metadata["annotations"]) == ({"a": "1", "zone": "z"}, {"why": "so"})
 
 
+async def test_binding_does_not_modify_the_previous_revision(cluster: Cluster) -> None:
+    obj = pod("p", labels={"a": "1"})
+    obj["metadata"]["annotations"] = {"b": "2"}
+    await cluster.client.create(PODS, "default", obj)
+    previous = cluster.registry.get(write_request(cluster, PODS, "p"))
+    shared = previous.get_object()
+    await bind(cluster, "p", "n1", labels={"zone": "z"}, annotations={"why": "so"})
+    assert shared == previous.copy()
+
+
 async def test_scale_reads_and_updates_replicas(cluster: Cluster) -> None:
     await cluster.client.create(REPLICASETS, "default", replica_set("web", 2))
     request = write_request(cluster, REPLICASETS, "web", "scale")
