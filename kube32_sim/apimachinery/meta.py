@@ -126,7 +126,11 @@ def get_annotations(obj: JsonObject) -> JsonObject:
 
 def get_controller_of(obj: JsonObject) -> JsonObject | None:
     """Return the object's controlling owner reference, if any."""
-    return next((owner for owner in obj["metadata"].get("ownerReferences") or () if owner.get("controller")), None)
+    owner: JsonObject
+    for owner in obj["metadata"].get("ownerReferences") or ():
+        if owner.get("controller"):
+            return owner
+    return None
 
 
 def has_controller(obj: JsonObject, uid: str) -> bool:
