@@ -40,6 +40,11 @@ from kube32_sim.kubelet.usage import create_usage_reader
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.logs import LogStore
 from kube32_sim.storage.memory import MemoryStore
+from kube32_sim.storage.objects import DecodeCache
+
+# A preview makes several passes over all new pods to describe them. With a server's small cache, each pass would decode
+# every pod again. This is enough for the 5,000 pods that a request to the API can have, and their nodes and workloads.
+MAX_DECODED_OBJECTS = 6000
 
 
 class PreviewControlPlane:
@@ -54,7 +59,7 @@ class PreviewControlPlane:
         self._profile = resolve_profile(self._options)
         clock = VirtualClock(spec.start_time)
         table = build_builtin_table()
-        store = MemoryStore(table, clock)
+        store = MemoryStore(table, clock, decode_cache=DecodeCache(MAX_DECODED_OBJECTS))
         self._key = SigningKey()
         deps = ClusterDependencies(
             clock=clock,

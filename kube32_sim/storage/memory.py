@@ -169,6 +169,7 @@ class MemoryStore:
         history_events: int = 50_000,
         history_bytes: int = 64 << 20,
         history_seconds: float = 600.0,
+        decode_cache: DecodeCache | None = None,
     ) -> None:
         self.revision = self.last_revision = 1  # last_revision also counts rolled-back writes
         self._clock = clock
@@ -179,7 +180,7 @@ class MemoryStore:
         self._uids: dict[str, StoredObject] = {}
         self._owned: dict[str, dict[tuple[GroupResource, str], StoredObject]] = {}
         self._listeners = ListenerRegistry(clock.crashes)
-        self._decode_cache = DecodeCache()
+        self._decode_cache = decode_cache or DecodeCache()
         self._compressor = Compressor()
         self._private: dict[str, bytes] = {}
         self._bulk: _BulkWrite | None = None
