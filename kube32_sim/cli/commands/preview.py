@@ -7,7 +7,8 @@ import atexit
 import gc
 import json
 import sys
-from contextlib import closing, nullcontext
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -16,9 +17,9 @@ from kube32_sim.cli.commands.output import write_stdout
 from kube32_sim.cli.progress import show_progress_bar
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.options import OptionError
-from kube32_sim.storage.gc_pause import pause_gc
 
 MAX_INT_DIGITS = 100_000  # in an operations file; parsing an integer takes quadratic time
+ALLOCATIONS_PER_COLLECTION = 50_000
 
 
 def run(parsed: argparse.Namespace) -> int:
@@ -31,10 +32,23 @@ def run(parsed: argparse.Namespace) -> int:
         print_stderr("Warning: --verify has been removed and is ignored: every preview now runs the simulator itself")
     if parsed.operations:
         return run_operations(parsed)
-    # Only the trials of a question leave much garbage. Otherwise, collections would merely scan the cluster.
-    atexit.register(gc.freeze)  # The interpreter runs one more when it exits.
-    with nullcontext() if list_questions(parsed) else pause_gc():
+    with _limit_garbage_collection(has_trials=bool(list_questions(parsed))):
         return run_preview(parsed)
+
+
+@contextmanager
+def _limit_garbage_collection(*, has_trials: bool) -> Iterator[None]:
+    """Run Python's garbage collector rarely if the preview has many trials, and otherwise not at all.
+
+    Only trials leave much garbage. Without them, a collection would scan the whole cluster and free almost nothing.
+    """
+    atexit.register(gc.freeze)  # This spares the objects the collection that the interpreter runs when it exits.
+    thresholds = gc.get_threshold()
+    gc.set_threshold(ALLOCATIONS_PER_COLLECTION if has_trials else 0)  # A threshold of 0 disables collections.
+    try:
+        yield
+    finally:
+        gc.set_threshold(*thresholds)
 
 
 def list_questions(parsed: argparse.Namespace) -> list[str]:
