@@ -31,7 +31,7 @@ NODES = 1000
 REPLICAS = 30  # of each Deployment in the export
 CREATED = "2026-01-01T00:00:00Z"
 READY = [{"type": "Ready", "status": "True", "lastTransitionTime": CREATED}]
-LIMIT = 1.2  # for the ratio to the baseline; it allows for noise
+LIMIT = 1.1  # for the ratio to the baseline; on a noisy machine, use more --runs
 
 
 def build_object(api_version: str, kind: str, name: str, metadata: JsonObject, **fields: JsonObject) -> JsonObject:
@@ -50,10 +50,10 @@ def build_workload_spec(labels: dict[str, str], image: str) -> JsonObject:
     return {"replicas": REPLICAS, "selector": {"matchLabels": labels}, "template": template}
 
 
-def generate_export(deployments: int) -> Iterator[JsonObject]:
+def generate_export(deployments: int, nodes: int = NODES) -> Iterator[JsonObject]:
     """Yield Linux nodes, and Deployments with their ReplicaSets and running pods."""
     amounts = {"cpu": "8", "memory": "32Gi", "pods": "110"}
-    for number in range(NODES):
+    for number in range(nodes):
         name = f"node-{number}"
         status: JsonObject = {"capacity": amounts, "allocatable": amounts, "conditions": READY}
         yield build_object("v1", "Node", name, {"labels": {"kubernetes.io/hostname": name}}, spec={}, status=status)
@@ -72,7 +72,7 @@ def generate_export(deployments: int) -> Iterator[JsonObject]:
         yield replica_set
         metadata = {"namespace": "default", "labels": labels, "ownerReferences": build_owner_references(replica_set)}
         for index in range(REPLICAS):
-            pod_spec = {**spec["template"]["spec"], "nodeName": f"node-{(number * REPLICAS + index) % NODES}"}
+            pod_spec = {**spec["template"]["spec"], "nodeName": f"node-{(number * REPLICAS + index) % nodes}"}
             status = {"phase": "Running", "conditions": READY}
             yield build_object("v1", "Pod", f"{name}-abc-{index}", metadata, spec=pod_spec, status=status)
 
@@ -83,12 +83,12 @@ def write_objects(path: Path, *items: JsonObject) -> str:
     return str(path)
 
 
-async def measure_command(root: Path, *arguments: str) -> float:
-    """Return the CPU milliseconds of a `preview` command, which must succeed."""
+async def measure_command(root: Path, *arguments: str, status: int = 0) -> float:
+    """Return the CPU milliseconds of a `preview` command, which must print an answer and exit with `status`."""
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
     command = [find_interpreter(root), "-P", "-m", "kube32_sim", "preview", *arguments]
     result = await asyncio.to_thread(subprocess.run, command, env=build_environment(root), capture_output=True)
-    if result.returncode:
+    if result.returncode != status or not result.stdout:
         raise RuntimeError(f"the preview failed in {root}: {result.stderr.decode()}")
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
     return 1000 * (after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime)
@@ -120,7 +120,7 @@ async def compare_servers(roots: list[Path], runs: int) -> list[bool]:
         return [
             await compare("one pod, 1,000 boards, simulated", runs, simulated),
             await compare("one pod, 1,000 boards, Kestrel", runs, kestrel),
-            await compare("2,000 new pods, 30 nodes", min(runs, 2), many),
+            await compare("2,000 new pods, 30 nodes", runs, many),
         ]
 
 
@@ -137,10 +137,39 @@ async def compare_files(roots: list[Path], folder: Path, runs: int) -> list[bool
         await compare("one pod, export of 1,000 nodes", runs, build_commands(0, pod, build_config_map("unrelated"))),
         await compare(
             "rolling update, export of 1,000 nodes, 30,000 pods",
-            min(runs, 2),
+            runs,
             build_commands(30_000 // REPLICAS, update),
         ),
     ]
+
+
+async def compare_questions(roots: list[Path], folder: Path, runs: int) -> list[bool]:
+    """Compare each of the other questions, and a change that affects every running workload, on one export."""
+
+    def write_deployment(name: str, replicas: int, cpu: str) -> str:
+        spec = {**build_workload_spec({"app": name}, "app:1"), "replicas": replicas}
+        spec["template"]["spec"]["containers"][0]["resources"]["requests"]["cpu"] = cpu
+        deployment = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name}, "spec": spec}
+        return write_objects(folder / f"{name}.yaml", deployment)
+
+    export = write_objects(folder / "export.yaml", *generate_export(deployments=50, nodes=50))
+    small = write_deployment("small", replicas=3, cpu="500m")
+    large = write_deployment("large", replicas=3, cpu="6")  # Each pod fits only on an empty node.
+    limits = {"hard": {"pods": "5000"}}
+    quota = {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "pods"}, "spec": limits}
+    questions = {  # The values are the command's arguments and its exit status.
+        "--drain": (["--drain", "node-0"], 0),
+        "--survive": (["--survive", "node"], 0),
+        "--how-many": (["-f", small, "--how-many"], 0),
+        "--nodes-needed": (["-f", large, "--nodes-needed"], 0),
+        "--explain": (["-f", large, "--explain", "large-0"], 1),
+        "a new quota": (["-f", small, write_objects(folder / "quota.yaml", quota)], 0),
+    }
+    met = []
+    for title, (arguments, status) in questions.items():
+        commands = [partial(measure_command, root, *arguments, "--nodes", export, status=status) for root in roots]
+        met.append(await compare(f"{title}, export of 50 nodes, 1,500 pods", runs, commands))
+    return met
 
 
 async def main() -> int:
@@ -155,6 +184,7 @@ async def main() -> int:
     with tempfile.TemporaryDirectory(prefix="benchmarks-") as folder:
         met = await compare_servers(roots, arguments.runs)
         met += await compare_files(roots, Path(folder), arguments.runs)
+        met += await compare_questions(roots, Path(folder), arguments.runs)
     return 0 if all(met) else 1
 
 
