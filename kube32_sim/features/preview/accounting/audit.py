@@ -12,6 +12,7 @@ from kube32_sim.features.preview.accounting.census import Census, Fate
 from kube32_sim.features.preview.accounting.new_pods import NewPodChecks, list_persistent_volumes
 from kube32_sim.features.preview.accounting.omissions import Risk, list_omitted_pods
 from kube32_sim.features.preview.accounting.room import list_future_pods, select_without_room
+from kube32_sim.features.preview.accounting.services import NO_READY_POD, report_services
 from kube32_sim.features.preview.cluster_copy.backends import CSI_CONTROLLER, DNS, PROVISIONER
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.notes import Notes
@@ -25,9 +26,11 @@ class Audit:
     """The check of what an answer leaves out. Create it before the change, so that it can ignore older problems.
 
     With `expects_room`, a lack of room for future pods is reported even if the change did not cause it.
+    `is_partial` means that the manifests are applied without their workloads, so that Services may still lack pods.
     """
 
-    def __init__(self, cluster: ClusterCopy, *, expects_room: bool = False) -> None:
+    def __init__(self, cluster: ClusterCopy, *, expects_room: bool = False, is_partial: bool = False) -> None:
+        self._is_partial = is_partial
         self._cluster = cluster
         self._new_pod_checks = NewPodChecks(cluster)
         self._available = {backend.name for backend in cluster.backends if cluster.backends.is_available(backend)}
@@ -98,7 +101,7 @@ class Audit:
             is_available = cluster.backends.is_available(backend)
             if backend.name in self._available:
                 if not is_available:
-                    notes.add_component("no ready pod would remain for", f"{backend}{cause}")
+                    notes.add_component(NO_READY_POD, f"{backend}{cause}")
                 elif backend.name in cluster.experiment.outages:
                     notes.add_component(
                         "until a replacement has started, no pod would be ready for", f"{backend}{cause}"
@@ -109,6 +112,8 @@ class Audit:
                 provides_volumes = CSI_CONTROLLER in backend.roles or PROVISIONER in backend.roles
                 if (DNS in backend.roles and new_pods) or (provides_volumes and needs_volumes):
                     notes.add_component("the new pods may not work, because no pod is ready for", str(backend))
+        if not self._is_partial:
+            report_services(cluster, census, notes, cause)
 
 
 def _describe_side_effect(pod: JsonObject, fate: Fate) -> str:

@@ -99,6 +99,8 @@ class NewPodChecks:
     # Controllers
 
     def _check_vertical_autoscalers(self, workload: Workload) -> Iterator[str]:
+        if (VERTICAL_AUTOSCALER_KEY, "") in self._cluster.state.unreadable_hints and not workload[1].startswith("Pod/"):
+            yield "VerticalPodAutoscalers cannot be read, and one may change the requests of"
         for autoscaler in self._cluster.state.objects.get(VERTICAL_AUTOSCALER_KEY, ()):
             namespace, name = get_object_key(autoscaler)
             target = f"{get_nested(autoscaler, 'spec.targetRef.kind')}/{get_nested(autoscaler, 'spec.targetRef.name')}"
@@ -138,6 +140,8 @@ class NewPodChecks:
         is_first_rollout = get_annotations(deployment).get("deployment.kubernetes.io/revision") == "2"
         if not is_first_rollout or not _starts_new_pod_first(deployment):
             return
+        if ("Lease", workload[0]) in self._cluster.state.unreadable_hints:
+            yield "Leases cannot be read; if the old pod holds one and only a leader is ready, it blocks the rollout of"
         for lease in self._store.list(LEASES, workload[0]):
             # Leader election libraries use the pod's name as the identity, usually followed by `_` and a random ID.
             if (get_nested(lease.get_object(), "spec.holderIdentity") or "").partition("_")[0] == get_name(old):

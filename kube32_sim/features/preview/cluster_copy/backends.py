@@ -1,10 +1,10 @@
-"""Track the pods that the cluster itself depends on, such as those behind webhooks, aggregated APIs and DNS."""
+"""Track the pods that others depend on: those behind a Service, and the controllers of volumes."""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Callable, Collection, Iterator, Mapping
+from dataclasses import dataclass
 
 from kube32_sim.apimachinery.group_resources import API_SERVICES, INGRESSES, PODS, SERVICES
 from kube32_sim.apimachinery.meta import get_nested
@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.apiserver.admission.webhook.configuration import MUTATING, VALIDATING
 from kube32_sim.features.preview.cluster_copy.pod_roles import list_containers
-from kube32_sim.features.preview.source.kinds import CRD_KIND
+from kube32_sim.features.preview.source.kinds import CRD_KIND, ROUTE_KINDS
 from kube32_sim.features.preview.source.references import find_pod_spec
 from kube32_sim.features.preview.source.state import ClusterState, get_object_key
 from kube32_sim.storage.interface import Store
@@ -27,6 +27,8 @@ _DNS_LABELS = {"k8s-app": "kube-dns"}
 _CSI_SIDECARS = ("csi-attacher", "csi-provisioner")
 _PROVISIONERS = ("local-path-provisioner", "nfs-client-provisioner", "nfs-subdir-external-provisioner")
 
+_Label = tuple[str, str]
+
 
 @dataclass(slots=True)
 class Backend:
@@ -34,23 +36,28 @@ class Backend:
 
     Attributes:
         name: The object that selects the pods, such as `Service kube-system/kube-dns`.
-        roles: What depends on the pods, such as `cluster DNS`.
-        ready_pods: The node of each ready pod, by key.
+        roles: What depends on the pods, such as `cluster DNS`. It is empty for an internal Service, which as far as
+            the objects show only other pods use.
     """
 
     name: str
     namespace: str
     selector: Mapping[str, str]
     roles: list[str]
-    ready_pods: dict[str, str] = field(default_factory=dict)
+
+    def selects(self, labels: Mapping[str, str]) -> bool:
+        return self.selector.items() <= labels.items()
 
     def __str__(self) -> str:
         others = f" and {len(self.roles) - 1} more" if len(self.roles) > 1 else ""
-        return f"{self.name} ({self.roles[0]}{others})"
+        return f"{self.name} ({self.roles[0]}{others})" if self.roles else self.name
 
 
 class Backends:
     """The backends of the copy, which follow its store.
+
+    Iteration yields only the backends that have a role. A cluster can have thousands of internal Services, so the
+    pods of one are examined only when it loses a pod or gets another selector.
 
     Args:
         is_node_up: Returns whether the pods of a node can answer requests.
@@ -63,66 +70,104 @@ class Backends:
         self._store = store
         # Keep only what is needed of the state, so that closing the copy frees the rest.
         self._crds = state.objects.get(CRD_KIND, ())
+        self._routes = {kind: state.objects.get(kind, ()) for kind in ROUTE_KINDS}
         self._volume_controllers = list(_iter_volume_controllers(state))
         self._roles_by_host = dict(_iter_hosts_used_by_nodes(state)) if store.count(SERVICES) else {}
         self._is_node_up = is_node_up
         self._on_outage = on_outage
         self._by_name: dict[str, Backend] | None = None
+        self._with_roles: list[Backend] = []
+        # Each backend is filed under its namespace and one label of its selector.
+        self._by_label: dict[tuple[str, _Label], list[Backend]] = {}
+        # This holds the pods that may be ready, by namespace, label and key. A namespace is added on first use.
+        self._pods: dict[str, dict[_Label, dict[str, StoredObject]]] = {}
         self._once_available: set[str] = set()
-        store.subscribe(self._observe, [PODS, SERVICES, INGRESSES, API_SERVICES, MUTATING, VALIDATING])
+        store.subscribe(self._observe_pod, [PODS])
+        store.subscribe(self._observe, [SERVICES, INGRESSES, API_SERVICES, MUTATING, VALIDATING, *ROUTE_KINDS.values()])
         self._get_index()
 
     def __iter__(self) -> Iterator[Backend]:
-        return iter(self._get_index().values())
+        self._get_index()
+        return iter(self._with_roles)
+
+    def find(self, name: str) -> Backend | None:
+        return self._get_index().get(name)
 
     def find_service(self, key: str) -> Backend | None:
         """Return the backend of the Service `namespace/name`, or None if it is missing or has no selector."""
-        return self._get_index().get(f"Service {key}")
+        return self.find(f"Service {key}")
 
-    def is_available(self, backend: Backend) -> bool:
-        return any(map(self._is_node_up, backend.ready_pods.values()))
+    def iter_ready_pods(self, backend: Backend) -> Iterator[StoredObject]:
+        """Yield the pods of a backend whose status is ready, even if their node is down."""
+        by_label = self._pods.get(backend.namespace)
+        if by_label is None:
+            by_label = self._pods[backend.namespace] = defaultdict(dict)
+            for pod in self._store.list(PODS, backend.namespace):
+                for label in pod.labels.items():
+                    by_label[label][pod.key] = pod
+        candidates = min((by_label[label] for label in backend.selector.items()), key=len)
+        return (pod for pod in candidates.values() if backend.selects(pod.labels) and _is_serving(pod))
+
+    def is_available(self, backend: Backend, without_nodes: Collection[str] = ()) -> bool:
+        nodes = (pod.get_field_value("spec.nodeName") for pod in self.iter_ready_pods(backend))
+        return any(node not in without_nodes and self._is_node_up(node) for node in nodes)
 
     def was_ever_available(self, backend: Backend) -> bool:
-        return backend.name in self._once_available
+        """Return whether a backend has or has had a ready pod."""
+        return backend.name in self._once_available or any(self.iter_ready_pods(backend))
+
+    def list_confined_to(self, nodes: Collection[str]) -> list[str]:
+        """Return the names of the backends that have a ready pod on the `nodes` and none elsewhere."""
+        if not self._get_index():
+            return []
+        pods = (pod for node in nodes for pod in self._store.list_by_field(PODS, "spec.nodeName", node))
+        served = {backend.name: backend for pod in pods for backend in self._iter_served_by(pod)}
+        return [name for name, backend in served.items() if not self.is_available(backend, nodes)]
+
+    def _iter_served_by(self, pod: StoredObject) -> Iterator[Backend]:
+        for label in pod.labels.items():
+            for backend in self._by_label.get((pod.namespace, label), ()):
+                if backend.selects(pod.labels) and _is_serving(pod):
+                    yield backend
 
     def _observe(self, event: Event) -> None:
-        if event.stored.group_resource != PODS:
-            # Rebuild the index only on its next use, because a chart changes many Services and webhooks in a row.
-            self._by_name = None
-            return
-        for backend in self:
-            if backend.namespace == event.stored.namespace:
-                had_pod = backend.ready_pods.pop(event.stored.key, None) is not None
-                if event.type != "DELETED":
-                    self._add_if_ready(backend, event.stored)
-                if had_pod and not self.is_available(backend):
-                    self._on_outage(backend)
+        # Rebuild the index only on its next use, because a chart changes many Services and webhooks in a row.
+        self._by_name = None
+        if event.stored.group_resource == SERVICES and event.previous is not None:
+            old = _build_service_backend(event.previous, [])
+            new = _build_service_backend(event.stored, [])
+            if old and new and old != new and self.is_available(old):
+                self._check_for_outage(new)
 
-    def _add_if_ready(self, backend: Backend, pod: StoredObject) -> None:
-        if backend.selector.items() <= pod.labels.items() and not pod.deleting and is_ready(pod.get_object()):
-            backend.ready_pods[pod.key] = pod.get_field_value("spec.nodeName")
-            self._once_available.add(backend.name)
+    def _observe_pod(self, event: Event) -> None:
+        pod = event.stored
+        previous = event.previous
+        if (by_label := self._pods.get(pod.namespace)) is not None:
+            for label in (previous or pod).labels.items():
+                by_label[label].pop(pod.key, None)
+            if event.type != "DELETED" and _is_serving(pod):
+                for label in pod.labels.items():
+                    by_label[label][pod.key] = pod
+        if previous is not None and self._get_index():
+            for backend in self._iter_served_by(previous):
+                self._check_for_outage(backend)
+
+    def _check_for_outage(self, backend: Backend) -> None:
+        """Report an outage if a backend that had a ready pod before the current event has none now."""
+        self._once_available.add(backend.name)
+        if not self.is_available(backend):
+            self._on_outage(backend)
 
     def _get_index(self) -> dict[str, Backend]:
         if self._by_name is None:
             self._by_name = {backend.name: backend for backend in (*self._iter_services(), *self._volume_controllers)}
-            by_namespace = defaultdict(list)
+            self._with_roles = [backend for backend in self._by_name.values() if backend.roles]
+            self._by_label = defaultdict(list)
             for backend in self._by_name.values():
-                backend.ready_pods.clear()
-                by_namespace[backend.namespace].append(backend)
-            for namespace, backends in by_namespace.items():
-                self._find_ready_pods(namespace, backends)
+                # Choose the shortest list, because all Services of a release may share a label.
+                lists = (self._by_label[backend.namespace, label] for label in backend.selector.items())
+                min(lists, key=len).append(backend)
         return self._by_name
-
-    def _find_ready_pods(self, namespace: str, backends: list[Backend]) -> None:
-        # Index the pods by label, because a namespace may have hundreds of backends and thousands of pods.
-        by_label = defaultdict(list)
-        for pod in self._store.list(PODS, namespace):
-            for label in pod.labels.items():
-                by_label[label].append(pod)
-        for backend in backends:
-            for pod in min((by_label[label] for label in backend.selector.items()), key=len):
-                self._add_if_ready(backend, pod)
 
     def _iter_services(self) -> Iterator[Backend]:
         roles: dict[str, list[str]] = defaultdict(list)
@@ -139,15 +184,15 @@ class Backends:
             for host in (spec.get("clusterIP"), f"{stored.name}.{stored.namespace}.svc"):
                 if host and host in self._roles_by_host:
                     roles[stored.key].append(self._roles_by_host[host])
-            if roles.get(stored.key) and spec.get("selector") and spec.get("type") != "ExternalName":
-                yield Backend(f"Service {stored.key}", stored.namespace, spec["selector"], roles[stored.key])
+            if backend := _build_service_backend(stored, roles[stored.key]):
+                yield backend
         # An export may have the DNS pods but not their Service, so also recognize them by their usual label.
         has_dns_pods = any(_DNS_LABELS.items() <= pod.labels.items() for pod in self._store.list(PODS, "kube-system"))
         if has_dns_pods and not any(DNS in listed for listed in roles.values()):
             yield Backend("Service kube-system/kube-dns", "kube-system", _DNS_LABELS, [DNS])
 
     def _iter_service_references(self) -> Iterator[tuple[JsonObject, str]]:
-        """Yield each Service that the API server or an ingress controller calls, with the purpose of the calls."""
+        """Yield each Service that the API server, an Ingress or a Gateway calls, with the purpose of the calls."""
         for stored in (*self._store.list(MUTATING), *self._store.list(VALIDATING)):
             for webhook in stored.get_object().get("webhooks") or ():
                 if reference := get_nested(webhook, "clientConfig.service"):
@@ -158,10 +203,37 @@ class Backends:
         for stored in self._store.list(INGRESSES):
             for name in _list_ingress_services(stored.get_object()):
                 yield {"namespace": stored.namespace, "name": name}, f"Ingress {stored.name}"
+        stored_types = self._store.list_group_resources()
+        for kind, group_resource in ROUTE_KINDS.items():
+            # The copy stores routes only if their CRD was read. Otherwise, no manifest can have changed them.
+            current = self._store.list(group_resource) if group_resource in stored_types else ()
+            for route in [stored.get_object() for stored in current] or self._routes[kind]:
+                role = f"{kind.partition('.')[0]} {route['metadata'].get('name')}"
+                for namespace, name in sorted(set(_iter_route_services(route))):
+                    yield {"namespace": namespace, "name": name}, role
         # Read the CRDs from the original state, because the loader removes their conversion webhooks from the copy.
         for crd in self._crds:
             if reference := get_nested(crd, "spec.conversion.webhook.clientConfig.service"):
                 yield reference, f"conversion webhook of {crd['metadata'].get('name')}"
+
+
+def _is_serving(pod: StoredObject) -> bool:
+    return not pod.deleting and is_ready(pod.get_object())
+
+
+def _build_service_backend(service: StoredObject, roles: list[str]) -> Backend | None:
+    spec = service.get_object().get("spec") or {}
+    if not spec.get("selector") or spec.get("type") == "ExternalName":
+        return None
+    return Backend(f"Service {service.key}", service.namespace, spec["selector"], roles)
+
+
+def _iter_route_services(route: JsonObject) -> Iterator[tuple[str, str]]:
+    """Yield the namespace and name of each Service to which a Gateway API route sends traffic."""
+    for rule in get_nested(route, "spec.rules") or ():
+        for item in get_nested(rule, "backendRefs") or ():
+            if item.get("kind", "Service") == "Service" and not item.get("group") and item.get("weight") != 0:
+                yield item.get("namespace") or route["metadata"].get("namespace", "default"), item.get("name", "")
 
 
 def _list_ingress_services(ingress: JsonObject) -> list[str]:

@@ -235,6 +235,7 @@ class ClusterCopy:
         self.scope = replace(outer, failed_nodes=failed_nodes, watched_pods=watched_pods)
         self._experiments.append(experiment)
         experiment.outages.update(backend.name for backend in self.backends if not self.backends.is_available(backend))
+        experiment.outages.update(self.backends.list_confined_to(failed_nodes))
         for key in watched_pods:
             if (stored := self.store.get(PODS, key)) is not None:
                 pod = stored.copy()

@@ -128,7 +128,7 @@ async def _evict_all(cluster: ClusterCopy, node: str, pods: Sequence[JsonObject]
     """
     denials: dict[str, tuple[JsonObject, ApiError]] = {}
     # kubectl evicts all pods at once. The worst order is that in which the pods of webhooks stop first.
-    serving = {key for backend in cluster.backends for key in backend.ready_pods}
+    serving = {pod.key for backend in cluster.backends for pod in cluster.backends.iter_ready_pods(backend)}
     waiting = sorted((pod for pod in pods if not is_terminating(pod)), key=lambda pod: get_pod_key(pod) not in serving)
     while waiting:
         has_progressed = False

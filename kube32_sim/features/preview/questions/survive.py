@@ -133,7 +133,7 @@ async def analyze_failures(
             names = ", ".join(lost_components)
             notes.add(f"the control plane ({names}) would stop, so that no pod is replaced, on losing", domain)
             stranded = list(map(get_pod_key, pods))
-        elif pods or _hosts_whole_backend(cluster, nodes):
+        elif pods or cluster.backends.list_confined_to(nodes):
             async with cluster.trial(frozenset(nodes)) as experiment:
                 experiment.notes = notes
                 _note_attached_volumes(cluster, pods)
@@ -175,11 +175,6 @@ def _note_broken_budgets(cluster: ClusterCopy, pods: Iterable[JsonObject], domai
             notes.add(
                 "fewer pods would stay ready than required by PodDisruptionBudget", f"{key} after losing {domain}"
             )
-
-
-def _hosts_whole_backend(cluster: ClusterCopy, nodes: Collection[str]) -> bool:
-    """Return whether all ready pods of a backend are on the `nodes`, even if they belong to a DaemonSet."""
-    return any(item.ready_pods and set(item.ready_pods.values()) <= set(nodes) for item in cluster.backends)
 
 
 def _note_attached_volumes(cluster: ClusterCopy, pods: Iterable[JsonObject]) -> None:

@@ -5,7 +5,9 @@ from __future__ import annotations
 from kube32_sim.apimachinery.group_resources import (
     DAEMONSETS,
     DEPLOYMENTS,
+    INGRESSES,
     JOBS,
+    LEASES,
     LIMIT_RANGES,
     PRIORITY_CLASSES,
     QUOTAS,
@@ -63,6 +65,18 @@ CLUSTER_WIDE_KINDS = {
 
 CRD_KIND = "CustomResourceDefinition"
 VERTICAL_AUTOSCALER_KEY = "VerticalPodAutoscaler.autoscaling.k8s.io"
+_GATEWAY = "gateway.networking.k8s.io"
+ROUTE_KINDS = {
+    f"{protocol}Route.{_GATEWAY}": (_GATEWAY, f"{protocol.lower()}routes")
+    for protocol in ("HTTP", "GRPC", "TLS", "TCP", "UDP")
+}
+HINT_KINDS = {
+    "Ingress": INGRESSES,
+    "Lease": LEASES,
+    VERTICAL_AUTOSCALER_KEY: ("autoscaling.k8s.io", "verticalpodautoscalers"),
+    **ROUTE_KINDS,
+}
+"""The kinds that only add warnings. A read-only role often lacks them, which is reported only where it matters."""
 WORKLOAD_KINDS = ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "ReplicationController")
 CLUSTER_SCOPED_KINDS = frozenset(
     (

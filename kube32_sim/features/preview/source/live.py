@@ -11,11 +11,13 @@ from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.client import BLOBS
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.scheduling.boards import copy_nodes_without_pods
+from kube32_sim.features.preview.source.kinds import HINT_KINDS
 from kube32_sim.features.preview.source.reading import (
     ListRequest,
     StateBuilder,
     iter_cluster_wide_lists,
     plan_extra_lists,
+    plan_hint_lists,
 )
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel.models import Node
@@ -39,6 +41,7 @@ class CapturedState:
         self.pods = store.list(PODS)
         self._lists: dict[ListRequest, Sequence[StoredObject]] = {}
         self._denied: dict[str, None] = {}
+        self._denied_hints: set[tuple[str, str]] = set()
         policies: list[JsonObject] = []
         for request, resource in iter_cluster_wide_lists():
             if resource_type := registry.table.get_by_path(resource.group, resource.version, resource.plural):
@@ -47,6 +50,13 @@ class CapturedState:
                     policies += (stored.get_object() for stored in store.list(resource_type.group_resource))
         if blobs:
             self._capture(registry, registry.table.get_by_group_resource(BLOBS.group_resource), "")
+        for kind, namespace in plan_hint_lists(manifests):
+            if registry.table.serves(HINT_KINDS[kind]):
+                resource_type = registry.table.get_by_group_resource(HINT_KINDS[kind])
+                if may_list(resource_type, namespace):
+                    self._capture(registry, resource_type, namespace)
+                else:
+                    self._denied_hints.add((kind, namespace))
         for request in plan_extra_lists(manifests, policies):
             group, _, version = request.api_version.rpartition("/")
             resource_type = registry.table.get_by_kind(group, version, request.kind)
@@ -66,6 +76,7 @@ class CapturedState:
         """Decode the objects into a `ClusterState`, reusing the decoded nodes and pods of `translations` if given."""
         builder = StateBuilder()
         builder.listed.add(("Pod", ""))
+        builder.unreadable_hints = self._denied_hints
         for request, items in self._lists.items():
             builder.add_list(request, map(_decode, items))
         for plural in self._denied:

@@ -27,6 +27,7 @@ from kube32_sim.features.preview.source.kinds import (
     BETA_KINDS,
     CLUSTER_WIDE_KINDS,
     CRD_KIND,
+    HINT_KINDS,
     WORKLOAD_KINDS,
     get_kind_key,
     is_custom_group,
@@ -79,6 +80,12 @@ def plan_extra_lists(manifests: Sequence[Manifest], policies: Iterable[JsonObjec
     return _complete_lists(requests)
 
 
+def plan_hint_lists(manifests: Sequence[Manifest]) -> list[tuple[str, str]]:
+    """Return the kind key and the namespace of each list of `HINT_KINDS`. Only a Deployment's rollout needs Leases."""
+    leases = {("Lease", manifest.namespace) for manifest in manifests if manifest.kind == "Deployment"}
+    return [*((kind, "") for kind in HINT_KINDS if kind != "Lease"), *sorted(leases)]
+
+
 def _plan_replacement_lists(
     pods: Iterable[JsonObject], objects: Mapping[str, Sequence[JsonObject]]
 ) -> list[ListRequest]:
@@ -116,6 +123,7 @@ class StateBuilder:
     def __init__(self) -> None:
         self.objects: dict[str, list[JsonObject]] = defaultdict(list)
         self.listed: set[tuple[str, str]] = set()
+        self.unreadable_hints: set[tuple[str, str]] = set()
         self.warnings: list[str] = []
 
     def add_list(self, request: ListRequest, items: Iterable[JsonObject]) -> None:
@@ -133,7 +141,14 @@ class StateBuilder:
         for kind in ("PriorityClass", "RuntimeClass"):
             if (kind, "") not in self.listed:
                 self.objects[kind] = _infer_classes(kind, pods)
-        return ClusterState(nodes, pods, warnings=self.warnings, objects=dict(self.objects), listed=self.listed)
+        return ClusterState(
+            nodes,
+            pods,
+            warnings=self.warnings,
+            objects=dict(self.objects),
+            listed=self.listed,
+            unreadable_hints=self.unreadable_hints,
+        )
 
 
 def iter_cluster_wide_lists() -> Iterator[tuple[ListRequest, Resource]]:
@@ -186,18 +201,22 @@ async def read_cluster(
 
 
 async def _read_hints(client: HttpClient, builder: StateBuilder, manifests: Sequence[Manifest]) -> None:
-    """Read the kinds that only add warnings. A read-only role often lacks them, so errors are not reported."""
-    lists = {
-        ListRequest("networking.k8s.io/v1", "Ingress", ""): "ingresses",
-        ListRequest("autoscaling.k8s.io/v1", "VerticalPodAutoscaler", ""): "verticalpodautoscalers",
-    }
-    for manifest in manifests:
-        if manifest.kind == "Deployment":
-            lists[ListRequest("coordination.k8s.io/v1", "Lease", manifest.namespace)] = "leases"
-    for request, plural in lists.items():
-        group, _, version = request.api_version.partition("/")
-        with suppress(ApiError):
-            builder.add_list(request, (await client.list(Resource(group, version, plural), request.namespace)).items)
+    # Ask which groups exist, because a server also answers 403 for a custom kind that is not installed.
+    versions: dict[str, list[str]] = {}
+    with suppress(ApiError):
+        groups = (await client.request("GET", "/apis")).get("groups") or ()
+        versions = {group["name"]: [item["version"] for item in group["versions"]] for group in groups}
+    for kind, namespace in plan_hint_lists(manifests):
+        group, plural = HINT_KINDS[kind]
+        for version in versions.get(group, ()) if is_custom_group(group) else ("v1",):
+            try:
+                items = (await client.list(Resource(group, version, plural), namespace)).items
+                builder.add_list(ListRequest(f"{group}/{version}", kind.partition(".")[0], namespace), items)
+            except ApiError as error:
+                if error.code == 404:  # The kinds of the Gateway API do not all have the same versions.
+                    continue
+                builder.unreadable_hints.add((kind, namespace))
+            break
 
 
 async def _list_if_allowed(client: HttpClient, builder: StateBuilder, request: ListRequest, resource: Resource) -> None:

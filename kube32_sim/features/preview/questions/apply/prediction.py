@@ -93,17 +93,19 @@ async def predict(
     limit: int = 0,
     scripts: bool = True,
     notes: Notes | None = None,
+    is_partial: bool = False,
 ) -> Prediction:
     """Apply manifests to the copy, which keeps the result, and describe what happened.
 
     With `details`, each placement has the results of all nodes, or of the best `limit` nodes if that is not 0.
     With `scripts`, the containers of the new pods are run to see whether they fail, and `BystanderCheck` runs.
     With `notes`, the assumptions are added to them instead of to the warnings, for an answer that has further steps.
+    See `Audit` for `is_partial`.
 
     Raises:
         PreviewError: The scheduling algorithm does not support a node or pod.
     """
-    application = Application(cluster, manifests, notes)
+    application = Application(cluster, manifests, notes, is_partial=is_partial)
     await application.run(details=details, limit=limit)
     return await application.describe(scripts=scripts)
 
@@ -124,14 +126,15 @@ class Application:
         notes: Notes | None = None,
         *,
         expects_room: bool = False,
+        is_partial: bool = False,
     ) -> None:
-        """See `predict` for `notes`, and `Audit` for `expects_room`."""
+        """See `predict` for `notes`, and `Audit` for `expects_room` and `is_partial`."""
         self._notes = notes
         self._cluster = cluster
         self._initial_warnings = list(iter_initial_warnings(cluster))
         self._scheduled_first = list_pods_scheduled_first(cluster)
         self._has_earlier_victims = bool(cluster.experiment.log.preemptors)
-        self._audit = Audit(cluster, expects_room=expects_room)
+        self._audit = Audit(cluster, expects_room=expects_room, is_partial=is_partial)
         self._manifests = manifests
         self._applier = Applier(cluster)
         self._bystanders = BystanderCheck(cluster, self._applier, manifests)

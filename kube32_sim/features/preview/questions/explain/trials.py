@@ -58,7 +58,8 @@ class SuggestionTrials:
             await cluster.settle()
             stored = cluster.store.get(PODS, get_pod_key(self._pod))
             placement = stored and PlacementReporter(cluster, {}).describe_existing(stored)
-            has_side_effects = self._has_side_effects(changes) or experiment.outages != earlier_outages
+            outages = experiment.outages - earlier_outages
+            has_side_effects = self._has_side_effects(changes) or any(item.name in outages for item in cluster.backends)
         cluster.loaded.down_nodes |= down_nodes
         return placement if placement and placement.would_run and not has_side_effects else None
 

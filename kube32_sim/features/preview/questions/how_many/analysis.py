@@ -77,7 +77,8 @@ class CapacityAnalysis:
         ]
         self._workloads = list(filter(is_workload, manifests))
         requested = _resolve_counts(self._workloads, counts)
-        others = await predict(self._cluster, [item for item in manifests if not is_workload(item)], notes=self.notes)
+        supporting = [item for item in manifests if not is_workload(item)]
+        others = await predict(self._cluster, supporting, notes=self.notes, is_partial=True)
         if others.rejections:
             raise PreviewError("\n".join(others.rejections))
         self.warnings += others.warnings

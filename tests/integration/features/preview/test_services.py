@@ -1,0 +1,223 @@
+"""Test what a preview says about internal Services, Gateway routes and the kinds that it may not list."""
+
+import re
+from copy import deepcopy
+
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.cli import main
+from kube32_sim.client.http import HttpClient
+from kube32_sim.features.preview.resource import PreviewResource
+from tests.integration.features.preview.exports import (
+    build_object,
+    failing,
+    node,
+    restarted,
+    running,
+    service,
+    updated,
+    workload,
+    write_export,
+)
+from tests.integration.features.preview.helpers import named_pod, requesting
+from tests.support import objects
+
+NODES = [node("a"), node("b")]
+DRAIN = ("--drain", "a")
+SURVIVE = ("--survive", "node")
+ON_A = {"nodeSelector": {"kubernetes.io/hostname": "a"}}
+GATEWAY = "gateway.networking.k8s.io"
+INTERRUPTED = "internal Services would have no endpoints until a new pod is ready: default/api"
+DOWN = "no ready pod would remain for Service default/api"
+
+
+def route(kind="HTTPRoute", version="v1", /, **reference):
+    return build_object(f"{GATEWAY}/{version}", kind, "shop", rules=[{"backendRefs": [{"name": "api", **reference}]}])
+
+
+def definition(group, kind, version="v1"):
+    plural = f"{kind.lower()}s"
+    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+    versions = [{"name": version, "served": True, "storage": True, "schema": schema}]
+    return {
+        "apiVersion": "apiextensions.k8s.io/v1",
+        "kind": "CustomResourceDefinition",
+        "metadata": {"name": f"{plural}.{group}", "annotations": {"api-approved.kubernetes.io": "unapproved"}},
+        "spec": {
+            "group": group,
+            "names": {"kind": kind, "plural": plural},
+            "scope": "Namespaced",
+            "versions": versions,
+        },
+    }
+
+
+@pytest.mark.parametrize("question", [DRAIN, SURVIVE])
+@pytest.mark.parametrize(("nodes", "expected"), [("aa", [INTERRUPTED]), ("ab", [])])
+def test_internal_service_is_named_once_if_all_its_pods_move(preview_files, question, nodes, expected):
+    existing = [*NODES, *running("api", nodes), service("api"), service("api-metrics", "api")]
+    code, _, err = preview_files(existing, [], *question)
+    assert (code, re.findall("Warning: (.*)", err)) == (0, expected)
+
+
+@pytest.mark.parametrize(("strategy", "warnings"), [("Recreate", [INTERRUPTED]), ("RollingUpdate", None)])
+def test_internal_service_is_named_if_a_rollout_interrupts_it(preview_files, strategy, warnings):
+    api = running("api", "a")
+    manifests = [
+        updated(service("api"), "metadata", labels={"chart": "2"}),
+        updated(restarted(api[0]), "spec", strategy={"type": strategy}),
+    ]
+    assert preview_files([*NODES, *api, service("api")], manifests)[1].get("warnings") == warnings
+
+
+@pytest.mark.parametrize(("manifests", "question"), [([workload("api", 0)], ()), ([], DRAIN), ([], SURVIVE)])
+def test_internal_service_is_not_named_if_the_answer_reports_its_lost_pods(preview_files, manifests, question):
+    assert (
+        "Service" not in preview_files([*NODES, *running("api", "a", **ON_A), service("api")], manifests, *question)[2]
+    )
+
+
+def test_service_of_a_daemon_set_on_one_node_is_named_if_that_node_fails(preview_files):
+    existing = [*NODES, *running("api", "a", "DaemonSet", **ON_A), service("api")]
+    assert f"{DOWN} after losing a" in preview_files(existing, [], *SURVIVE)[2]
+
+
+@pytest.mark.parametrize(
+    ("app", "warnings"), [("typo", [DOWN]), ("broken", [DOWN]), ("new", [INTERRUPTED]), ("green", None)]
+)
+def test_changed_selector_is_named_unless_it_matches_a_ready_pod(preview_files, app, warnings):
+    existing = [*NODES, *running("api", "a"), *running("green", "a"), *failing("broken", "a"), service("api")]
+    assert preview_files(existing, [service("api", app), workload("new")])[1].get("warnings") == warnings
+
+
+@pytest.mark.parametrize("replicas", [1, 2])
+def test_service_is_named_if_new_pods_lack_its_label(preview_files, replicas):
+    api = running("api", "ab")
+    for pod in (api[0]["spec"]["template"], *api[1:]):
+        pod["metadata"]["labels"] = {"app": "api", "version": "1"}
+    update = updated(deepcopy(api[0]), "spec", replicas=replicas)
+    update["spec"]["template"]["metadata"]["labels"]["version"] = "2"
+    existing = [*NODES, *api, updated(service("api"), "spec", selector={"version": "1"})]
+    assert preview_files(existing, [update])[1]["warnings"] == [DOWN]
+
+
+@pytest.mark.parametrize(
+    ("existing", "manifests", "question", "is_named"),
+    [
+        ([], [workload("typo")], (), True),
+        (running("other", "a"), [], (), True),
+        ([], [], (), False),
+        ([], [workload("api")], (), False),
+        (running("other", "a"), [workload("api", 0)], (), False),
+        (running("other", "a"), [workload("api")], ("--how-many",), False),
+        ([*running("other", "a"), service("api")], [], (), False),
+    ],
+    ids=["typo", "alone", "pods unknown", "matches", "scaled to zero", "how many", "unmatched before"],
+)
+def test_new_selector_is_named_if_it_matches_nothing(preview_files, existing, manifests, question, is_named):
+    applied = updated(service("api"), "metadata", labels={"chart": "2"})
+    code, _, err = preview_files([*NODES, *existing], [applied, *manifests], *question)
+    assert (code, "no pod or workload matches the selector of Service default/api" in err) == (0, is_named)
+
+
+def test_explain_may_suggest_deleting_the_last_pod_of_an_internal_service(preview_files):
+    existing = [node("a"), *running("api", "a", containers=requesting("3")), service("api")]
+    changes = preview_files(existing, [named_pod("p", containers=requesting("2"))], "--explain", "p")[1]["changes"]
+    assert "delete" in [change["kind"] for change in changes]
+
+
+@pytest.mark.parametrize(
+    ("existing", "manifests", "is_named"),
+    [
+        ([route()], [], True),
+        ([updated(route(namespace="default"), "metadata", namespace="edge")], [], True),
+        ([route(weight=0)], [], False),
+        ([route(kind="Bucket")], [], False),
+        ([definition(GATEWAY, "HTTPRoute"), route()], [], True),
+        ([definition(GATEWAY, "HTTPRoute"), route()], [route(name="green")], False),
+    ],
+)
+def test_route_is_named_if_it_sends_traffic_to_a_stopped_service(preview_files, existing, manifests, is_named):
+    existing = [*NODES, *running("api", "a"), service("api"), *existing]
+    warnings = preview_files(existing, [workload("api", 0), *manifests])[1].get("warnings")
+    assert warnings == ([f"{DOWN} (HTTPRoute shop)"] if is_named else None)
+
+
+def test_workload_of_a_gitops_tool_gets_no_warning(preview_files):
+    deployment, pod = running("api", "a")
+    tracked = updated(
+        deployment,
+        "metadata",
+        labels={"kustomize.toolkit.fluxcd.io/name": "apps"},
+        annotations={"argocd.argoproj.io/tracking-id": "shop:apps/Deployment:default/api"},
+    )
+    assert "warnings" not in preview_files([*NODES, tracked, pod], [restarted(deployment)])[1]
+
+
+# Running clusters
+
+API = workload("api", containers=[objects.container(readinessProbe={"tcpSocket": {"port": 80}})])
+STOPPED = updated(API, "spec", replicas=0)
+
+
+@pytest.fixture
+def cluster():
+    with Cluster(profile="kubernetes", clock="virtual") as cluster:
+        install(cluster, API, service("api"))
+        yield cluster
+
+
+def install(cluster, *items):
+    for obj in items:
+        cluster.apply(obj)
+        cluster.advance(15)
+
+
+@pytest.fixture(params=["command", "API"])
+def list_warnings(request, cluster, tmp_path, capsys, monkeypatch):
+    """Return a function that previews a manifest on the cluster, as a user who may not list the resource `denied`."""
+    original = HttpClient.list
+
+    def run_command(manifest, denied=""):
+        async def list_unless_denied(self, resource, *args, **options):
+            if resource.plural == denied:
+                raise ApiError(403, "Forbidden", "forbidden")
+            return await original(self, resource, *args, **options)
+
+        monkeypatch.setattr(HttpClient, "list", list_unless_denied)
+        main.run(["preview", "--server", cluster.url, "-f", write_export(tmp_path / "app.json", [manifest])])
+        return capsys.readouterr().err.splitlines()
+
+    def call_api(manifest, denied=""):
+        monkeypatch.setattr(PreviewResource, "_may_list", lambda self, write, kind, namespace: kind.plural != denied)
+        preview = build_object("sim.kube32.io/v1alpha1", "SchedulingPreview", "p", objects=[manifest])
+        return cluster.create(preview)["status"].get("warnings", [])
+
+    return run_command if request.param == "command" else call_api
+
+
+def test_routes_are_read_in_the_version_that_the_cluster_serves(cluster, list_warnings):
+    definitions = [definition(GATEWAY, "HTTPRoute"), definition(GATEWAY, "TCPRoute", "v1alpha2")]
+    install(cluster, *definitions, route("TCPRoute", "v1alpha2"))
+    assert [text.endswith(f"{DOWN} (TCPRoute shop)") for text in list_warnings(STOPPED)] == [True]
+
+
+@pytest.mark.sample(2)
+@pytest.mark.parametrize(
+    ("denied", "affected", "unaffected", "warning"),
+    [
+        ("ingresses", STOPPED, restarted(API), "routes cannot be read"),
+        ("leases", restarted(API), workload("new"), "Leases cannot be read"),
+        ("verticalpodautoscalers", restarted(API), named_pod("p"), "VerticalPodAutoscalers cannot be read"),
+    ],
+)
+def test_unreadable_kind_is_named_only_where_it_matters(cluster, list_warnings, denied, affected, unaffected, warning):
+    install(cluster, definition("autoscaling.k8s.io", "VerticalPodAutoscaler"))
+    assert [warning in text for text in list_warnings(affected, denied)] == [True]
+    assert list_warnings(unaffected, denied) == list_warnings(affected) == []
+
+
+def test_unreadable_kind_is_not_named_if_it_is_not_installed(list_warnings):
+    assert list_warnings(restarted(API), "verticalpodautoscalers") == []
