@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.features.preview.accounting.census import Census, Fate
 from kube32_sim.features.preview.accounting.new_pods import NewPodChecks, list_persistent_volumes
-from kube32_sim.features.preview.accounting.omissions import Risk, list_omitted_pods
+from kube32_sim.features.preview.accounting.omissions import ON_DOWN_NODE, ON_MISSING_NODE, Risk, list_omitted_pods
 from kube32_sim.features.preview.accounting.room import list_future_pods, select_without_room
 from kube32_sim.features.preview.accounting.services import NO_READY_POD, report_services
 from kube32_sim.features.preview.cluster_copy.backends import CSI_CONTROLLER, DNS, PROVISIONER
@@ -47,8 +47,9 @@ class Audit:
             is_reported = uid in replacements or get_pod_key(pod) in reported
             if fate in (Fate.NOT_PLACED, Fate.MOVED, Fate.LOST) and not is_reported:
                 notes.add(_describe_side_effect(pod, fate), get_pod_key(pod))
-        self._report_omissions(census, notes)
-        for future in select_without_room(self._cluster, list_future_pods(self._cluster, census.left_out.values())):
+        future_pods = list_future_pods(self._cluster, census.left_out.values())
+        self._report_omissions(census, {future.subject for future in future_pods}, notes)
+        for future in select_without_room(self._cluster, future_pods):
             if (future.text, future.subject) not in self._without_room:
                 notes.add(future.text, future.subject)
         for text, subject in self._new_pod_checks.iter_doubts(census):
@@ -63,7 +64,8 @@ class Audit:
             if omission.risk is Risk.HOLDS_ROOM:
                 notes.add(omission.text, pod.key)
 
-    def _report_omissions(self, census: Census, notes: Notes) -> None:
+    def _report_omissions(self, census: Census, checked: Collection[str], notes: Notes) -> None:
+        """Report the pods that are left out. `checked` has the keys of those whose room is checked separately."""
         if not census.left_out:
             return
         store = self._cluster.store
@@ -71,6 +73,7 @@ class Audit:
         changed = {find_workload(store, pod) for pod in (*departed, *census.list_pods(Fate.PLACED, Fate.NOT_PLACED))}
         budgets = {budget.key for pod in departed for budget in list_budgets(store, pod)}
         lacks_room = any(not pod["spec"].get("nodeName") for pod in census.list_pods(Fate.NOT_PLACED))
+        takes_room = bool(census.list_pods(Fate.PLACED) or self._cluster.scope.failed_nodes)
 
         def has_changed_workload(pod: StoredObject) -> bool:
             return bool(pod.owners) and find_workload(store, pod.get_object()) in changed
@@ -85,6 +88,10 @@ class Audit:
                 # Even if there is enough room, a terminating pod matters when its own workload has changed. A
                 # StatefulSet must wait for it, because the replacement needs the same name.
                 matters = lacks_room or (pod.deleting and has_changed_workload(pod))
+            elif omission in (ON_DOWN_NODE, ON_MISSING_NODE):
+                # The status of such a pod is out of date, yet a rollout or a budget relies on it. A failed zone can
+                # also have more pods than are checked for room.
+                matters = (takes_room and pod.key not in checked) or has_changed_workload(pod) or shares_budget(pod)
             else:
                 # Pods with the risk NEEDS_ROOM get no warning here. `select_without_room` checks whether they still
                 # fit.

@@ -34,8 +34,8 @@ class Omission(NamedTuple):
     text: str
 
 
-ON_DOWN_NODE = Omission(Risk.ALWAYS, "pods on nodes that are not Ready may soon need room on the others:")
-ON_MISSING_NODE = Omission(Risk.ALWAYS, "pods whose node was not found may soon need room on the others:")
+ON_DOWN_NODE = Omission(Risk.NEEDS_ROOM, "pods on nodes that are not Ready may soon need room on the others:")
+ON_MISSING_NODE = Omission(Risk.NEEDS_ROOM, "pods whose node was not found may soon need room on the others:")
 TOLERATING_FOR_A_WHILE = Omission(
     Risk.ALWAYS, "pods would be evicted later, when their toleration of their node's NoExecute taint ends:"
 )
@@ -127,9 +127,11 @@ def list_omitted_pods(cluster: ClusterCopy, risk: Risk | None = None) -> list[tu
     """
     store = cluster.store
     loaded = cluster.loaded
-    # For NEEDS_ROOM, skip the bound pods here. Such a pod needs room elsewhere only if it may have to leave its node,
-    # and the loop below adds all pods of those nodes.
-    keys = (key for key, node in loaded.unusual_pods.items() if not node or risk is not Risk.NEEDS_ROOM)
+    # For NEEDS_ROOM, skip the pods of existing nodes here. Such a pod needs room elsewhere only if it may have to leave
+    # its node, and the loop below adds all pods of those nodes.
+    keys = (
+        key for key, node in loaded.unusual_pods.items() if risk is not Risk.NEEDS_ROOM or not store.get(NODES, node)
+    )
     pods = {pod.uid: pod for key in keys if (pod := store.get(PODS, key))}
     restricted = (name for name in loaded.active[NODES] if (node := store.get(NODES, name)) and _may_lose_pods(node))
     for name in sorted({*restricted, *loaded.down_nodes, *loaded.cordoned_nodes}):

@@ -28,6 +28,7 @@ _SUSPENDED_JOB = "no room would be left for the pods of the suspended Job"
 _STATEFUL_SET = "no room would be left for the replicas that still wait for their turn in StatefulSet"
 _STOPPING = "the change may have to wait for Terminating pods with a long grace period:"
 _AUTOSCALER = "no room would be left for the next pod of HorizontalPodAutoscaler"
+_IDLE = "no room would be left for an autoscaler to wake workloads that are scaled to zero:"
 
 
 class FuturePod(NamedTuple):
@@ -158,3 +159,16 @@ def _iter_autoscaled_pods(cluster: ClusterCopy) -> Iterator[FuturePod]:
             desired = get_nested(stored.get_object(), "status.desiredReplicas") or 0
             for _ in range(max(1, desired - len(pods))):
                 yield FuturePod(_AUTOSCALER, stored.key, _make_schedulable(cluster, pods[0].get_object()))
+        elif target and not pods and _scales_from_zero(stored.get_object()):
+            template = get_nested(target.get_object(), "spec.template")
+            if template and get_nested(target.get_object(), "spec.replicas") == 0:
+                yield FuturePod(_IDLE, key, _build_pod(cluster, target, template))
+
+
+def _scales_from_zero(autoscaler: JsonObject) -> bool:
+    """Return whether something wakes the target of a HorizontalPodAutoscaler, which zero replicas usually turn off.
+
+    KEDA starts the first pod itself. It keeps an autoscaler for each ScaledObject, so those need not be read.
+    """
+    owners = autoscaler["metadata"].get("ownerReferences") or ()
+    return autoscaler["spec"].get("minReplicas") == 0 or any(owner["kind"] == "ScaledObject" for owner in owners)

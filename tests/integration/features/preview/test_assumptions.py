@@ -61,7 +61,19 @@ def test_every_warning_that_the_guide_quotes_is_tested():
 
 # Pods that may need room later
 
+DOWN_NODE = updated(node("c"), "status", conditions=[{"type": "Ready", "status": "Unknown"}])
+TOLERANT = {"tolerations": [{"effect": "NoExecute", "operator": "Exists", "tolerationSeconds": 300}]}
+SCALED_OBJECT = {"apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject", "name": "web", "uid": "1"}
 FUTURE_PODS = {
+    "not Ready may soon need room on the others: default/later-0": [
+        DOWN_NODE,
+        *running("later", "c", **TOLERANT, **LARGE),
+    ],
+    "node was not found may soon need room on the others: default/later-0": running("later", "z", **LARGE),
+    "are scaled to zero: default/web": [
+        workload("web", 0, **LARGE),
+        updated(autoscaler(1, 2), "metadata", ownerReferences=[SCALED_OBJECT]),
+    ],
     "wait for a scheduling gate: default/later": [named_pod("later", schedulingGates=[{"name": "queue"}], **LARGE)],
     "wait for another scheduler: default/later": [named_pod("later", schedulerName="volcano", **LARGE)],
     "are being removed: default/later-0": on_tainted_node("ToBeDeletedByClusterAutoscaler"),
@@ -116,11 +128,28 @@ def test_future_pod_is_named_if_the_change_uses_up_its_quota(preview_files, limi
     assert ("CronJob default/later" in preview_files([*NODES, CRON_JOB, quota], [named_pod("p")])[2]) == is_named
 
 
+@pytest.mark.parametrize("minimum", [0, 1])
+def test_idle_workload_is_named_only_if_its_autoscaler_can_wake_it(preview_files, minimum):
+    existing = [node("a"), workload("web", 0, **LARGE), autoscaler(minimum, 2)]
+    assert ("are scaled to zero" in preview_files(existing, [named_pod("p", **LARGE)])[2]) == (minimum == 0)
+
+
 # The states of existing pods
 
 
-def test_pod_whose_node_is_missing_is_named(preview_files):
-    assert "node was not found" in preview_files([*NODES, *running("app", "z")], [named_pod("p")])[2]
+def test_pod_whose_node_is_missing_is_named_if_its_workload_loses_another_pod(preview_files):
+    assert "node was not found" in preview_files([*NODES, *running("app", "az")], [], *DRAIN)[2]
+
+
+def test_pod_whose_node_is_missing_is_named_if_the_count_uses_up_all_room(preview_files):
+    assert "node was not found" in preview_files([*NODES, *running("app", "z")], [named_pod("p")], "--how-many")[2]
+
+
+def test_pod_of_a_down_node_is_named_if_its_room_was_not_checked(preview_files, monkeypatch):
+    monkeypatch.setattr("kube32_sim.features.preview.accounting.room.MAX_FUTURE_PODS", 1)
+    existing = [*NODES, DOWN_NODE, *running("app", "cc", **TOLERANT)]
+    assert "may soon need room on the others: default/app-1" in preview_files(existing, [named_pod("p")])[2]
+    assert "Warning" not in preview_files(existing, [objects.config_map_manifest()])[2]
 
 
 def test_pod_that_tolerates_a_new_taint_only_for_a_while_is_named(preview_files):

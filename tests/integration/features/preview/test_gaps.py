@@ -171,7 +171,8 @@ def test_doubt_about_a_replacement_is_named(preview_files, template, running, wa
 def test_pods_on_a_node_that_is_not_ready_are_named(preview_files):
     down = machine("c")
     down["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
-    err = preview_files([*MACHINES, down, owned_pod("mq-0", "c")], [named_pod("p")])[2]
+    large = {"containers": requesting("3")}
+    err = preview_files([machine("a"), down, owned_pod("mq-0", "c", **large)], [named_pod("p", **large)])[2]
     assert "may soon need room on the others: default/mq-0" in err
 
 
