@@ -27,6 +27,7 @@ from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished, is_ready
 from kube32_sim.apiserver.admission.plugins.placement import NODE_SELECTOR, list_resource_tolerations
 from kube32_sim.apiserver.admission.plugins.pod_security import list_forbidden_reasons
+from kube32_sim.features.preview.accounting.addresses import find_small_cidrs, iter_full_nodes
 from kube32_sim.features.preview.accounting.census import Census, Fate
 from kube32_sim.features.preview.accounting.evidence import FailureEvidence
 from kube32_sim.features.preview.cluster_copy.admission import (
@@ -74,8 +75,11 @@ class NewPodChecks:
             if not record.is_deleted:
                 tied_nodes[record.workload].update(log.decisions[uid].tied if uid in log.decisions else ())
                 samples[record.workload][record.latest.get_field_value("spec.nodeName")] = record.latest.get_object()
+        needing_addresses: set[str] = set()
         for workload, pods_by_node in samples.items():
             pod = next(iter(pods_by_node.values()))
+            if self.small_cidrs and not pod["spec"].get("hostNetwork"):
+                needing_addresses.update(pods_by_node, tied_nodes[workload])
             texts = [*self._check_admission(pod), *self._check_pull_secrets(pod)]
             texts += self._check_vertical_autoscalers(workload)
             texts += self._check_recreation(workload, pod, predecessors[workload])
@@ -95,6 +99,13 @@ class NewPodChecks:
                 texts += (f"assuming that {assumption}, for" for assumption in assumptions)
             yield from ((text, workload[1]) for text in texts)
             yield from self.evidence.iter_failing_peers(workload, pod, predecessors[workload])
+        if needing_addresses:
+            for name in iter_full_nodes(self._store, sorted(needing_addresses), self.small_cidrs):
+                yield "new pods may get no IP address, because the pod CIDR would be used up on", name
+
+    @cached_property
+    def small_cidrs(self) -> dict[str, int]:
+        return find_small_cidrs(self._cluster.state)
 
     # Controllers
 

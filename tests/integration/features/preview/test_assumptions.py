@@ -357,6 +357,32 @@ def test_extended_resource_toleration_is_inferred_from_a_running_pod(preview_fil
 
 
 @pytest.mark.parametrize(
+    ("replicas", "spec", "address", "question", "is_named"),
+    [
+        (4, {}, "10.0.0.2", (), True),
+        (3, {}, "10.0.0.2", (), False),
+        (6, {"hostNetwork": True}, "10.0.0.2", (), False),
+        (6, {}, "192.168.0.2", (), False),
+        (1, {}, "10.0.0.2", ("--how-many",), True),
+    ],
+)
+def test_node_is_named_if_its_pod_cidr_is_used_up(
+    preview_files, monkeypatch, replicas, spec, address, question, is_named
+):
+    monkeypatch.setattr("kube32_sim.features.preview.questions.how_many.analysis.ALWAYS_CONFIRMED", 1)
+    pod = updated(named_pod("p", nodeName="a"), "status", podIP=address)
+    agent = updated(named_pod("agent", nodeName="a", hostNetwork=True), "status", podIP="172.16.0.1")
+    existing = [node("a", podCIDR="10.0.0.0/29"), pod, agent]
+    code, _, err = preview_files(existing, [workload("web", replicas, **spec)], *question)
+    assert (code, "pod CIDR would be used up on a" in err) == (0, is_named)
+
+
+def test_added_node_has_a_pod_cidr_as_small_as_its_model(preview_files):
+    existing = [node("a", podCIDR="10.0.0.0/29", unschedulable=True)]
+    assert "pod CIDR would be used up" in preview_files(existing, [workload("web", 6)], "--nodes-needed")[2]
+
+
+@pytest.mark.parametrize(
     ("arch", "spec", "is_named"),
     [
         ("arm64", {}, True),
