@@ -19,6 +19,7 @@ from kube32_sim.storage.logs import Stream
 if TYPE_CHECKING:
     from kube32_sim.kubelet.runtime.local.manager import LocalPrograms
     from kube32_sim.kubelet.runtime.local.probes import Prober
+    from kube32_sim.kubelet.runtime.local.program import LocalProgram
     from kube32_sim.kubelet.runtime.scripts.container_shell import ContainerShell
     from kube32_sim.kubelet.runtime.scripts.runner import ScriptRunner
 
@@ -46,13 +47,13 @@ class AttemptOwner(PodHandle, Protocol):
 class AttemptRuntime:
     """A running attempt. It is the `ProgramListener` of its program, and keeps what it learns in `record`."""
 
-    __slots__ = ("_cancel_sigterm", "_owner", "_prober", "_program", "_shell", "_tasks", "record")
+    __slots__ = ("_cancel_sigterm", "_owner", "_program", "_shell", "_tasks", "local_program", "record")
 
     def __init__(self, owner: AttemptOwner, record: AttemptRecord) -> None:
         self.record = record
         self._owner = owner
         self._program: Program | None = None
-        self._prober: Prober | None = None
+        self.local_program: LocalProgram | None = None
         self._shell: ContainerShell | None = None
         self._tasks: dict[ProbeKind | HookKind, asyncio.Task[None]] = {}
         self._cancel_sigterm: Callback = do_nothing
@@ -98,8 +99,7 @@ class AttemptRuntime:
         if record.local_rule is None:
             self._program = self._create_shell_program()
         elif (local_programs := self._owner.get_local_programs()) is not None:
-            self._program = program = local_programs.create_program(self._owner, record, self)
-            self._prober = program.prober
+            self._program = self.local_program = local_programs.create_program(self._owner, record, self)
         else:
             self._owner.record.has_lost_state = True
             self.give_up("a local program does not continue in a fork")
@@ -194,8 +194,8 @@ class AttemptRuntime:
 
     def _spawn_probe(self, kind: ProbeKind) -> None:
         probe = self.record.probes[kind]
-        if self._prober is not None and kind in self.record.sent_probes:
-            self._spawn_in_real_time(kind, self._send_probe(self._prober, kind, probe))
+        if self.local_program is not None and kind in self.record.sent_probes:
+            self._spawn_in_real_time(kind, self._send_probe(self.local_program.prober, kind, probe))
         else:
             self._tasks[kind] = self._owner.clock.spawn(self._run_probe(kind, probe), f"{kind} probe")
 
@@ -234,8 +234,8 @@ class AttemptRuntime:
 
     def _spawn_hook(self, kind: HookKind) -> None:
         hook = get_hook(self._owner.get_container_spec(self.name), kind)
-        if self._prober is not None and not sources.find_request_obstacle(self.record, hook):
-            self._spawn_in_real_time(kind, self._send_hook(self._prober, kind))
+        if self.local_program is not None and not sources.find_request_obstacle(self.record, hook):
+            self._spawn_in_real_time(kind, self._send_hook(self.local_program.prober, kind))
         else:
             self._tasks[kind] = self._owner.clock.spawn(self._run_hook(kind), f"{kind} hook")
 

@@ -39,7 +39,12 @@ from kube32_sim.kubelet.runtime.interface import (
 )
 from kube32_sim.kubelet.runtime.job_attempts import count_earlier_failures, find_job
 from kube32_sim.kubelet.runtime.mounted_sources import SourceUsers, list_mounted_sources
-from kube32_sim.kubelet.runtime.program import RUNC_ERROR_PREFIX, START_ERROR_EXIT_CODE, ProgramExit
+from kube32_sim.kubelet.runtime.program import (
+    MAX_TERMINATION_MESSAGE_LENGTH,
+    RUNC_ERROR_PREFIX,
+    START_ERROR_EXIT_CODE,
+    ProgramExit,
+)
 from kube32_sim.kubelet.runtime.records import AttemptRecord, PodRecord
 from kube32_sim.kubelet.runtime.stock_images import find_stock_image
 from kube32_sim.kubelet.runtime.volumes import (
@@ -57,7 +62,6 @@ if TYPE_CHECKING:
     from kube32_sim.kubelet.runtime.local.rules import LocalRule
     from kube32_sim.kubelet.runtime.scripts.runner import ScriptRunner
 
-MAX_TERMINATION_MESSAGE_LENGTH = 4096
 MAX_POD_TERMINATION_MESSAGES_LENGTH = 12 << 10  # Upstream divides this evenly between all of a pod's containers.
 
 LOG_CHECK_BYTES = 64 << 10  # how much a log grows between two checks of the pod's disk usage
@@ -212,6 +216,11 @@ class PodRuntime:
         record = self._get_record(attempt)
         run = self._get_run(record)
         message = run.message or (record.exit.message if record.exit else "")
+        # A local program that is being killed has reported no exit, but may have written its termination log.
+        if record.local_rule is not None and not message:
+            running = self.running.get(attempt.name)
+            if running is not None and running.record is record and running.local_program is not None:
+                message = running.local_program.read_termination_message(MAX_TERMINATION_MESSAGE_LENGTH)
         if not message and record.shell is not None:
             message = record.shell.read_termination_message(MAX_TERMINATION_MESSAGE_LENGTH)
         policy = self.get_container_spec(attempt.name).get("terminationMessagePolicy")

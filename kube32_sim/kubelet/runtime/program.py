@@ -7,6 +7,7 @@ from typing import NamedTuple, Protocol
 from kube32_sim.apimachinery.remote_command import ProcessStreams
 from kube32_sim.storage.logs import Stream
 
+MAX_TERMINATION_MESSAGE_LENGTH = 4096
 SIGTERM = 15
 START_ERROR_EXIT_CODE = 128
 RUNC_ERROR_PREFIX = (

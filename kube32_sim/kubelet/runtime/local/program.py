@@ -22,7 +22,7 @@ from kube32_sim.client.kubeconfig import Access, build_kubeconfig
 from kube32_sim.kubelet.runtime.interface import START_ERROR, find_container
 from kube32_sim.kubelet.runtime.local import view
 from kube32_sim.kubelet.runtime.local.container_volumes import ContainerVolumes, LocalPodData, get_mount_target
-from kube32_sim.kubelet.runtime.local.files import Workspace
+from kube32_sim.kubelet.runtime.local.files import Workspace, join_inside
 from kube32_sim.kubelet.runtime.local.helper.cleanup import ROOT_VARIABLE, remove_tree
 from kube32_sim.kubelet.runtime.local.helper.mounts import is_below
 from kube32_sim.kubelet.runtime.local.helper.supervisor import Launch
@@ -39,7 +39,12 @@ from kube32_sim.kubelet.runtime.local.services import (
 from kube32_sim.kubelet.runtime.network_files import get_hostname
 from kube32_sim.kubelet.runtime.pod_data import expand_references
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
-from kube32_sim.kubelet.runtime.program import START_ERROR_EXIT_CODE, ProgramExit, ProgramListener
+from kube32_sim.kubelet.runtime.program import (
+    MAX_TERMINATION_MESSAGE_LENGTH,
+    START_ERROR_EXIT_CODE,
+    ProgramExit,
+    ProgramListener,
+)
 from kube32_sim.kubelet.runtime.records import AttemptRecord
 from kube32_sim.kubelet.runtime.unsimulated import format_message, is_task
 from kube32_sim.storage.logs import Stream
@@ -157,6 +162,17 @@ class LocalProgram:
     async def forward_input(self, streams: ProcessStreams, *, close: bool) -> None:
         streams.write_stderr(b"kube32-sim: input is not passed to a local program\n")
 
+    def read_termination_message(self, max_bytes: int) -> str:
+        """Return the end of the termination log. It is empty without namespaces, and once the attempt has ended."""
+        if self._directory is None:
+            return ""
+        try:
+            with open(self._directory / view.TERMINATION_LOG, "rb") as file:
+                file.seek(max(0, os.fstat(file.fileno()).st_size - max_bytes))
+                return file.read(max_bytes).decode(errors="replace")
+        except OSError:
+            return ""
+
     def update_services(self, services: Sequence[LocalService]) -> None:
         """Make the names of Services resolve, and report those of the pod's own Services that do not work."""
         if self._directory is None:
@@ -264,6 +280,7 @@ class LocalProgram:
             access = replace(access, server=network.server)
         for name in ("root", "home", "empty"):
             (directory / name).mkdir()
+        (directory / view.TERMINATION_LOG).touch()
         self._write_kubeconfig(directory / "kubeconfig", access)
         mounts = await volumes.create_mounts(directory / "root", variables)
         if self._has_namespaces:
@@ -282,12 +299,13 @@ class LocalProgram:
         }
         command = [*self._rule.command, *(expand_references(word, variables) for word in self._list_manifest_words())]
         hostname = get_hostname(self._owner.pod)
+        log = str(join_inside(Path("/"), self._spec.get("terminationMessagePath") or "/dev/termination-log"))
         return Launch(
             command=command,
             cwd=self._rule.working_dir,
             hostname=hostname,
             env={"HOSTNAME": hostname, **variables, **fixed, **self._rule.env},
-            view=view.describe_view(self._rule, command[0], directory, mounts) if self._has_namespaces else None,
+            view=view.describe_view(self._rule, command[0], directory, mounts, log) if self._has_namespaces else None,
             network=network_holder,
         )
 
@@ -333,8 +351,9 @@ class LocalProgram:
 
     def _report_exit(self, launch: Launch, ended: asyncio.Future[int]) -> None:
         code = ended.result()
-        message = ""
-        if code and self._record.is_running and self._record.sigterm_at is None:
+        # A controller may parse the program's own message, so explain a failure only if the program has written none.
+        message = self.read_termination_message(MAX_TERMINATION_MESSAGE_LENGTH)
+        if code and not message and self._record.is_running and self._record.sigterm_at is None:
             output = self._output_tail.decode(errors="replace")
             if launch["view"] is not None:
                 message = view.explain_hidden_file(launch["command"], launch["view"], output)

@@ -17,6 +17,7 @@ from kube32_sim.kubelet.runtime.local.helper.mounts import Mount, View, is_below
 from kube32_sim.kubelet.runtime.local.rules import LocalRule
 
 HOSTS_PATH = "/etc/hosts"
+TERMINATION_LOG = "termination-log"
 _MOVED_DIRECTORY = Path("/.kube32-sim")
 LACKS_TLS = "its local program has no in-cluster configuration, because the server has no TLS; use --tls-self-signed"
 
@@ -45,7 +46,7 @@ def find_namespace_obstacle() -> str:
 def format_missing_view(obstacle: str) -> str:
     return (
         "its local program lacks volumes at their mount paths (they are only below $KUBE32_SIM_ROOT), its pod's host "
-        f"name, the in-cluster configuration and Service names, because {obstacle}"
+        f"name, a termination log, the in-cluster configuration and Service names, because {obstacle}"
     )
 
 
@@ -64,13 +65,20 @@ def locate_own_files(directory: Path, volumes: Sequence[Mount]) -> Path:
     return _MOVED_DIRECTORY if is_covered else directory
 
 
-def describe_view(rule: LocalRule, program: str, directory: Path, volumes: Sequence[Mount]) -> View:
-    """Return the view of a program whose own `directory` has the entries `root`, `hosts` and `empty`."""
+def describe_view(rule: LocalRule, program: str, directory: Path, volumes: Sequence[Mount], log_path: str) -> View:
+    """Return the view of a program whose own `directory` has `root`, `hosts`, `empty` and `TERMINATION_LOG`.
+
+    `log_path` is the container's `terminationMessagePath`, as a normalized absolute path.
+    """
     # A host path such as /etc/localtime is an empty directory here, which cannot be mounted on the host's file.
     mounts = [mount for mount in volumes if not _is_placeholder_for_file(mount)]
     targets = {mount["target"] for mount in mounts}
     if HOSTS_PATH not in targets:
         mounts.append(Mount(source=str(directory / "hosts"), target=HOSTS_PATH, read_only=False))
+    # Some manifests name /dev/stdout or /dev/null as their termination log. Those must keep working, so cover only a
+    # regular file of the host.
+    if not os.path.islink(log_path) and (os.path.isfile(log_path) or not os.path.exists(log_path)):
+        mounts.append(Mount(source=str(directory / TERMINATION_LOG), target=log_path, read_only=False))
     # If the server itself runs in a pod, a program must not find that pod's token for a real cluster.
     if TOKEN_MOUNT_PATH not in targets and os.path.isdir(TOKEN_MOUNT_PATH):
         mounts.append(Mount(source=str(directory / "empty"), target=TOKEN_MOUNT_PATH, read_only=True))

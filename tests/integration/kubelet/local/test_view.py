@@ -202,3 +202,44 @@ def test_failure_names_the_volume_that_hides_the_containers_script(cluster: Kube
     pod["spec"]["containers"][0]["command"] = ["sh", str(script)]
     cluster.create(pod)
     assert f'the volume at "{tmp_path}" hides the host\'s file "{script}"' in wait_for_exit(cluster)["message"]
+
+
+def build_reporting_pod(script: str, path: str = "/dev/termination-log", **container: Any) -> JsonObject:
+    """Return a pod whose script has its termination log in `$LOG`. It never creates that file on the host."""
+    return build_local_pod(
+        f"LOG={path}; test -f $LOG || exit 9; {script}", container={"terminationMessagePath": path, **container}
+    )
+
+
+@pytest.mark.parametrize("path", ["/dev/termination-log", "/no-such/log", "/work/log", "{host}"])
+def test_termination_message_is_the_end_of_a_private_file(cluster: Kube32, tmp_path: Path, path: str) -> None:
+    host = tmp_path / "log"
+    host.write_text("host")
+    mounts = [{"name": "work", "mountPath": "/work"}]
+    pod = build_reporting_pod("printf %5000s done >$LOG", path.format(host=host), volumeMounts=mounts)
+    pod["spec"]["volumes"] = [{"name": "work", "emptyDir": {}}]
+    run(cluster, pod)
+    assert wait_for_exit(cluster)["message"] == "done".rjust(4096)
+    assert host.read_text() == "host"
+
+
+def test_killed_program_keeps_its_termination_message(cluster: Kube32) -> None:
+    start(cluster, build_reporting_pod("printf busy >$LOG; echo written; exec sleep 600"))
+    cluster.fault("pod/p", "oom")
+    assert wait_for_exit(cluster)["message"] == "busy"
+
+
+def test_own_termination_message_takes_precedence_over_a_suspected_port_clash(cluster: Kube32) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as stranger:
+        ports = [{"containerPort": stranger.getsockname()[1]}]
+        cluster.create(build_reporting_pod("printf mine >$LOG; exit 1", ports=ports))
+        assert wait_for_exit(cluster)["message"] == "mine"
+
+
+@pytest.mark.parametrize("path", ["/no-such", "/dev/stdout", "/dev/null"])
+def test_dev_is_private_and_its_devices_work_wherever_the_termination_log_is(cluster: Kube32, path: str) -> None:
+    script = "import os; os.ttyname(os.openpty()[1]); print(os.stat('/dev').st_dev, os.path.isfile('/dev/null'))"
+    container = {"command": [sys.executable, "-ISc", script], "terminationMessagePath": path}
+    device, is_null_replaced = run(cluster, build_local_pod("", container=container)).split()
+    assert int(device) != os.stat("/dev").st_dev
+    assert is_null_replaced == "False"

@@ -79,6 +79,7 @@ def build_view(view: View) -> None:
     sources = {mount["source"]: _pin(mount["source"]) for mount in (*view["mounts"], *view["volumes"])}
     own_files = _pin(view["directory"])
     tree = MountTree(view["directory"])
+    tree.mirror_devices()
     tree.bind(own_files, view["own_files"], is_own=True)
     read_only = []
     tree.mount_tmpfs(root)
@@ -135,6 +136,15 @@ class MountTree:
         # program may need them, so move the mirror to the namespace's root before entering it.
         _mount(".", "/", _MS_MOVE)
         os.chroot(".")
+
+    def mirror_devices(self) -> None:
+        """Make /dev private, because programs write /dev/termination-log even if their pod names another path."""
+        self._mirror("/dev")
+        # Linux looks for the `pts` directory next to /dev/ptmx, which fails once that file is a mount of its own. Like
+        # runc, give the container its own pseudo-terminals. Few programs need any, so start even if that is forbidden.
+        with suppress(OSError):
+            _mount("devpts", "/dev/pts", 0, "devpts", "newinstance,ptmxmode=0666")
+            _mount("/dev/pts/ptmx", "/dev/ptmx", _MS_BIND)
 
     def cover(self, source: str, target: str, kept_paths: Iterable[str]) -> list[str]:
         """Mount a volume, but keep the entries of `target` that lead to `kept_paths`. Return those that were kept.
