@@ -51,7 +51,7 @@ class PodHandle(Protocol):
         """Make the kubelet sync the pod."""
 
     def report_network_probes(self, record: AttemptRecord) -> None:
-        """Tell the user about the network probes of a script or local program that succeed without being sent."""
+        """Tell the user which network probes are not sent, and which of a local program's handlers a board ignores."""
 
     def notify_files_changed(self) -> None:
         """Report that files have changed, so that exec probes and the disk usage may have changed too."""

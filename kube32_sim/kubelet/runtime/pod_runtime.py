@@ -540,7 +540,12 @@ class PodRuntime:
     def report_network_probes(self, record: AttemptRecord) -> None:
         name = record.attempt.name
         spec = self.get_container_spec(name)
-        for kind in get_args(ProbeKind) if self._node.features.runs_probes else ():
+        if not self._node.features.runs_probes:
+            if record.local_rule is not None and (notice := unsimulated.format_ignored_handlers_notice(spec)):
+                self.add_notice(name, "probes and hooks", notice)
+                self.wake()
+            return
+        for kind in get_args(ProbeKind):
             probe = spec.get(f"{kind}Probe")
             is_described = record.behavior is not None and kind in record.behavior.probes
             if probe and "exec" not in probe and not is_described and _check_probe_port(spec, probe).success:
@@ -558,7 +563,10 @@ class PodRuntime:
         if is_new:
             message = unsimulated.format_message(name, notice)
             self.warn(message)
-            if self._node.features.reports_assumptions:
+            # A board normally records only kube32's own Events. A local program really runs, so its user expects its
+            # probes and Services to work, and must be told on any node if they do not.
+            attempt = self.record.attempts.get(name)
+            if self._node.features.reports_assumptions or (attempt is not None and attempt.local_rule is not None):
                 self.record.new_notices += (message,)
 
     def _set_unknown_writer(self, record: AttemptRecord, *, is_running: bool) -> None:

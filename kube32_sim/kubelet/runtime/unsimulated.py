@@ -7,13 +7,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from math import inf
+from typing import get_args
 
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.sim.annotations import is_job_or_hook_pod
 from kube32_sim.apis.sim.container_behaviors import GENERATED_NAME, ContainerBehavior
-from kube32_sim.kubelet.runtime.interface import ContainerKind, ProbeKind, ProbeResult
+from kube32_sim.kubelet.runtime.interface import ContainerKind, HookKind, ProbeKind, ProbeResult, get_hook
 from kube32_sim.kubelet.runtime.records import AttemptRecord
 
 # This is the reason of the Events about what is not simulated, and of a container that fails because of that.
@@ -144,6 +145,19 @@ def format_network_probe_notice(kind: str) -> str:
 def format_request_notice(subject: str, obstacle: str) -> str:
     """Say why a `subject` such as "preStop hook" sends no request."""
     return f"its {subject} is not run: {obstacle}; by default it succeeds"
+
+
+def format_ignored_handlers_notice(spec: JsonObject) -> str:
+    """Say which of a container's probes and hooks a board ignores, or return "" if it has none."""
+    subjects = [f"{kind} probe" for kind in get_args(ProbeKind) if spec.get(f"{kind}Probe")]
+    subjects += [f"{kind} hook" for kind in get_args(HookKind) if get_hook(spec, kind)]
+    if not subjects:
+        return ""
+    first, *others = subjects
+    return (
+        f"its {first} is not run{''.join(f', nor is its {other}' for other in others)}: boards run no probes or "
+        "hooks, so the container is ready whether or not its program responds; use --profile kubernetes for Linux nodes"
+    )
 
 
 def format_missing_shell_notice(image: str) -> str:

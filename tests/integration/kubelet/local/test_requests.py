@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_ready
@@ -216,3 +217,24 @@ def test_exec_hook_that_writes_a_file_gets_the_event(cluster: Kube32, path: str,
     cluster.create(build_local_pod("exec sleep 600", container={"lifecycle": {"postStart": hook}}))
     cluster.wait_for("pod/p", "condition=Ready")
     assert ("does not see the changes" in str(list_messages(cluster, "pod/p", "NotSimulated"))) == is_reported
+
+
+def test_board_reports_the_probes_and_hooks_that_it_ignores(port: int) -> None:
+    handlers = {
+        "readinessProbe": build_probe(port),
+        "livenessProbe": {"exec": {"command": ["false"]}},
+        "lifecycle": {"preStop": {"httpGet": {"port": port}}},
+    }
+    with Cluster(tls_self_signed=True, clock="virtual") as boards:
+        boards.run_locally(image=IMAGE)
+        boards.create(build_local_pod("sleep 600", name="simulated", container=handlers | {"image": "busybox"}))
+        start(boards, build_local_pod("echo up; exec sleep 600", name="plain"))
+        start(boards, build_local_pod("echo up; exec sleep 600", container=handlers))
+        boards.settle()
+        [message] = list_messages(boards, "pod/p", "NotSimulated")
+        for text in ("readiness probe", "liveness probe", "preStop hook", "--profile kubernetes"):
+            assert text in message
+        assert message in str(boards.cluster.log_requests().pop_warnings())
+        assert message.partition(": ")[2] in explain(boards)
+        for name in ("simulated", "plain"):
+            assert list_messages(boards, f"pod/{name}", "NotSimulated") == []
