@@ -13,16 +13,20 @@ from kube32_sim.kubelet.node.objects import LEASE_NAMESPACE
 from kube32_sim.storage.interface import Store
 
 _REASON = "NodeStatusUnknown"
+# A correct kubelet reports its status after each renewal, so its first renewal after an outage still finds the node
+# Unknown. Count renewals instead of seconds, because a test can stop the clock or make it jump.
+_TOLERATED_RENEWALS = 1
 
 log = logging.getLogger(__name__)
 
 
 class LeaseWarningHook(KindHook):
-    """Hook that warns when an external kubelet renews the Lease of a node that was marked Unknown."""
+    """Hook that warns when an external kubelet keeps renewing the Lease of a node that was marked Unknown."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
-        self._logged_outages: dict[str, str | None] = {}  # the start of each node's latest one
+        # For each node, this holds the start of its latest outage and the number of renewals since then.
+        self._outages: dict[str, tuple[str | None, int]] = {}
 
     def applies_to(self, resource_type: ResourceType) -> bool:
         return resource_type.group_resource == LEASES
@@ -36,13 +40,18 @@ class LeaseWarningHook(KindHook):
         ready = next((condition for condition in get_conditions(node) if condition.get("type") == "Ready"), {})
         if (ready.get("status"), ready.get("reason")) != ("Unknown", _REASON) or has_simulated_kubelet(node):
             return
+        started_at = ready.get("lastTransitionTime")
+        known_start, renewals = self._outages.get(name, (None, 0))
+        earlier_renewals = renewals if known_start == started_at else 0
+        self._outages[name] = started_at, earlier_renewals + 1
+        if earlier_renewals < _TOLERATED_RENEWALS:
+            return
         warning = (
             f"node {name} stays NotReady until its kubelet reports Ready=True to /api/v1/nodes/{name}/status: "
             "its Lease had expired, and renewing it does not restore the Ready condition"
         )
         if warning not in write.warnings:  # A commit is repeated after a conflict with another replica.
             write.warnings.append(warning)
-        # Scripts rarely read Warning headers.
-        if self._logged_outages.get(name, "") != ready.get("lastTransitionTime"):
-            self._logged_outages[name] = ready.get("lastTransitionTime")
+        # Scripts rarely read Warning headers, so also log the warning, once for each outage.
+        if earlier_renewals == _TOLERATED_RENEWALS:
             log.warning("%s", warning)

@@ -10,7 +10,7 @@ from kube32_sim.cluster.cluster import Cluster
 
 
 @pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
-def test_renewal_after_an_expiry_says_that_the_node_stays_not_ready(
+def test_only_repeated_renewals_without_a_report_say_that_the_node_stays_not_ready(
     profile: Literal["kube32", "kubernetes"], caplog: pytest.LogCaptureFixture
 ) -> None:
     ready = {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
@@ -26,9 +26,16 @@ def test_renewal_after_an_expiry_says_that_the_node_stays_not_ready(
         (built_in,) = (node["metadata"]["name"] for node in cluster.list("nodes"))
         cluster.create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "desk"}, **ready})
         assert renew() == []
+        # A correct kubelet renews its Lease first, and then reports.
+        cluster.advance("2m")
+        assert renew() == []
+        cluster.patch("node/desk", ready, subresource="status")
+        assert "stays NotReady" not in caplog.text
+
         cluster.fault(built_in)
         cluster.advance("2m")
         cluster.heal(built_in)
+        assert renew() == []
         for _ in range(2):
             (warning,) = renew()
             assert "node desk stays NotReady" in warning
