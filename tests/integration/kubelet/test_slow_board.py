@@ -108,3 +108,17 @@ async def test_renewal_rate_is_unchanged_during_and_after_short_delay() -> None:
                 times.add(await renewed())
             renewals.append(len(times))
         assert renewals == [12, 12] or all(11 <= count <= 13 for count in renewals)
+
+
+@pytest.mark.parametrize(("fault", "loses_pods"), [("slow:40s", False), ("slow:70s", True)])
+async def test_busy_linux_node_loses_its_pods_only_if_the_delay_exceeds_the_timeout(
+    fault: str, loses_pods: bool
+) -> None:
+    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
+        await cluster.client.patch(NODES, "", "linux-0", {"metadata": {"annotations": {FAULT: fault}}})
+        spec = {"nodeName": "linux-0", "containers": [{"name": "c", "image": "i"}]}
+        for name in "abcde":
+            await cluster.client.create(PODS, "default", {"metadata": {"name": name}, "spec": spec})
+        await cluster.advance(1800)
+        assert await count_running(cluster) == (0 if loses_pods else 5)
+        assert len((await cluster.client.list(PODS, "default")).items) == (0 if loses_pods else 5)
