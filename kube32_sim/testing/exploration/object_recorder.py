@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Collection
+from math import inf
 from typing import Literal
+
+from kube32_controllers.common.util.taints import compute_tolerated_seconds
 
 from kube32_sim.apimachinery import group_resources
 from kube32_sim.apimachinery.errors import qualify_resource
@@ -26,9 +29,10 @@ from kube32_sim.testing.exploration.outcome import (
     Transition,
     Write,
 )
-from kube32_sim.testing.exploration.state import flatten
+from kube32_sim.testing.exploration.state import GENERATED_SUFFIX_LENGTH, flatten
 
 MAX_TARGETS_PER_WORKLOAD = 2  # The replicas of a workload are alike, so faults for more of them would find nothing new.
+_MAX_PREFIX_LENGTH = 58  # The API server truncates a longer `generateName`.
 
 
 class ObjectRecorder:
@@ -58,9 +62,10 @@ class ObjectRecorder:
 
     def _note_generated_name(self, stored: StoredObject) -> None:
         # Record only names with a random suffix. The pods of a StatefulSet have a `generateName` too, but their names
-        # end with an ordinal, and are the same in every run.
+        # end with an ordinal, and are the same in every run. Tell them apart by the suffix's length, because a random
+        # suffix can also consist of digits.
         prefix = stored.get_object()["metadata"].get("generateName")
-        if prefix and not stored.name.removeprefix(prefix).isdecimal():
+        if prefix and stored.name[:-GENERATED_SUFFIX_LENGTH] == prefix[:_MAX_PREFIX_LENGTH]:
             self._generated_names.add(stored.name)
 
     def record_write(self, event: Event) -> None:
@@ -125,6 +130,7 @@ class ObjectRecorder:
             if self._targets_by_owner[owner] < MAX_TARGETS_PER_WORKLOAD:
                 self._targets_by_owner[owner] += 1
                 record.target = f"pod-{self._targets_by_owner.total()}"
+            # The eviction from a lost node takes minutes, which the real clock cannot skip.
             if self._cluster.clock.mode == "Real" or _survives_node(stored.get_object()):
                 record.inapplicable.add("node-lost")
             # Boards never evict pods. Look at the nodes and not at the options, because a test may add Linux nodes.
@@ -180,9 +186,7 @@ def get_state(resource: str, stored: StoredObject) -> State:
 
 
 def _survives_node(pod: JsonObject) -> bool:
+    """Return whether a pod is not replaced while its node is lost, so that even correct code would wait forever."""
     if any(owner["kind"] in ("StatefulSet", "DaemonSet") for owner in pod["metadata"].get("ownerReferences") or ()):
         return True
-    return any(
-        toleration.get("key", "") in ("", "node.kubernetes.io/unreachable") and "tolerationSeconds" not in toleration
-        for toleration in pod["spec"].get("tolerations") or ()
-    )
+    return compute_tolerated_seconds(pod) == inf

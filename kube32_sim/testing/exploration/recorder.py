@@ -14,9 +14,13 @@ from kube32_sim.apimachinery import group_resources
 from kube32_sim.apimachinery.errors import qualify_resource
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apis import sim
+from kube32_sim.apis.core.pod.state import list_all_container_statuses
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync import ClientRequest
 from kube32_sim.features.faults.scenario import WRITE_VERBS, WatchFault
+from kube32_sim.kubelet.pods.restarts import should_restart
+from kube32_sim.kubelet.runtime.interface import iter_containers
+from kube32_sim.kubelet.state.pod import EXIT_SIGKILL
 from kube32_sim.storage.logs import LogChunk
 from kube32_sim.storage.objects import Event, StoredObject
 from kube32_sim.testing.exploration.errors import ErrorRecorder
@@ -116,7 +120,7 @@ class Recorder:
 
     @property
     def is_watching(self) -> bool:
-        """Whether a client has a request open. A watch of Events does not count, because it only feeds a log."""
+        """Whether a client has a request open, other than for Events or Leases, which only serve logs and elections."""
         return any(request.resource not in CHATTER for request, _ in self._requests_by_task.values())
 
     @property
@@ -164,10 +168,20 @@ class Recorder:
         record.code = request.code
         record.is_conditional = request.verb in ("update", "patch") and _has_resource_version(request.body)
         if request.verb in WRITE_VERBS and sender is not None:
-            containers = self.list_local_containers(sender)
-            record.is_restartable = bool(containers) and sender.get_object()["spec"]["restartPolicy"] != "Never"
-            if record.is_restartable and self.listener is not None:
-                await self.listener.on_local_write(record.target, sender, containers[0])
+            container = self._find_container_to_kill(sender)
+            record.is_restartable = container is not None
+            if container is not None and self.listener is not None:
+                await self.listener.on_local_write(record.target, sender, container)
+
+    def _find_container_to_kill(self, sender: StoredObject) -> str | None:
+        """Return the local container that is taken to have sent a request, unless it would not restart."""
+        pod = sender.get_object()
+        running = self.list_local_containers(sender)
+        # A token identifies only the pod. Prefer a regular container, because a sidecar is rarely the code under test.
+        for spec in (*pod["spec"]["containers"], *reversed(pod["spec"].get("initContainers") or ())):
+            if spec["name"] in running:
+                return spec["name"] if should_restart(pod, spec, EXIT_SIGKILL) else None
+        return None
 
     def _record_request(self, request: ClientRequest, sender: StoredObject | None) -> RequestRecord:
         """Name a request that has just arrived, and give the listener the chance to disrupt it."""
@@ -255,7 +269,7 @@ class Recorder:
 
         if pod.uid not in self._local_senders:
             self._local_senders.add(pod.uid)
-            for container in pod.get_object()["spec"]["containers"]:
+            for container, _ in iter_containers(pod.get_object()):
                 self.cluster.logs.follow(pod.uid, container["name"], scan)
 
     def list_local_containers(self, pod: StoredObject) -> list[str]:
@@ -303,7 +317,11 @@ class Recorder:
             self._errors.add(LoggedError(text, text))
         if is_client and plural not in CHATTER and self.test.get_line() != AFTER_TEST:
             self.objects.record_write(event)
-        if stored.uid in self._local_senders and _has_exited_with_error(stored):
+        if (
+            stored.uid in self._local_senders
+            and event.previous
+            and _list_crashes(stored) - _list_crashes(event.previous)
+        ):
             self._errors.note_exit()
         if plural in UNRECORDED:
             return
@@ -323,10 +341,15 @@ def _identify_retry(request: ClientRequest, is_local: bool) -> tuple[object, ...
     return is_local, "list" if request.verb == "watch" else request.verb, urlsplit(request.uri).path
 
 
-def _has_exited_with_error(pod: StoredObject) -> bool:
-    """Return whether a container has the exit code of an uncaught Python exception or of a Go panic."""
-    statuses = get_nested(pod.get_object(), "status.containerStatuses") or ()
-    return any(get_nested(status, "state.terminated.exitCode") in (1, 2) for status in statuses)
+def _list_crashes(pod: StoredObject) -> set[str]:
+    """Return the container IDs of the attempts with the exit code of an uncaught Python exception or of a Go panic."""
+    # A board reports an exit only in `lastState` if the container is going to restart.
+    exits = (
+        get_nested(status, path)
+        for status in list_all_container_statuses(pod.get_object())
+        for path in ("state.terminated", "lastState.terminated")
+    )
+    return {each.get("containerID", "") for each in exits if each and each.get("exitCode") in (1, 2)}
 
 
 def _get_user(pod: StoredObject | None) -> str:

@@ -21,7 +21,7 @@ _TIME = re.compile(
     r"|\b(1[7-9]|20)\d{8}(\d{3})?(\.\d+)?\b"  # Unix time in seconds or milliseconds
 )
 _UID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
-_GENERATED_SUFFIX_LENGTH = 5
+GENERATED_SUFFIX_LENGTH = 5
 
 
 class Difference(NamedTuple):
@@ -50,7 +50,7 @@ def flatten(obj: JsonObject, generated_names: Collection[str] = ()) -> Fields:
 
     def mask(text: str) -> str:
         for name in generated_names:
-            text = text.replace(name, f"{name[:-_GENERATED_SUFFIX_LENGTH]}<suffix>")
+            text = text.replace(name, f"{name[:-GENERATED_SUFFIX_LENGTH]}<suffix>")
         return _TIME.sub("<time>", _UID.sub("<uid>", text))
 
     def walk(path: FieldPath, value: object) -> Iterator[tuple[FieldPath, str]]:
