@@ -395,7 +395,7 @@ def test_server_restart_starts_servers_again_but_repeats_no_task(tmp_path: Path)
     options = OPTIONS | {"store": f"sqlite:{tmp_path}/db", "local_programs": rules}
     with Cluster(**options) as first:
         for name, policy in (("server", "Always"), ("task", "Never")):
-            script = f"echo {name} | tee -a {tmp_path}/runs; exec sleep 600"
+            script = f"echo {name} >>{tmp_path}/runs; echo {name}; exec sleep 600"
             start(first, build_local_pod(script, name=name, restartPolicy=policy))
     with Cluster(**options) as second:
         until(lambda: "server\n" in second.logs("server").splitlines(keepends=True), "the server runs again")
