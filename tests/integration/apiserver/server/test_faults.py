@@ -218,6 +218,7 @@ async def test_rules_for_future_custom_resources_are_accepted(wire: RawConnectio
         rule("a", match={"resources": ["widgets", "widgets/status"]}),
         rule("b", match={"resources": ["nodes"], "groups": ["example.com"], "namespaces": ["default"]}),
         rule("c", match={"resources": ["pods/eviction"], "verbs": ["create"], "names": ["web"]}),
+        rule("d", match={"groups": ["example.com"]}),
     )
 
 
