@@ -143,9 +143,9 @@ def _attach_features(registry: Registry, profile: Profile) -> None:
 
 
 def _build_board_hooks(profile: Profile, deps: ClusterDependencies, *, has_scheduler: bool) -> list[KindHook]:
-    hooks: list[KindHook] = []
-    if not deps.is_fork:  # A fork simulates the kubelets of all nodes.
-        hooks.append(UnsupportedFaultHook(ignores_pressure=profile.api.lenient and has_scheduler))
+    hooks: list[KindHook] = [
+        UnsupportedFaultHook(ignores_pressure=profile.api.lenient and has_scheduler, is_fork=deps.is_fork)
+    ]
     if profile.api.warn_about_boards and profile.has_controllers:
         blobs = BlobStore(deps.store, deps.clock, deps.ids)
         hooks.append(PodWarningHook(deps.store, blobs, has_scheduler=has_scheduler))

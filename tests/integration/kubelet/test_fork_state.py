@@ -113,6 +113,12 @@ async def test_fork_does_not_recreate_a_deleted_node() -> None:
             assert not (await fork.client.list(NODES)).items
 
 
+async def test_fork_rejects_a_linux_fault_on_a_board() -> None:
+    async with Cluster(nodes=1, clock="virtual") as parent, parent.fork() as fork:
+        with pytest.raises(ApiError, match="it is a board"):
+            await fork.client.patch(NODES, "", "esp32-node-01", {"metadata": {"annotations": {FAULT: "shutdown"}}})
+
+
 def exec_probe(text: str, **settings: int) -> JsonObject:
     return {"exec": {"command": ["sh", "-c", text]}, "periodSeconds": 4, **settings}
 
