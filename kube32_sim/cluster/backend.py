@@ -82,7 +82,7 @@ def build_backend(
         instead_of_webhooks=instead_of_webhooks,
     )
     client = LocalClient(registry, broadcaster)
-    recorder = create_recorder(client, deps.clock)
+    recorder = create_recorder(client, deps.clock, deps.events)
     return ApiBackend(
         registry=registry,
         broadcaster=broadcaster,

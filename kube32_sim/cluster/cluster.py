@@ -146,6 +146,7 @@ class Cluster:
         self.logs = components.backend.registry.logs
         self.runtime = components.runtime
         self._kubelet_states = deps.kubelets
+        self._inherited_controllers = deps.controllers
         self.executor = components.executor
         self.external_kubelets = components.external_kubelets
         self.faults = components.faults
@@ -260,6 +261,7 @@ class Cluster:
             cluster_metrics=self._components.backend.metrics,
             find_local_lease=kubelets.find_lease,
             external_heartbeats=self.external_kubelets,
+            inherited=self._inherited_controllers,
         )
         self.external_kubelets.follow(manager.find_controller(NodeMonitorBase))  # type: ignore[type-abstract]
         self._latest_controllers = manager, kubelets
@@ -310,6 +312,7 @@ class Cluster:
         """Copy this cluster's state into a fork that listens on `port`. The fork's components start on first use."""
         from kube32_sim.features.fork.fork import create_fork  # Most clusters are never forked.
 
+        scheduler = self._components.backend.scheduler
         return await create_fork(
             options=self.options,
             store=self.store,
@@ -318,6 +321,9 @@ class Cluster:
             journal=self.journal,
             runtime=self.runtime,
             kubelets=self._kubelet_states,
+            copy_controllers=lambda: self._latest_controllers[0].copy_states() if self._latest_controllers else {},
+            events=self.recorder.history,
+            scheduler_pods={} if scheduler is None else scheduler.cache.pods,
             credentials=self._credentials,
             quota=self._components.forks.quota,
             port=port,

@@ -84,8 +84,7 @@ async def build_components(
         # The runtime writes to the registry's logs, so it is created after this hook.
         return runtime.find_local_rule(pod, container, "container") is not None
 
-    # A fork's parent serves requests on the same event loop, so loading a large store must not block that loop.
-    scheduler = await create_scheduler(options, profile, deps.store, may_yield=deps.is_fork)
+    scheduler = await create_scheduler(options, profile, deps.store, inherited=deps.scheduler_pods)
     external_kubelets = ExternalKubelets(deps.store, deps.clock)
     backend = build_backend(
         options, profile, deps, scheduler, extra_hooks=[external_kubelets], runs_locally=runs_locally

@@ -22,6 +22,8 @@ from kube32_sim.apiserver.authentication.credentials import Credentials
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.server import tls
 from kube32_sim.apiserver.server.exposure import warn_if_world_readable
+from kube32_sim.client.runtime.recorder import EventHistory
+from kube32_sim.client.runtime.runner import RunnerState
 from kube32_sim.cluster.credentials import ensure_admin_token, ensure_ca, ensure_signing_key, get_last_revision
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.cluster.store_factory import ensure_profile, open_store, resolve_stored_profile
@@ -30,6 +32,7 @@ from kube32_sim.features.why.journal import Journal
 from kube32_sim.kubelet.runtime.manager import RuntimeState
 from kube32_sim.kubelet.state.kubelet import KubeletState
 from kube32_sim.options import ServeOptions
+from kube32_sim.scheduler.cache import PodInfo
 from kube32_sim.storage.interface import Store, StoreUnavailableError
 from kube32_sim.storage.logs import LogsByPod
 
@@ -49,6 +52,9 @@ class ClusterDependencies:
         logs: The initial container logs.
         runtime: The containers' initial files and scripts.
         kubelets: The state of each in-process kubelet, by node name. The kubelets add their own when they start.
+        controllers: The states from which a fork's controllers continue, by name.
+        events: The controllers' recent Events.
+        scheduler_pods: In a fork, the pods of the parent's scheduler cache.
         rejections: Counts rejected requests. A fork's server counts them even before its cluster has started.
         fork_quota: The quota that a fork shares with its parent, or None for a new cluster.
         closers: Resources to stop after all other components.
@@ -64,6 +70,9 @@ class ClusterDependencies:
     logs: LogsByPod = field(default_factory=dict)
     runtime: RuntimeState = field(default_factory=RuntimeState)
     kubelets: dict[str, KubeletState] = field(default_factory=dict)
+    controllers: dict[str, RunnerState] = field(default_factory=dict)
+    events: EventHistory = field(default_factory=EventHistory)
+    scheduler_pods: dict[str, PodInfo] | None = None
     rejections: RejectionCounter = field(default_factory=RejectionCounter)
     fork_quota: ForkQuota | None = None
     closers: Sequence[Stoppable] = ()
@@ -145,6 +154,9 @@ def build_fork_dependencies(state: ForkState) -> ClusterDependencies:
         logs=state.logs,
         runtime=state.runtime,
         kubelets=state.kubelets,
+        controllers=state.controllers,
+        events=state.events,
+        scheduler_pods=state.scheduler_pods,
         rejections=state.handler.rejections,
         fork_quota=state.quota,
     )

@@ -200,7 +200,7 @@ class LazyComponents:
         if self._start_task is not None:
             await cancel_and_wait(self._start_task)
             await self._kubelets.stop()
-            await self._controllers.stop()
+        await self._controllers.stop()  # Inherited controllers watch the store even before they start.
 
 
 class LeaderTerm:

@@ -50,11 +50,6 @@ class LocalLease(Protocol):
     @property
     def is_routine(self) -> bool: ...
 
-    @property
-    def reported_at(self) -> float: ...
-
-    def note_report(self, time: float) -> None: ...
-
     def get_next_renewal_time(self) -> float | None: ...
 
     def call_when_irregular(self, callback: Callable[[], None]) -> Callable[[], None]: ...
@@ -216,13 +211,14 @@ class NodeMonitorBase(Controller):
         self._has_reconciled = False
         self._renewals: dict[str, LeaseRenewal] = {}
         self._nodes: dict[str, NodeHealth] = {}
+        self.memory = (self._renewals, self._nodes)
 
     def has_local_kubelet(self, name: str) -> bool:
         """Return whether a node's kubelet runs in this process."""
         return self._timeouts.find_local_lease(name) is not None
 
     def has_observed(self, name: str) -> bool:
-        """Return whether the controller has seen a node or its Lease. In a fork, it starts at the first write."""
+        """Return whether the controller has seen a node or its Lease."""
         return name in self._nodes or name in self._renewals
 
     def get_timeout(self, node: JsonObject) -> float:
@@ -263,14 +259,13 @@ class NodeMonitorBase(Controller):
         if old is not None and time in ("", old.time):
             self._renewals[name] = old._replace(duration=duration)
         else:
-            reported = parse_optional_time(time)
-            is_from_parent = old is None and self._is_inherited(name)
-            at = reported if reported is not None and is_from_parent else self._get_renewal_time(reported)
-            self._renewals[name] = LeaseRenewal(time=time, duration=duration, at=at, fresh=self._has_reconciled)
+            at = self._get_renewal_time(parse_optional_time(time))
+            self._renewals[name] = LeaseRenewal(time=time, duration=duration, at=at, fresh=self._is_running)
 
-    def _is_inherited(self, name: str) -> bool:
-        lease = self._timeouts.find_local_lease(name)
-        return lease is not None and lease.is_inherited
+    @property
+    def _is_running(self) -> bool:
+        """Whether this controller has reconciled a node, or has inherited one that its parent cluster's did."""
+        return self._has_reconciled or bool(self._nodes)
 
     def _get_renewal_time(self, reported: float | None) -> float:
         """Return the Unix time to record for a Lease renewal.
@@ -308,7 +303,7 @@ class NodeMonitorBase(Controller):
             self._observe_lease(name, stored.get_object())
         else:  # A heartbeat changes only renewTime, so the Lease need not be decoded.
             self._renewals[name] = LeaseRenewal(
-                time=event.heartbeat, duration=old.duration, at=event.time, fresh=self._has_reconciled
+                time=event.heartbeat, duration=old.duration, at=event.time, fresh=self._is_running
             )
         health = self._nodes.get(name)
         return health is None or health.watched
@@ -408,12 +403,14 @@ class NodeMonitorBase(Controller):
             stalled = now > health.deadline + STALL_THRESHOLD + 2 * self._timeouts.interval
             if health.grace_start > now or (stalled and self._get_next_renewal_time(name) != inf):
                 health.grace_start = now
-            # The start of a fork is not a restart, so it gives the nodes that the fork inherits no new grace period.
-            if health.grace_start != self._started or not self._is_inherited(name):
-                times.append(health.grace_start)
-        # An inherited renewal has its true time, and not that of the controller's start, so it revives no failed node.
-        counts_old_renewal = not unknown or self._is_inherited(name)
-        if renewal is not None and renewal.time and renewal.at <= now and (renewal.fresh or counts_old_renewal):
+            times.append(health.grace_start)
+            # A fork inherits `grace_start`. If it has replaced an external kubelet, whose Lease can look expired on a
+            # ticking clock, the new kubelet needs time for its first renewal.
+            lease = self._timeouts.find_local_lease(name)
+            if lease is not None and not lease.is_inherited:
+                self._started = min(self._started, now)  # The clock may have been set back.
+                times.append(self._started)
+        if renewal is not None and renewal.time and renewal.at <= now and (renewal.fresh or not unknown):
             times.append(renewal.at)
         if self._timeouts.external is not None:
             times.append(self._timeouts.external.get_credited_time(name))

@@ -178,6 +178,7 @@ class Scheduler(SweepingController):
         self._known_nodes: set[str] = set()
         self._reservations: dict[str, Reservation] = {}  # of the assumed pods, by key
         self._backoff_until: dict[str, float] = {}  # Unix times, for the pods whose reservation failed
+        self.memory = (self._attempt_counts, self._backoff_until, self._known_nodes)
 
     def load(self, store: Store) -> None:
         """Load the stored nodes and pods into the cache.
@@ -246,11 +247,8 @@ class Scheduler(SweepingController):
         yield from tuple(self._reservations)
         waiting = sorted(self.cache.waiting.values(), key=lambda pod: pod.order)
         # Forget the pods that have been bound, deleted or changed.
-        self._attempt_counts = {
-            pod.attempt_key: self._attempt_counts[pod.attempt_key]
-            for pod in waiting
-            if pod.attempt_key in self._attempt_counts
-        }
+        for attempt in self._attempt_counts.keys() - (pod.attempt_key for pod in waiting):
+            del self._attempt_counts[attempt]
         unchanged = self.cache.position == self._last_sweep_position
         self._last_sweep_position = self.cache.position
         rejected = []
@@ -282,8 +280,9 @@ class Scheduler(SweepingController):
 
         The previous pass's nodes are checked too, because the cache omits finished pods.
         """
-        previous = self._known_nodes
-        self._known_nodes = self.cache.collect_referenced_nodes()
+        previous = self._known_nodes.copy()
+        self._known_nodes.clear()
+        self._known_nodes |= self.cache.collect_referenced_nodes()
         missing = sorted((previous | self._known_nodes).difference(self.cache.table.nodes))
         return [get_pod_key(pod) for node in missing for pod in lister.list_by_field(PODS, "spec.nodeName", node)]
 

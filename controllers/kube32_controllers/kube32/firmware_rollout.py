@@ -46,6 +46,7 @@ class FirmwareRolloutController(Controller):
     def __init__(self) -> None:
         self._digests: dict[str, str] = {}  # image digest by rollout UID, as of the last reconciliation
         self._started_at: dict[tuple[str, str], float] = {}  # start of the current update, by (rollout UID, node name)
+        self.memory = (self._digests, self._started_at)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         relevant = resource == FIRMWARE_ROLLOUTS or any(map(is_rollout_active, lister.list(FIRMWARE_ROLLOUTS)))
@@ -67,7 +68,8 @@ class FirmwareRolloutController(Controller):
         if stale:  # Keep the old digests until these patches have succeeded.
             releases = tuple(_build_firmware_target_patch(name, None) for name in stale)
             return ReconcileResult(releases, requeue_at=now)
-        self._digests = digests
+        self._digests.clear()
+        self._digests.update(digests)
         if not active:
             return ReconcileResult()
         rollout = active[0]
@@ -104,7 +106,9 @@ class FirmwareRolloutController(Controller):
         annotations = get_annotations(node)
         timeout = rollout["spec"]["nodeTimeoutSeconds"]
         attempt = rollout["metadata"]["uid"], name
-        self._started_at = {attempt: self._started_at.get(attempt, now)}
+        if attempt not in self._started_at:
+            self._started_at.clear()
+            self._started_at[attempt] = now
         deadline = self._started_at[attempt] + timeout
         failed = annotations.get(kube32.FIRMWARE_FAILED) == digest
         problem = ""

@@ -103,7 +103,7 @@ class NodeMonitor(NodeMonitorBase):
     """Marks nodes without heartbeats as Unknown, and their pods as not ready.
 
     It also records an Event when a node joins or leaves. The nodes in `existing` get none for joining, because every
-    fork and restart of the cluster would repeat it.
+    restart of the cluster would repeat it.
     """
 
     counts_status_reports = True
@@ -112,6 +112,7 @@ class NodeMonitor(NodeMonitorBase):
         super().__init__(now, timeouts)
         self._reported_at: dict[str, float] = {}
         self._registered = {node.name for node in existing}
+        self.memory += (self._reported_at, self._registered)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         old_health = self._nodes.get(key)
@@ -136,8 +137,6 @@ class NodeMonitor(NodeMonitorBase):
                 self._reported_at.pop(name, None)
             elif _get_heartbeat_time(node) != _get_heartbeat_time(obj) and is_self_reported(node):
                 self._reported_at[name] = self._now()
-                if (lease := self._timeouts.find_local_lease(name)) is not None:
-                    lease.note_report(self._now())
         return super().map_to_keys(resource, obj, lister)
 
     def _get_lease_duration(self, renewal: LeaseRenewal | None) -> float:
@@ -150,8 +149,7 @@ class NodeMonitor(NodeMonitorBase):
 
     def _get_last_heartbeat(self, health: NodeHealth, node: JsonObject, unknown: bool, now: float) -> float:
         renewed_at = super()._get_last_heartbeat(health, node, unknown, now)
-        lease = self._timeouts.find_local_lease(get_name(node))
-        reported_at = self._reported_at.get(get_name(node), -inf if lease is None else lease.reported_at)
+        reported_at = self._reported_at.get(get_name(node), -inf)
         return max(renewed_at, reported_at) if reported_at <= now else renewed_at
 
     def _is_down(self, node: JsonObject) -> bool:
@@ -209,6 +207,7 @@ class NodeTaintController(Controller):
     def __init__(self, timeouts: NodeTimeouts) -> None:
         self._delay = timeouts.eviction
         self._zones = ZoneRateLimiter(max(timeouts.interval, _scale_period(TAINT_INTERVAL, timeouts)))
+        self.memory = (self._zones.last_tainted,)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         name = get_name(obj)
@@ -262,7 +261,7 @@ class NodeTaintController(Controller):
         new = {pair: taint for pair, taint in old.items() if pair not in _MANAGED_TAINTS or pair in desired}
         for name, effect in desired:
             # Upstream keeps its eviction timers when one failure taint replaces the other. Here, tolerations count
-            # from timeAdded so that they survive forks and restarts, and so the new taint takes over that time.
+            # from timeAdded so that they survive restarts, and so the new taint takes over that time.
             replaced = old.get((NOT_READY, effect)) or old.get((UNREACHABLE, effect))
             since = replaced.get("timeAdded") if replaced and effect == NO_EXECUTE else None
             new.setdefault((name, effect), {"key": name, "effect": effect, "timeAdded": since or format_rfc3339(now)})
@@ -289,6 +288,7 @@ class TaintEvictionController(Controller):
     def __init__(self) -> None:
         self._first_seen: dict[str, dict[str, float]] = {}  # by node name and taint key
         self._pending: dict[str, list[JsonObject]] = {}  # references to the pods that await eviction, by node name
+        self.memory = (self._first_seen, self._pending)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == NODES:
@@ -359,7 +359,7 @@ def _iter_eviction_times(
 def _get_node_failure_taint_time(taint: JsonObject) -> float | None:
     """Return the timeAdded of a not-ready or unreachable taint, or None for any other taint.
 
-    Using the stored time preserves eviction deadlines across forks and restarts.
+    Using the stored time preserves eviction deadlines across restarts.
     """
     return parse_optional_time(taint.get("timeAdded")) if (taint["key"], NO_EXECUTE) in _MANAGED_TAINTS else None
 

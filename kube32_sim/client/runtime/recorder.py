@@ -142,7 +142,7 @@ class EventRecorder:
         component_clients: Mapping[str, Client] = MappingProxyType({}),
         history: EventHistory | None = None,
     ) -> None:
-        history = history or EventHistory()
+        self.history = history = history or EventHistory()
         self._client = client
         self._component_clients = component_clients
         self._clock = clock

@@ -22,12 +22,15 @@ from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.core.service_account_tokens import TOKEN_SECRET_TYPE, SigningKey, holds_token, reissue_stored_token
 from kube32_sim.apiserver.authentication.credentials import Credentials
 from kube32_sim.apiserver.server.app import ApiServer
+from kube32_sim.client.runtime.recorder import EventHistory
+from kube32_sim.client.runtime.runner import RunnerState
 from kube32_sim.features.fork.lazy_handler import LazyHandler
 from kube32_sim.features.fork.resource import ForkQuota
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime, RuntimeState
 from kube32_sim.kubelet.state.kubelet import KubeletState
 from kube32_sim.options import SERVE_OPTIONS, ServeOptions
+from kube32_sim.scheduler.cache import PodInfo
 from kube32_sim.storage.clone import ClonedStore, clone_store
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.logs import LogsByPod
@@ -52,6 +55,9 @@ class ForkState:
     logs: LogsByPod
     runtime: RuntimeState
     kubelets: dict[str, KubeletState]
+    controllers: dict[str, RunnerState]
+    events: EventHistory
+    scheduler_pods: dict[str, PodInfo]
     credentials: Credentials
     server: ApiServer
     handler: LazyHandler
@@ -154,6 +160,9 @@ async def create_fork(
     journal: Journal,
     runtime: ContainerRuntime,
     kubelets: Mapping[str, KubeletState],
+    copy_controllers: Callable[[], dict[str, RunnerState]],
+    events: EventHistory,
+    scheduler_pods: Mapping[str, PodInfo],
     credentials: Credentials,
     quota: ForkQuota,
     port: int,
@@ -198,6 +207,9 @@ async def create_fork(
         logs=runtime.logs.export(),
         runtime=runtime.state.copy(),
         kubelets={name: state.copy() for name, state in kubelets.items()},
+        controllers=copy_controllers(),
+        events=events.copy(),
+        scheduler_pods=dict(scheduler_pods),
         credentials=credentials,
         server=server,
         handler=handler,

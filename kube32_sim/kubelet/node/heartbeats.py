@@ -80,15 +80,6 @@ class LeaseRenewer:
         """Whether the last renewal was written synchronously, and the next one is expected to be."""
         return self._state.was_routine and not self._node.is_silent and self._node.can_renew_nowait
 
-    @property
-    def reported_at(self) -> float:
-        """The time of the last status report that the node controller counted like a renewal, or -inf."""
-        return self._state.reported_at
-
-    def note_report(self, time: float) -> None:
-        """Set `reported_at`. The kubelet keeps it because a fork inherits its state, but not the node controller's."""
-        self._state.reported_at = time
-
     def call_when_irregular(self, callback: Callback) -> Callback:
         """Call `callback` whenever a renewal is missed or needs a request, until the returned function is called."""
         self._listeners[callback] = None

@@ -51,7 +51,6 @@ class RenewalState:
         needs_request: A renewal could not be written synchronously, and its request has not begun.
         requested_at: When the oldest renewal that needs a request became due.
         arrives_at: When the request in progress reaches the API server. The `slow` fault delays that.
-        reported_at: When the node controller last counted a status report like a renewal.
     """
 
     renew_at: float | None = None
@@ -59,7 +58,6 @@ class RenewalState:
     needs_request: bool = False
     requested_at: float = inf
     arrives_at: float | None = None
-    reported_at: float = -inf
 
 
 class PendingReport(NamedTuple):

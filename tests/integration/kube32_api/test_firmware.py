@@ -147,6 +147,15 @@ async def test_rollout_fails_after_node_timeout(cluster, api):
     assert [(await status_after(cluster, seconds))["phase"] for seconds in (59, 2)] == ["Progressing", "Failed"]
 
 
+async def test_fork_keeps_the_node_timeout_of_a_rollout(cluster, api):
+    await upload(api)
+    await set_fault(cluster, WORKER, "stopped")
+    await roll_out(cluster, nodeTimeoutSeconds=60)
+    await cluster.advance(30)
+    async with cluster.fork() as fork:
+        assert [(await status_after(fork, seconds))["phase"] for seconds in (29, 2)] == ["Progressing", "Failed"]
+
+
 async def test_active_rollout_blocks_uploads_and_rollouts_until_deleted(cluster, api):
     await upload(api)
     await roll_out(cluster)

@@ -41,11 +41,11 @@ class NodeTracker:
 
     def __init__(self, *, taints: bool = False) -> None:
         self._taints = taints
-        self._seen: dict[str, JsonObject] = {}
+        self.seen: dict[str, JsonObject] = {}
 
     def list_nodes(self, lister: Lister) -> list[JsonObject]:
         """Return the existing nodes in no particular order, with only their names and the tracked fields."""
-        return [node for name, node in self._seen.items() if lister.exists(NODES, "", name)]
+        return [node for name, node in self.seen.items() if lister.exists(NODES, "", name)]
 
     def observe_node(self, node: JsonObject, lister: Lister) -> list[str]:
         """Refresh the cached copy of a node, and return the keys of the DaemonSets to reconcile.
@@ -53,12 +53,12 @@ class NodeTracker:
         Return the keys of all DaemonSets if the node was added or deleted or a tracked field changed, and [] otherwise.
         """
         name = node["metadata"]["name"]
-        before = self._seen.pop(name, None)
+        before = self.seen.pop(name, None)
         if (latest := lister.get(NODES, "", name)) is not None:
-            self._seen[name] = {
+            self.seen[name] = {
                 "metadata": {"name": name, "labels": latest["metadata"].get("labels", {})},
                 "spec": {"taints": latest.get("spec", {}).get("taints")} if self._taints else {},
             }
-        if before == self._seen.get(name):
+        if before == self.seen.get(name):
             return []
         return [f"{obj['metadata']['namespace']}/{obj['metadata']['name']}" for obj in lister.list(DAEMONSETS)]
