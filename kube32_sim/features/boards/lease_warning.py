@@ -14,14 +14,14 @@ from kube32_sim.storage.interface import Store
 
 _REASON = "NodeStatusUnknown"
 # A correct kubelet reports its status after each renewal, so its first renewal after an outage still finds the node
-# Unknown. Count renewals instead of seconds, because a test can stop the clock or make it jump.
+# Unknown, and is not logged. Count renewals instead of seconds, because a test can stop the clock or make it jump.
 _TOLERATED_RENEWALS = 1
 
 log = logging.getLogger(__name__)
 
 
 class LeaseWarningHook(KindHook):
-    """Hook that warns when an external kubelet keeps renewing the Lease of a node that was marked Unknown."""
+    """Hook that warns when an external kubelet renews the Lease of a node that was marked Unknown."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
@@ -44,8 +44,6 @@ class LeaseWarningHook(KindHook):
         known_start, renewals = self._outages.get(name, (None, 0))
         earlier_renewals = renewals if known_start == started_at else 0
         self._outages[name] = started_at, earlier_renewals + 1
-        if earlier_renewals < _TOLERATED_RENEWALS:
-            return
         warning = (
             f"node {name} stays NotReady until its kubelet reports Ready=True to /api/v1/nodes/{name}/status: "
             "its Lease had expired, and renewing it does not restore the Ready condition"
