@@ -7,7 +7,8 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.client import DEPLOYMENTS, PODS, Resource
 from kube32_sim.features.preview.source.reading import read_cluster
-from tests.integration.features.preview.helpers import WEB, machine, nodes_of, preview, web
+from tests.integration.features.preview import exports
+from tests.integration.features.preview.helpers import WEB, machine, nodes_of, preview, requesting, web
 from tests.support import objects
 from tests.support.objects import container, with_kind
 
@@ -207,3 +208,32 @@ def test_pod_security_label_of_existing_namespace_denies_pods(preview_files):
     code, status, _ = preview_files([*MACHINES, labeled], [plain, web(1, hostPID=True)])
     assert (code, "violates PodSecurity" in status["placements"][0]["message"]) == (1, True)
     assert preview_files([*MACHINES, labeled], [web(1, hostPID=True)], "--how-many")[1]["capacity"]["rounds"] == 0
+
+
+WITHOUT_SURGE = [
+    {"replicas": 3, "kind": "StatefulSet"},
+    {"replicas": None, "kind": "DaemonSet"},
+    {"replicas": 3, "strategy": {"type": "Recreate"}},
+]
+
+
+@pytest.mark.parametrize("fields", WITHOUT_SURGE)
+@pytest.mark.parametrize(("cpu", "is_stuck"), [("2", False), ("2500m", True)])
+def test_rollout_that_frees_its_quota_first_finishes_or_is_stuck(preview_files, fields, cpu, is_stuck):
+    existing = [*running(app(cpu="1", **fields)), quota(cpu="6")]
+    code, _, err = preview_files(existing, [app(cpu=cpu, **fields)])
+    assert (code, "would be stuck" in err, "may stall" in err) == (int(is_stuck), is_stuck, False)
+
+
+def test_stateful_set_that_may_wait_for_the_quota_of_another_workload_gets_a_warning(preview_files):
+    old, new = (app(3, cpu, kind="StatefulSet") for cpu in "12")
+    other = exports.running("other", "a", containers=requesting("3"))
+    code, _, err = preview_files([*running(old), *other, quota(cpu="6")], [new, exports.workload("other", 0)])
+    assert (code, "may stall" in err, "maxSurge" in err) == (0, True, False)
+
+
+@pytest.mark.parametrize("surge", [0, 1])
+def test_stalled_rollout_suggests_a_lower_surge_only_if_it_has_one(preview_files, surge):
+    old, new = (app(3, "1", image, strategy=rolling(maxSurge=surge, maxUnavailable=1)) for image in ("v1", "v2"))
+    code, _, err = preview_files([*running(old), quota(pods="3")], [new])
+    assert (code, "may stall" in err, "lower maxSurge" in err) == (1, True, bool(surge))

@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
+from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.meta import get_conditions, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.accounting.audit import Audit
 from kube32_sim.features.preview.accounting.census import take_census
-from kube32_sim.features.preview.cluster_copy.change_log import Workload, list_workload_pods
+from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload, list_workload_pods
 from kube32_sim.features.preview.cluster_copy.loading import remove_deadline
 from kube32_sim.features.preview.cluster_copy.notes import Notes
 from kube32_sim.features.preview.cluster_copy.running import UNSETTLED_MESSAGE, ClusterCopy
@@ -37,13 +38,13 @@ from kube32_sim.features.preview.questions.apply.warnings import (
     list_pods_scheduled_first,
 )
 from kube32_sim.features.preview.results import Placement, Prediction, PreviewError, WorkloadOutcome
-from kube32_sim.features.preview.source.kinds import CRD_KIND
+from kube32_sim.features.preview.source.kinds import CRD_KIND, SCHEDULING_KINDS
 from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.storage.objects import StoredObject
 
 _QUOTA_DELAY_MESSAGE = (
     "exceeds a quota until other pods are gone; a real controller retries with a growing delay, so the rollout may "
-    "stall for many minutes and miss its deadline; raise the quota or lower maxSurge"
+    "stall for many minutes; raise the quota"
 )
 
 
@@ -238,18 +239,41 @@ def _list_reported_pods(placements: Sequence[Placement], outcomes: Iterable[Work
     return keys
 
 
-def _describe_quota_delays(cluster: ClusterCopy, outcomes: Iterable[WorkloadOutcome]) -> tuple[list[str], list[str]]:
-    """Describe the workloads that had to wait for a quota: first the rollouts, which count as stalled, then the rest.
+def _describe_quota_delays(cluster: ClusterCopy, outcomes: Sequence[WorkloadOutcome]) -> tuple[list[str], list[str]]:
+    """Describe the workloads that had to wait for a quota: first the rollouts that count as stalled, then the rest.
 
     A simulated controller retries within a minute, whereas a real one doubles its delay up to 1,000 seconds.
     """
     log = cluster.experiment.log
-    stalled = log.denied_by_quota & {(item.namespace, item.name) for item in outcomes if item.deleted}
+    rollouts = log.denied_by_quota & {(item.namespace, item.name) for item in outcomes if item.deleted}
+    stuck = {(item.namespace, item.name) for item in outcomes if item.stuck}
     stalls: list[str] = []
     delays: list[str] = []
     for workload in log.delayed_by_quota if cluster.is_upstream else ():
-        (stalls if workload in stalled else delays).append(f"{workload[1]} {_QUOTA_DELAY_MESSAGE}")
+        if workload in stuck:
+            continue
+        namespace, name = workload
+        message = f"{name} {_QUOTA_DELAY_MESSAGE}"
+        if workload not in rollouts:
+            delays.append(message)
+            continue
+        kind, _, short_name = name.partition("/")
+        obj = cluster.registry.lookup.get(SCHEDULING_KINDS[kind], namespace, short_name)
+        strategy = get_nested(obj, "spec.strategy") or get_nested(obj, "spec.updateStrategy")
+        if get_nested(strategy, "rollingUpdate.maxSurge") not in (None, 0, "0%"):
+            stalls.append(f"{message} or lower maxSurge")
+        elif kind not in ("StatefulSet", "DaemonSet") and get_nested(strategy, "type") != "Recreate":
+            stalls.append(message)
+        elif any(other[0] == namespace and other != workload for other in _iter_workloads_of_deleted_pods(cluster)):
+            # This controller creates a pod only after the old one is gone. The quota's status then lags for just a
+            # moment, so a longer wait is possible only if the pods of another workload have to stop too.
+            delays.append(message)
     return stalls, delays
+
+
+def _iter_workloads_of_deleted_pods(cluster: ClusterCopy) -> Iterator[Workload]:
+    log = cluster.experiment.log
+    return (find_workload(cluster.store, pod) for uid, pod in log.deleted.items() if uid not in log.already_ended)
 
 
 def _iter_controller_errors(
@@ -334,14 +358,23 @@ def _summarize_update(cluster: ClusterCopy, old: _ExistingWorkload, placements: 
     current = cluster.store.get_by_uid(old.owner.uid) or old.owner
     placed = {item.pod.name for item in placements if item.node and item.pod.workload == (manifest.namespace, name)}
     remaining = [pod for pod in list_workload_pods(cluster.store, current) if pod.uid in uids and not pod.deleting]
-    # Missing replicas are already explained if one of the workload's pods is reported as denied or not running.
-    has_failing_pod = any(not item.would_run and item.pod.workload == (manifest.namespace, name) for item in placements)
-    is_short = cluster.is_upstream and not has_failing_pod and _lacks_replicas(manifest.kind, current.get_object())
+    deleted = [pod for uid, pod in log.deleted.items() if uid in uids]
+    if failing := [
+        item for item in placements if not item.would_run and item.pod.workload == (manifest.namespace, name)
+    ]:
+        # The failing pods explain why a scale-up lacks replicas. But a rollout that has deleted an old pod and may not
+        # create its replacement is stuck, even if no old pod remains.
+        before, after = (get_nested(owner.get_object(), "spec.template") for owner in (old.owner, current))
+        is_denied = any(cluster.store.get(PODS, item.pod.key) is None for item in failing)
+        is_short = before != after and is_denied and len(placed) < len(deleted)
+    else:
+        is_short = _lacks_replicas(manifest.kind, current.get_object())
+    is_short = is_short and cluster.is_upstream
     return WorkloadOutcome(
         name,
         manifest.namespace,
         kept=[pod.get_object() for pod in remaining if pod.get_field_value("spec.nodeName") and pod.name not in placed],
-        deleted=[pod for uid, pod in log.deleted.items() if uid in uids],
+        deleted=deleted,
         placed=len(placed),
         stuck=is_short or _is_stuck(manifest.kind, current.get_object(), upstream=cluster.is_upstream),
     )
