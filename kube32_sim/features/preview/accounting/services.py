@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator, Sequence
+
 from kube32_sim.apimachinery.group_resources import CRON_JOBS, PODS, SERVICES
 from kube32_sim.apimachinery.meta import get_labels, get_nested
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.discovery.endpoints import resolve_target_port
 from kube32_sim.features.preview.accounting.census import Census, Fate
 from kube32_sim.features.preview.cluster_copy.backends import Backend
 from kube32_sim.features.preview.cluster_copy.notes import Notes
@@ -34,6 +38,58 @@ def report_services(cluster: ClusterCopy, census: Census, notes: Notes, cause: s
     for group_resource, key in experiment.undo:
         if group_resource == SERVICES and _has_new_unmatched_selector(cluster, key):
             notes.add("no pod or workload matches the selector of Service", key)
+    for key, departed in _find_affected_services(cluster, census).items():
+        for text, port in _check_named_ports(cluster, key, departed):
+            notes.add_component(text, f'{key}:{port["port"]} ("{port["targetPort"]}")')
+
+
+def _find_affected_services(cluster: ClusterCopy, census: Census) -> dict[str, list[JsonObject]]:
+    """Return the keys of the Services that have changed or whose pods have, each with the pods that it has lost."""
+    services: dict[str, list[JsonObject]] = {
+        key: [] for resource, key in cluster.experiment.undo if resource == SERVICES
+    }
+    for pod, fate in census.affected.values():
+        for backend in cluster.backends.iter_selecting(pod["metadata"]["namespace"], get_labels(pod)):
+            kind, _, key = backend.name.partition(" ")
+            if kind == "Service":
+                departed = services.setdefault(key, [])
+                if fate in (Fate.MOVED, Fate.LOST):
+                    departed.append(pod)
+    return services
+
+
+def _check_named_ports(
+    cluster: ClusterCopy, key: str, departed: Sequence[JsonObject]
+) -> Iterator[tuple[str, JsonObject]]:
+    """Yield a warning's start and the port, for each port that the change leaves without endpoints despite ready pods."""
+    service = cluster.store.get(SERVICES, key)
+    backend = cluster.backends.find_service(key)
+    if service is None or backend is None:
+        return
+    old = cluster.experiment.undo.get((SERVICES, key), service)
+    old_spec = old.get_object()["spec"] if old else {}
+    old_targets = {port["port"]: port.get("targetPort") for port in old_spec.get("ports") or ()}
+    for port in service.get_object()["spec"].get("ports") or ():
+        if not isinstance(port.get("targetPort"), str):
+            continue
+        is_changed = old_targets.get(port["port"]) != port["targetPort"] or old_spec.get("selector") != backend.selector
+        is_served = _has_port((pod.get_object() for pod in cluster.backends.iter_ready_pods(backend)), port)
+        if (is_served and not is_changed) or not cluster.backends.is_available(backend):
+            continue
+        kept = (
+            pod for pod in cluster.backends.iter_ready_pods(backend) if pod.uid not in cluster.experiment.log.created
+        )
+        old_pods = [*departed, *(pod.get_object() for pod in kept)]
+        was_missing = bool(old_pods) and not _has_port(old_pods, port)
+        # Charts often list a port for a feature that is turned off, so ignore one that had no endpoints before either.
+        if not is_served and (is_changed or not was_missing):
+            yield "Service ports would have no endpoints, because no ready pod has their named targetPort:", port
+        elif is_served and was_missing and port["port"] in old_targets:
+            yield "Service ports would have no endpoints until a pod with their new targetPort is ready:", port
+
+
+def _has_port(pods: Iterable[JsonObject], port: JsonObject) -> bool:
+    return any(resolve_target_port(port, pod) is not None for pod in pods)
 
 
 def _is_explained_by_pods(backend: Backend, census: Census) -> bool:

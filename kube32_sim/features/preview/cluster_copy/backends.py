@@ -124,11 +124,16 @@ class Backends:
         served = {backend.name: backend for pod in pods for backend in self._iter_served_by(pod)}
         return [name for name, backend in served.items() if not self.is_available(backend, nodes)]
 
-    def _iter_served_by(self, pod: StoredObject) -> Iterator[Backend]:
-        for label in pod.labels.items():
-            for backend in self._by_label.get((pod.namespace, label), ()):
-                if backend.selects(pod.labels) and _is_serving(pod):
+    def iter_selecting(self, namespace: str, labels: Mapping[str, str]) -> Iterator[Backend]:
+        """Yield the backends that select a pod with these labels."""
+        self._get_index()
+        for label in labels.items():
+            for backend in self._by_label.get((namespace, label), ()):
+                if backend.selects(labels):
                     yield backend
+
+    def _iter_served_by(self, pod: StoredObject) -> Iterator[Backend]:
+        return (backend for backend in self.iter_selecting(pod.namespace, pod.labels) if _is_serving(pod))
 
     def _observe(self, event: Event) -> None:
         # Rebuild the index only on its next use, because a chart changes many Services and webhooks in a row.

@@ -221,3 +221,22 @@ def test_unreadable_kind_is_named_only_where_it_matters(cluster, list_warnings, 
 
 def test_unreadable_kind_is_not_named_if_it_is_not_installed(list_warnings):
     assert list_warnings(restarted(API), "verticalpodautoscalers") == []
+
+
+@pytest.mark.parametrize(
+    ("names", "targets", "expected"),
+    [
+        ("ab", "aa", ["because"]),
+        ("aa", "ab", ["because"]),
+        ("ab", "ab", ["until"]),
+        ("aa", "aa", []),
+        ("ab", "cc", []),
+        ("aa", "ba", []),
+    ],
+)
+def test_service_port_is_named_if_a_change_leaves_its_target_port_unmatched(preview_files, names, targets, expected):
+    containers = (objects.container(ports=[{"name": name, "containerPort": 80}]) for name in names)
+    old, new = (running("api", "ab", containers=[container]) for container in containers)
+    before, after = (updated(service("api"), "spec", ports=[{"port": 80, "targetPort": name}]) for name in targets)
+    code, _, err = preview_files([*NODES, *old, before], [after, new[0]])
+    assert (code, re.findall(r"Service ports would have no endpoints,? (\w+) .* default/api:80", err)) == (0, expected)
