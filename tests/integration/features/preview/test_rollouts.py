@@ -237,3 +237,10 @@ def test_stalled_rollout_suggests_a_lower_surge_only_if_it_has_one(preview_files
     old, new = (app(3, "1", image, strategy=rolling(maxSurge=surge, maxUnavailable=1)) for image in ("v1", "v2"))
     code, _, err = preview_files([*running(old), quota(pods="3")], [new])
     assert (code, "may stall" in err, "lower maxSurge" in err) == (1, True, bool(surge))
+
+
+def test_denied_pods_of_old_and_new_replica_sets_have_different_names(preview_files):
+    table = preview_files([*running(app(3, "1")), quota(pods="3")], [app(8, "1", "v2")], output="table")[1]
+    names = [line.split()[0] for line in table.splitlines() if "exceeded quota" in line]
+    assert {"web-0", "web-old-0"} <= set(names)
+    assert len(names) == len(set(names))

@@ -17,6 +17,7 @@ from kube32_sim.features.preview.cluster_copy.change_log import (
     SchedulingRecord,
     Workload,
     find_workload,
+    has_old_template,
     list_workload_pods,
     without_node,
 )
@@ -65,9 +66,10 @@ class PlacementReporter:
             is_transient = record.is_deleted and uid not in log.preemptors and not has_failed
             if uid not in replacements and not record.is_outdated and not is_transient:
                 placements.append(self._describe(record.admitted, record.latest, record.workload))
+        denied: set[str] = set()
         for uid, message in log.failed_creates.items():
             if self._cluster.experiment.failed_pods[uid] < MAX_FAILED_PODS:
-                placements += self._iter_denied(uid, message)
+                placements += self._iter_denied(uid, message, denied)
         stranded = [victim.pod for placement in placements for victim in placement.victims if not victim.node]
         if stranded:
             self.warnings.append(f"preempted pods would get no new node: {format_names(stranded)}")
@@ -185,8 +187,11 @@ class PlacementReporter:
         self.unstarted += 1
         return f"{node} rejects the pod: {problem}"
 
-    def _iter_denied(self, uid: str, message: str) -> Iterator[Placement]:
-        """Yield a placement for each pod that a controller still fails to create."""
+    def _iter_denied(self, uid: str, message: str, denied: set[str]) -> Iterator[Placement]:
+        """Yield a placement for each pod that a controller still fails to create.
+
+        Their keys are added to `denied`, so that the ReplicaSets of one Deployment do not use the same names.
+        """
         owner = self._store.get_by_uid(uid)
         kind = _KINDS_BY_RESOURCE.get(owner.group_resource) if owner is not None else None
         if owner is None or kind is None:
@@ -205,13 +210,17 @@ class PlacementReporter:
         # its own, and gets a warning instead.
         if missing <= 0 and kind in ("DaemonSet", "Deployment"):
             self.warnings.append(f"{workload[1]} could not create a pod: {message}")
-        prefix = workload[1].partition("/")[2]
+        prefix = workload[1].partition("/")[2] + (
+            "-old" if has_old_template(self._store, {"metadata": metadata}) else ""
+        )
         first = get_nested(obj, "spec.ordinals.start") or 0
         taken = {pod.name for pod in pods}
         if kind != "StatefulSet":
             first = self._cluster.experiment.next_numbers[owner.namespace, f"{prefix}-"]
         names = (name for number in count(first) if (name := f"{prefix}-{number}") not in taken)
-        for name in islice(names, max(0, min(missing, self._cluster.max_pods))):
+        unused = (name for name in names if f"{owner.namespace}/{name}" not in denied)
+        for name in islice(unused, max(0, min(missing, self._cluster.max_pods))):
+            denied.add(f"{owner.namespace}/{name}")
             pod = {"metadata": {**metadata, "name": name}, "spec": template["spec"]}
             yield Placement(self._build_candidate(pod, workload), "", None, _POD_NAME.sub(name, message, count=1))
 
