@@ -27,6 +27,11 @@ def is_tied_to_node(pod: JsonObject) -> bool:
     return is_daemon_pod(pod) or is_custom_daemon_pod or is_mirror_pod(pod)
 
 
+def honors_deletion_cost(pod: JsonObject) -> bool:
+    """Return whether the annotation pod-deletion-cost can make a pod's controller choose it when scaling down."""
+    return (get_controller_ref(pod) or {}).get("kind") in ("ReplicaSet", "ReplicationController")
+
+
 def is_running_task(pod: JsonObject) -> bool:
     """Return whether a pod is running and is meant to finish, as the pod of a Job is."""
     return bool(pod["status"].get("phase") == "Running" and pod["spec"].get("restartPolicy", "Always") != "Always")

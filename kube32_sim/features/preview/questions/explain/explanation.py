@@ -11,9 +11,11 @@ from dataclasses import dataclass, replace
 from itertools import islice
 
 from kube32_sim.apimachinery.group_resources import PODS
+from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.accounting.audit import Audit
 from kube32_sim.features.preview.accounting.census import take_census
+from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.apply.warnings import (
     iter_initial_warnings,
@@ -39,6 +41,7 @@ from kube32_sim.features.preview.results import Placement
 from kube32_sim.features.preview.scheduling.boards import release_pods
 from kube32_sim.features.preview.scheduling.dry_run import DryRunScheduler
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
+from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS, WORKLOAD_KINDS
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.scheduler.cache import get_pod_key
 
@@ -106,9 +109,19 @@ async def explain_placement(cluster: ClusterCopy, placement: Placement) -> Expla
     if placement.would_run:
         return replace(explanation, limits=tuple(iter_headroom(scheduler, pod)))
     search = _ChangeSearch(cluster, state, scheduler, pod)
-    if changes := await search.find_single_changes():
-        return replace(explanation, changes=tuple(sorted(changes, key=lambda change: change.sort_key)))
-    return replace(explanation, change_pair=await search.find_pair())
+    changes = sorted(await search.find_single_changes(), key=lambda change: change.sort_key)
+    pair = () if changes else await search.find_pair()
+    warnings = (*explanation.warnings, *(_iter_replica_warnings(cluster, pod) if changes or pair else ()))
+    return replace(explanation, changes=tuple(changes), change_pair=pair, warnings=warnings)
+
+
+def _iter_replica_warnings(cluster: ClusterCopy, pod: JsonObject) -> Iterator[str]:
+    """Yield a warning if the pod's workload has or wants other pods, which the trials do not check."""
+    namespace, workload = find_workload(cluster.store, pod)
+    kind, _, name = workload.partition("/")
+    owner = cluster.store.get(SCHEDULING_KINDS[kind], f"{namespace}/{name}") if kind in WORKLOAD_KINDS else None
+    if owner and (get_nested(owner.get_object(), "spec.replicas") or len(list_workload_pods(cluster.store, owner))) > 1:
+        yield f"the changes were tried only for this pod; other pods of {workload} may still not fit"
 
 
 def list_pending_pod_warnings(cluster: ClusterCopy, placement: Placement) -> list[str]:

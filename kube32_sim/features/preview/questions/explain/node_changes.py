@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.meta import get_labels
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import get_node_type_name, reports_free_resources
 from kube32_sim.features.preview.cluster_copy.new_nodes import NodeTemplate, list_node_templates
-from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
+from kube32_sim.features.preview.cluster_copy.pod_roles import honors_deletion_cost, is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.explain.pod_changes import ProposedChange, propose_pod_changes
 from kube32_sim.features.preview.scheduling.boards import find_node_type
@@ -134,7 +134,8 @@ def _build_deletion(victim: JsonObject) -> ProposedChange:
     name = format_namespaced_name(victim)
     owner = get_controller_ref(victim)
     node = victim["spec"]["nodeName"]
-    hint = f" (scale down {_describe_scalable_owner(victim, owner)})" if owner and owner.get("kind") != "Job" else ""
+    action = "lower its pod-deletion-cost, then scale down" if honors_deletion_cost(victim) else "scale down"
+    hint = f" ({action} {_describe_scalable_owner(victim, owner)})" if owner and owner.get("kind") != "Job" else ""
     text = f"delete pod {name} on {node}{hint}"
     return ProposedChange("delete", f"pod/{name}", "", victim["metadata"]["name"], None, text, deleted_pod=victim)
 

@@ -7,19 +7,20 @@ from contextlib import suppress
 
 import orjson
 from kube32_controllers.common.util.pod_control import get_controller_ref
+from kube32_controllers.upstream.replicaset import DELETION_COST
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import NODES, PODS, QUOTAS
-from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.prepare import unmerge_label_keys
 from kube32_sim.apis.core.quota_usage import compute_scoped_usage
 from kube32_sim.client import PODS as POD_RESOURCE
-from kube32_sim.client import PRIORITY_CLASSES, REPLICA_SETS, Resource
+from kube32_sim.client import PRIORITY_CLASSES, Resource
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.new_nodes import add_nodes
-from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
+from kube32_sim.features.preview.cluster_copy.pod_roles import honors_deletion_cost, is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import build_twin
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter
@@ -66,8 +67,8 @@ class SuggestionTrials:
     def _has_side_effects(self, changes: Sequence[ProposedChange]) -> bool:
         cluster = self._cluster
         log = cluster.experiment.log
-        # A deletion is useless if the pod comes back. Scaling down a StatefulSet removes only its last pod, and any
-        # other deleted pod is recreated.
+        # A deletion is useless if the pod comes back, or if scaling down removes another pod. A StatefulSet removes its
+        # last pod, and a ReplicaSet prefers one that is not ready.
         if any(change.deleted_pod and cluster.store.get(PODS, get_pod_key(change.deleted_pod)) for change in changes):
             return True
         # Look for new pods that are left pending. Two kinds do not count: further pods of the explained pod's own
@@ -121,17 +122,16 @@ class SuggestionTrials:
         cluster = self._cluster
         namespace, workload = find_workload(cluster.store, victim)
         kind, _, name = workload.partition("/")
-        await cluster.client.delete(POD_RESOURCE, namespace, get_name(victim))
         reference = get_controller_ref(victim)
-        if reference is None or cluster.store.get_by_uid(reference["uid"]) is None or kind not in RESOURCE_TYPES:
+        resource_type = RESOURCE_TYPES.get(kind) if reference and cluster.store.get_by_uid(reference["uid"]) else None
+        owner = cluster.registry.lookup.get(resource_type.group_resource, namespace, name) if resource_type else None
+        replicas = get_nested(owner, "spec.replicas")
+        if resource_type is None or not replicas:
+            await cluster.client.delete(POD_RESOURCE, namespace, get_name(victim))
             return
-        # Scale the ReplicaSet too, or it might replace the pod before its Deployment scales it down.
-        if reference["kind"] == "ReplicaSet" and kind == "Deployment":
-            await self._remove_replica(REPLICA_SETS, namespace, reference["name"])
-        resource = Resource(RESOURCE_TYPES[kind].group, "v1", RESOURCE_TYPES[kind].plural)
-        await self._remove_replica(resource, namespace, name)
-
-    async def _remove_replica(self, resource: Resource, namespace: str, name: str) -> None:
-        client = self._cluster.client
-        if replicas := (await client.get(resource, namespace, name))["spec"].get("replicas"):
-            await client.patch(resource, namespace, name, {"spec": {"replicas": replicas - 1}})
+        # Do only what the suggestion tells the user to do, so that the controller chooses the pod to delete.
+        if honors_deletion_cost(victim):
+            patch = {"metadata": {"annotations": {DELETION_COST: str(-(2**31))}}}
+            await cluster.client.patch(POD_RESOURCE, namespace, get_name(victim), patch)
+        resource = Resource(resource_type.group, "v1", resource_type.plural)
+        await cluster.client.patch(resource, namespace, name, {"spec": {"replicas": replicas - 1}})

@@ -1,0 +1,24 @@
+"""Test that the suggestions and causes in an answer lead the user to the right action."""
+
+import pytest
+
+from tests.integration.features.preview.exports import failing, node, running, workload
+from tests.integration.features.preview.helpers import named_pod, requesting
+
+NODES = [node("a"), node("b")]
+
+
+@pytest.mark.parametrize(("build", "deleted"), [(running, ["api-0 on a", "api-1 on b"]), (failing, ["api-1 on b"])])
+def test_deletion_is_suggested_only_if_scaling_down_can_remove_that_pod(preview_files, build, deleted):
+    existing = [*NODES, *build("api", "ab", containers=requesting("3"))]
+    status = preview_files(existing, [named_pod("p", containers=requesting("3"))], "--explain", "p")[1]
+    assert [change["text"] for change in status["changes"] if change["kind"] == "delete"] == [
+        f"delete pod default/{pod} (lower its pod-deletion-cost, then scale down Deployment api)" for pod in deleted
+    ]
+
+
+@pytest.mark.parametrize("replicas", [1, 3])
+def test_explanation_says_that_it_does_not_cover_other_replicas(preview_files, replicas):
+    database = workload("db", replicas, "StatefulSet", containers=requesting("5"))
+    err = preview_files(NODES, [database], "--explain", "db-0")[2]
+    assert ("other pods of StatefulSet/db may still not fit" in err) == (replicas > 1)
