@@ -22,3 +22,19 @@ def test_explanation_says_that_it_does_not_cover_other_replicas(preview_files, r
     database = workload("db", replicas, "StatefulSet", containers=requesting("5"))
     err = preview_files(NODES, [database], "--explain", "db-0")[2]
     assert ("other pods of StatefulSet/db may still not fit" in err) == (replicas > 1)
+
+
+@pytest.mark.parametrize("question", [("--drain", "a"), ("--survive", "node")])
+@pytest.mark.parametrize(("used", "competes"), [("1", False), ("2", True), ("3", False)])
+def test_order_is_named_only_if_it_decides_which_pods_are_stranded(preview_files, question, used, competes):
+    pods = [("api", "a", "2"), ("web", "a", "1"), ("db", "b", used)]
+    existing = [obj for name, nodes, cpu in pods for obj in running(name, nodes, containers=requesting(cpu))]
+    err = preview_files([*NODES, *existing], [], *question)[2]
+    assert ("in any order" in err, "pods of Deployment/api, Deployment/web" in err) == (competes, competes)
+
+
+def test_order_is_named_if_all_pods_fit_only_by_luck(preview_files):
+    pods = [("api", "a", "3"), ("web", "a", "1"), ("db", "b", "500m"), ("cache", "c", "2")]
+    existing = [obj for name, nodes, cpu in pods for obj in running(name, nodes, containers=requesting(cpu))]
+    code, _, err = preview_files([*NODES, node("c"), *existing], [], "--drain", "a")
+    assert (code, "whether there is room for the pods of Deployment/api\n" in err) == (0, True)

@@ -151,14 +151,21 @@ def _may_depend_on_order(cluster: ClusterCopy, placements: Sequence[Placement]) 
     for item in {item.pod.workload: item for item in placements}.values():
         if get_nested(item.pod.obj, "spec.affinity.podAffinity.requiredDuringSchedulingIgnoredDuringExecution"):
             return True
-    # If each pod would fit on its node a second time, a different order is unlikely to leave one without room.
+    return not all(fits_twice(cluster, item.pod.key) for item in placements)
+
+
+def fits_twice(cluster: ClusterCopy, key: str) -> bool:
+    """Return whether a pod's node has room for it a second time, so that another order is unlikely to leave it out.
+
+    That is false for a pending pod, and true for one that needs no room because it has ended.
+    """
     cache = cluster.scheduler.cache
-    for item in placements:
-        entry = cache.get_assigned_pod(item.pod.key)
-        pairs = zip(entry.spec.request.amounts, cache.table.nodes[item.node].free, strict=False) if entry else ()
-        if any(amount > max(free, 0) for amount, free in pairs):
-            return True
-    return False
+    entry = cache.get_assigned_pod(key)
+    if entry is None or entry.node is None:
+        return key not in cache.waiting
+    return all(
+        amount <= max(free, 0) for amount, free in zip(entry.spec.request.amounts, entry.node.free, strict=False)
+    )
 
 
 def find_rollout_hold(spec: JsonObject) -> str:
