@@ -198,7 +198,7 @@ def _format_failure_sections(
 ) -> Iterator[list[str]]:
     yield list(map(escape_unprintable, _format_failure_summary(analysis, capacity)))
     if wide:
-        rows: list[Row] = [(analysis.domain_type.upper(), "MOVED", "STRANDED", "PODS WITHOUT A NODE")]
+        rows: list[Row] = [(analysis.domain_type.upper(), "DISPLACED", "STRANDED", "PODS WITHOUT A NODE")]
         for failure in analysis.failures:
             stranded = format_names(failure.stranded) or NONE
             rows.append((failure.domain, str(failure.moved), str(len(failure.stranded)), stranded))

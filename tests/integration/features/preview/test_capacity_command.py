@@ -240,7 +240,7 @@ def test_wide_output_includes_per_node_tables(capsys: pytest.CaptureFixture[str]
     out = capsys.readouterr().out
     assert "NODE   DEPLOYMENT/WEB   DEPLOYMENT/DB   MEMORY%\n" in out
     assert "REASON                NODES\nInsufficient memory   2\n" in out
-    assert "NODE   MOVED   STRANDED   PODS WITHOUT A NODE\n" in out
+    assert "NODE   DISPLACED   STRANDED   PODS WITHOUT A NODE\n" in out
 
 
 def test_how_many_option_reports_unlimited_capacity(files: Path, capsys: pytest.CaptureFixture[str]) -> None:
