@@ -169,7 +169,8 @@ def _find_placement(text: str, placements: Sequence[Placement], default_namespac
     if matches:
         qualified = ", ".join(get_pod_key(placement.pod.obj) for placement in matches)
         raise PreviewError(f"--explain: multiple pods are named {name}: {qualified}")
-    names = [get_pod_key(placement.pod.obj) for placement in placements]
+    # The list is abbreviated, so start with the pods that most need an explanation.
+    names = [get_pod_key(item.pod.obj) for item in sorted(placements, key=lambda item: item.would_run)]
     raise PreviewError(f"--explain: no pod {text} in the manifests (new pods: {format_names(names) or 'none'})")
 
 

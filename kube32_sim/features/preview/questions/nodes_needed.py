@@ -15,6 +15,7 @@ from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.preview.accounting.new_pods import list_persistent_volumes
 from kube32_sim.features.preview.cluster_copy.change_log import PodRecord
 from kube32_sim.features.preview.cluster_copy.new_nodes import NodeTemplate, add_nodes, list_node_templates
 from kube32_sim.features.preview.cluster_copy.notes import Notes
@@ -177,7 +178,19 @@ async def _describe(
     if unhelped and len(new_nodes) >= MAX_NODES:
         warnings.append(f"the search stopped at {len(new_nodes)} nodes")
         unhelped = []
+    if pinned := [key for key in unhelped if key in failing and _has_local_volume(cluster, failing[key])]:
+        warnings.append(f"a node-local volume ties these pods to an existing node: {format_names(pinned)}")
     return NodesNeeded(_summarize(cluster, new_nodes), list(failing), unhelped, failures, warnings)
+
+
+def _has_local_volume(cluster: ClusterCopy, placement: Placement) -> bool:
+    """Return whether a pod is bound to a volume whose node affinity lists nodes by name."""
+    return any(
+        item["key"] in ("kubernetes.io/hostname", "metadata.name") and item["operator"] == "In"
+        for volume in list_persistent_volumes(cluster.store, placement.pod.obj)
+        for term in get_nested(volume, "spec.nodeAffinity.required.nodeSelectorTerms") or ()
+        for item in (*(term.get("matchExpressions") or ()), *(term.get("matchFields") or ()))
+    )
 
 
 def _may_depend_on_order(cluster: ClusterCopy, result: NodesNeeded, new_nodes: Mapping[str, NodeTemplate]) -> bool:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.integration.features.preview.exports import failing, node, running, workload
+from tests.integration.features.preview.exports import bound_claim, failing, mounting, node, running, workload
 from tests.integration.features.preview.helpers import named_pod, requesting
 
 NODES = [node("a"), node("b")]
@@ -38,3 +38,29 @@ def test_order_is_named_if_all_pods_fit_only_by_luck(preview_files):
     existing = [obj for name, nodes, cpu in pods for obj in running(name, nodes, containers=requesting(cpu))]
     code, _, err = preview_files([*NODES, node("c"), *existing], [], "--drain", "a")
     assert (code, "whether there is room for the pods of Deployment/api\n" in err) == (0, True)
+
+
+def test_unknown_pod_name_lists_unplaced_pods_first(preview_files):
+    err = preview_files(NODES, [workload("web", 9, containers=requesting("1"))], "--explain", "web")[2]
+    assert "(new pods: default/web-8, default/web-0" in err
+
+
+def test_uncordoning_is_suggested_before_tolerating_the_cordon(preview_files):
+    status = preview_files([node("a", unschedulable=True)], [named_pod("p")], "--explain", "p")[1]
+    assert [change["kind"] for change in status["changes"]][:2] == ["uncordon", "toleration"]
+
+
+@pytest.mark.parametrize("operator", ["In", "NotIn"])
+def test_nodes_needed_names_a_local_volume_as_the_cause(preview_files, operator):
+    terms = [{"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": operator, "values": ["a"]}]}]
+    claim = bound_claim(local={"path": "/data"}, nodeAffinity={"required": {"nodeSelectorTerms": terms}})
+    pod = named_pod("p", volumes=mounting()["volumes"], containers=requesting("5"))
+    err = preview_files([*NODES, *claim], [pod], "--nodes-needed")[2]
+    assert ("a node-local volume ties these pods to an existing node: default/p" in err) == (operator == "In")
+
+
+def test_admitted_pod_that_waits_is_not_called_rejected(preview_files):
+    pod = named_pod("p", containers=requesting("1", envFrom=[{"configMapRef": {"name": "typo"}}]))
+    config = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "config", "namespace": "default"}}
+    note = preview_files([*NODES, config], [pod])[1]["placements"][0]["note"]
+    assert note.startswith("the pod does not start on a: CreateContainerConfigError")

@@ -185,7 +185,10 @@ class PlacementReporter:
         if node in self._cluster.loaded.down_nodes:
             problem = "the node is not Ready"
         self.unstarted += 1
-        return f"{node} rejects the pod: {problem}"
+        # A kubelet sets the reason of the pod itself only if it refuses to keep the pod.
+        if pod["status"].get("reason"):
+            return f"{node} rejects the pod: {problem}"
+        return f"the pod does not start on {node}: {problem}"
 
     def _iter_denied(self, uid: str, message: str, denied: set[str]) -> Iterator[Placement]:
         """Yield a placement for each pod that a controller still fails to create.

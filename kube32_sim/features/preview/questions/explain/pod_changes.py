@@ -33,6 +33,7 @@ CHANGE_KINDS = (
     "board",
 )
 """The kinds of change, from least to most disruptive."""
+_REPAIRABLE_TAINTS = tuple(f"node.kubernetes.io/{name}" for name in ("unschedulable", "not-ready", "unreachable"))
 _SEARCH_LIMIT = 2**50
 _MEBIBYTE = 2**20
 # A suggestion keeps at least this fraction of a request, because an application would hardly run with less.
@@ -72,6 +73,9 @@ class ProposedChange:
     @property
     def sort_key(self) -> tuple[int, float, int, str]:
         """A key that sorts by kind, then by smallest reduction, then by most nodes."""
+        # Tolerating a cordon or a failed node is a workaround, so it comes after the repair of that node.
+        if self.kind == "toleration" and any(key in self.text for key in _REPAIRABLE_TAINTS):
+            return CHANGE_KINDS.index("ready"), 1.0, -len(self.nodes), self.text
         return CHANGE_KINDS.index(self.kind), self.reduction, -len(self.nodes), self.text
 
     def apply_to(self, pod: JsonObject) -> JsonObject:
