@@ -61,7 +61,7 @@ def _find_affected_services(cluster: ClusterCopy, census: Census) -> dict[str, l
 def _check_named_ports(
     cluster: ClusterCopy, key: str, departed: Sequence[JsonObject]
 ) -> Iterator[tuple[str, JsonObject]]:
-    """Yield a warning's start and the port, for each port that the change leaves without endpoints despite ready pods."""
+    """Yield each port that the change leaves without endpoints despite ready pods, after its warning's start."""
     service = cluster.store.get(SERVICES, key)
     backend = cluster.backends.find_service(key)
     if service is None or backend is None:

@@ -17,11 +17,12 @@ def test_deletion_is_suggested_only_if_scaling_down_can_remove_that_pod(preview_
     ]
 
 
-@pytest.mark.parametrize("replicas", [1, 3])
-def test_explanation_says_that_it_does_not_cover_other_replicas(preview_files, replicas):
-    database = workload("db", replicas, "StatefulSet", containers=requesting("5"))
-    err = preview_files(NODES, [database], "--explain", "db-0")[2]
-    assert ("other pods of StatefulSet/db may still not fit" in err) == (replicas > 1)
+@pytest.mark.parametrize(("old_pods", "replicas", "warns"), [("", 3, False), ("", 4, True), ("aba", 3, True)])
+def test_explanation_says_if_other_replicas_need_room_too(preview_files, old_pods, replicas, warns):
+    old = running("db", old_pods, "StatefulSet", containers=requesting("2"))
+    new = workload("db", replicas, "StatefulSet", containers=requesting("3"))
+    code, _, err = preview_files([*NODES, *old], [new], "--explain", "db-2")
+    assert (code, "other pods of StatefulSet/db may still not fit" in err) == (1, warns)
 
 
 @pytest.mark.parametrize("question", [("--drain", "a"), ("--survive", "node")])

@@ -88,7 +88,8 @@ def test_explain_accounts_for_earlier_pods_in_manifests(name: str, capsys: pytes
         "text": "request 40Ki less memory",
     }
     kinds = [change["kind"] for change in status["changes"]]
-    assert kinds == ["request", "delete", "delete", "delete", "board"]
+    # No other pod of `web` is suggested, because scaling it down would remove the pending pod itself.
+    assert kinds == ["request", "delete", "board"]
     assert status["pair"] == []
 
 
@@ -138,7 +139,7 @@ def test_explain_suggests_two_changes_for_oversized_pod_and_cordoned_node(
     write(files / "nodes.yaml", cordoned)
     for profile in ("kube32", "kestrel"):
         pair = preview_json(capsys, "-f", "s3.yaml", "--explain", "s3", "--profile", profile)["status"]["pair"]
-        kinds = ["request", "uncordon" if profile == "kube32" else "toleration"]
+        kinds = ["request", "uncordon"]
         assert [(change["kind"], change["nodes"]) for change in pair] == [(kind, ["b"]) for kind in kinds]
 
 
@@ -165,7 +166,7 @@ def test_explain_reports_when_no_change_helps(files: Path, capsys: pytest.Captur
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        (["-f", "web.yaml", "--explain", "other"], "no pod other in the manifests (new pods: default/web-0, "),
+        (["-f", "web.yaml", "--explain", "other"], "no pod other in the manifests (new pods: default/web-3, "),
         (["--explain", "other"], "no pod default/other in the cluster (Pending pods: default/big)"),
         (["--explain", "old"], "pod default/old is already bound to node a"),
         (["--explain", "a/b/c"], "'a/b/c' is not a valid pod name; use NAME or NAMESPACE/NAME"),

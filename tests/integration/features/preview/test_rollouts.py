@@ -240,7 +240,7 @@ def test_stalled_rollout_suggests_a_lower_surge_only_if_it_has_one(preview_files
 
 
 def test_denied_pods_of_old_and_new_replica_sets_have_different_names(preview_files):
-    table = preview_files([*running(app(3, "1")), quota(pods="3")], [app(8, "1", "v2")], output="table")[1]
+    table = preview_files([*MACHINES, app(3, "1"), quota(pods="3")], [app(8, "1", "v2")], output="table")[1]
     names = [line.split()[0] for line in table.splitlines() if "exceeded quota" in line]
-    assert {"web-0", "web-old-0"} <= set(names)
+    assert {"web-3", "web-old-0"} <= set(names)
     assert len(names) == len(set(names))

@@ -11,11 +11,12 @@ from dataclasses import dataclass, replace
 from itertools import islice
 
 from kube32_sim.apimachinery.group_resources import PODS
-from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.meta import get_labels, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.accounting.audit import Audit
 from kube32_sim.features.preview.accounting.census import take_census
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods
+from kube32_sim.features.preview.cluster_copy.owners import REVISION_LABEL
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.apply.warnings import (
     iter_initial_warnings,
@@ -116,11 +117,17 @@ async def explain_placement(cluster: ClusterCopy, placement: Placement) -> Expla
 
 
 def _iter_replica_warnings(cluster: ClusterCopy, pod: JsonObject) -> Iterator[str]:
-    """Yield a warning if the pod's workload has or wants other pods, which the trials do not check."""
+    """Yield a warning if other pods of the workload are pending, missing or still to be updated."""
     namespace, workload = find_workload(cluster.store, pod)
     kind, _, name = workload.partition("/")
     owner = cluster.store.get(SCHEDULING_KINDS[kind], f"{namespace}/{name}") if kind in WORKLOAD_KINDS else None
-    if owner and (get_nested(owner.get_object(), "spec.replicas") or len(list_workload_pods(cluster.store, owner))) > 1:
+    if owner is None:
+        return
+    pods = list_workload_pods(cluster.store, owner)
+    revision = {label: get_labels(pod).get(label) for label in ("pod-template-hash", REVISION_LABEL)}
+    updated = (other for other in pods if all(other.labels.get(label) == value for label, value in revision.items()))
+    placed = sum(bool(other.get_field_value("spec.nodeName")) for other in updated)
+    if (get_nested(owner.get_object(), "spec.replicas") or len(pods)) - placed > 1:
         yield f"the changes were tried only for this pod; other pods of {workload} may still not fit"
 
 
