@@ -23,7 +23,7 @@ from kube32_sim.kestrel.models import PodSpec
 from kube32_sim.scheduler.cache import get_pod_key
 
 _ORDER_WARNING = "replacements may be created in any order, which decides whether there is room for the pods of"
-# At most this many workloads are tried in the first and the last position, because each order schedules all new pods.
+# At most this many workloads are tried in another position, because each order schedules all new pods.
 _MAX_REORDERED = 8
 
 
@@ -108,11 +108,13 @@ def _list_order_dependent_workloads(cluster: ClusterCopy) -> list[Workload]:
     pods = [
         (item.workload, cache.model.read_pod(without_node(item.latest.get_object()), None).spec) for item in records
     ]
+    # Each order tries to reverse one workload's result: it goes first if it lacks room, and otherwise last.
+    without_room = {record.workload for record in records if record.latest.key not in placed}
     orders = [pods]
     for workload in islice(contested, _MAX_REORDERED):
         own = [pod for pod in pods if pod[0] == workload]
         others = [pod for pod in pods if pod[0] != workload]
-        orders += [own + others, others + own]
+        orders.append(own + others if workload in without_room else others + own)
     results = []
     for order in orders:
         with cache.transaction():
