@@ -52,7 +52,10 @@ async def test_replicas_do_not_overcommit_node_and_leader_preempts(etcd: Etcd) -
 
         await eventually(lambda: len(terminating()) == 1, "the leader deletes the victim")
         await second.client.delete(PODS, "default", terminating()[0], options={"gracePeriodSeconds": 0})
-        await eventually(lambda: spec_of(second, PODS, "default/urgent").get("nodeName") == "n1", "the pod is bound")
+        await eventually(
+            lambda: all(spec_of(each, PODS, "default/urgent").get("nodeName") == "n1" for each in (first, second)),
+            "both servers see that the pod is bound",
+        )
         pods = [stored.get_object() for stored in first.store.list(("", "pods"))]
         assert sum("nodeName" in item["spec"] for item in pods) == 3
 
