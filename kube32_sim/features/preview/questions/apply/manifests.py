@@ -308,6 +308,13 @@ def _build_list_patch(original: Any, modified: list[JsonObject], current: Any, m
     for item in modified:
         key = item[meta.merge_key]
         previous = before.get(key, {})
+        # Items can share a key, as the TCP and UDP ports of a DNS server do, and the server would merge them all into
+        # the first. kubectl avoids that by not sending unchanged items. An omitted protocol gets its default again.
+        if key in live and len(live) < len(current):
+            peers = [other for other in current if other.get(meta.merge_key) == key]
+            removes_fields = bool(previous.keys() - item.keys() - {"protocol"})
+            if len(peers) > 1 and not removes_fields and any(item.items() <= other.items() for other in peers):
+                continue
         # A volume may have only one source, so kubectl removes the old one even if no earlier apply set it.
         if meta.key.endswith(".Volume"):
             previous = {**dict.fromkeys(live.get(key, ())), **previous}
