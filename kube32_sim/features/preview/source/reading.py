@@ -171,8 +171,11 @@ async def read_cluster(
         try:
             nodes = await client.list(NODES)
             pods = await client.list(PODS, at=nodes.resource_version)
-            await asyncio.gather(*(_list_if_allowed(client, builder, *entry) for entry in iter_cluster_wide_lists()))
-            await _read_hints(client, builder, manifests)
+            versions = await _discover_groups(client)
+            # A server also answers 403 for a group that it lacks, as every real cluster lacks the simulator's group.
+            lists = (item for item in iter_cluster_wide_lists() if not versions or item[1].group in ("", *versions))
+            await asyncio.gather(*(_list_if_allowed(client, builder, *entry) for entry in lists))
+            await _read_hints(client, builder, manifests, versions)
             requests = _plan_replacement_lists(pods.items, builder.objects) if displaces_pods else []
             for request in (*requests, *plan_extra_lists(manifests, builder.list_policies())):
                 await _discover_and_list(client, builder, request)
@@ -200,12 +203,18 @@ async def read_cluster(
     )
 
 
-async def _read_hints(client: HttpClient, builder: StateBuilder, manifests: Sequence[Manifest]) -> None:
-    # Ask which groups exist, because a server also answers 403 for a custom kind that is not installed.
-    versions: dict[str, list[str]] = {}
-    with suppress(ApiError):
+async def _discover_groups(client: HttpClient) -> dict[str, list[str]]:
+    """Return the versions of each named API group, or `{}` if the server refuses to tell."""
+    try:
         groups = (await client.request("GET", "/apis")).get("groups") or ()
-        versions = {group["name"]: [item["version"] for item in group["versions"]] for group in groups}
+    except ApiError:
+        return {}
+    return {group["name"]: [item["version"] for item in group["versions"]] for group in groups}
+
+
+async def _read_hints(
+    client: HttpClient, builder: StateBuilder, manifests: Sequence[Manifest], versions: Mapping[str, Sequence[str]]
+) -> None:
     for kind, namespace in plan_hint_lists(manifests):
         group, plural = HINT_KINDS[kind]
         for version in versions.get(group, ()) if is_custom_group(group) else ("v1",):
