@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection
 
 from kube32_controllers.common.util.pod_control import get_controller_ref
@@ -11,8 +12,13 @@ from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.features.preview.accounting.census import Census, Fate
 from kube32_sim.features.preview.accounting.new_pods import NewPodChecks, list_persistent_volumes
 from kube32_sim.features.preview.accounting.omissions import ON_DOWN_NODE, ON_MISSING_NODE, Risk, list_omitted_pods
-from kube32_sim.features.preview.accounting.room import list_future_pods, select_without_room
-from kube32_sim.features.preview.accounting.services import NO_READY_POD, report_services
+from kube32_sim.features.preview.accounting.room import Shortage, count_shortages, list_future_pods
+from kube32_sim.features.preview.accounting.services import (
+    NO_READY_POD,
+    is_changed,
+    report_missing_nodes,
+    report_services,
+)
 from kube32_sim.features.preview.cluster_copy.backends import CSI_CONTROLLER, DNS, PROVISIONER
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.notes import Notes
@@ -33,10 +39,9 @@ class Audit:
         self._is_partial = is_partial
         self._cluster = cluster
         self._new_pod_checks = NewPodChecks(cluster)
-        self._available = {backend.name for backend in cluster.backends if cluster.backends.is_available(backend)}
+        self._was_available = {backend.name: cluster.backends.is_available(backend) for backend in cluster.backends}
         self._future_pods = list_future_pods(cluster, list_omitted_pods(cluster, Risk.NEEDS_ROOM))
-        without_room = [] if expects_room else select_without_room(cluster, self._future_pods)
-        self._without_room = {(future.text, future.subject) for future in without_room}
+        self._shortages = Counter[Shortage]() if expects_room else count_shortages(cluster, self._future_pods)
 
     def report(self, census: Census, reported: Collection[str], notes: Notes) -> None:
         """Add to `notes` what the user must know beyond the answer, which names the pods whose keys are `reported`."""
@@ -49,17 +54,15 @@ class Audit:
                 notes.add(_describe_side_effect(pod, fate), get_pod_key(pod))
         future_pods = list_future_pods(self._cluster, census.left_out.values())
         self._report_omissions(census, {future.subject for future in future_pods}, notes)
-        for future in select_without_room(self._cluster, future_pods):
-            if (future.text, future.subject) not in self._without_room:
-                notes.add(future.text, future.subject)
+        for shortage in count_shortages(self._cluster, future_pods) - self._shortages:
+            notes.add(shortage.text, shortage.subject)
         for text, subject in self._new_pod_checks.iter_doubts(census):
             notes.add(text, subject)
 
     def report_full_cluster(self, census: Census, notes: Notes) -> None:
         """Add to `notes` what else competes for room, for an answer that uses up all of it."""
-        for future in self._future_pods:
-            if (future.text, future.subject) not in self._without_room:
-                notes.add(future.text, future.subject)
+        for shortage in Counter(Shortage(pod.text, pod.subject) for pod in self._future_pods) - self._shortages:
+            notes.add(shortage.text, shortage.subject)
         for pod, omission in census.left_out.values():
             if omission.risk is Risk.HOLDS_ROOM:
                 notes.add(omission.text, pod.key)
@@ -93,7 +96,7 @@ class Audit:
                 # also have more pods than are checked for room.
                 matters = (takes_room and pod.key not in checked) or has_changed_workload(pod) or shares_budget(pod)
             else:
-                # Pods with the risk NEEDS_ROOM get no warning here. `select_without_room` checks whether they still
+                # Pods with the risk NEEDS_ROOM get no warning here. `count_shortages` checks whether they still
                 # fit.
                 matters = omission.risk is Risk.ALWAYS
             if matters:
@@ -106,7 +109,8 @@ class Audit:
         cause = f" after losing {format_names(failed_nodes, 1)}" if failed_nodes else ""
         for backend in cluster.backends:
             is_available = cluster.backends.is_available(backend)
-            if backend.name in self._available:
+            # A Service that was internal before the change is not on record, but an outage shows that it had a pod.
+            if self._was_available.get(backend.name, backend.name in cluster.experiment.outages):
                 if not is_available:
                     notes.add_component(NO_READY_POD, f"{backend}{cause}")
                 elif backend.name in cluster.experiment.outages:
@@ -119,6 +123,9 @@ class Audit:
                 provides_volumes = CSI_CONTROLLER in backend.roles or PROVISIONER in backend.roles
                 if (DNS in backend.roles and new_pods) or (provides_volumes and needs_volumes):
                     notes.add_component("the new pods may not work, because no pod is ready for", str(backend))
+                elif not (self._is_partial or backend.name in self._was_available or is_changed(cluster, backend)):
+                    notes.add_component("traffic would be sent where no pod is ready, to", str(backend))
+        report_missing_nodes(cluster, census, notes)
         if not self._is_partial:
             report_services(cluster, census, notes, cause)
 

@@ -86,6 +86,8 @@ class NewPodChecks:
             texts += self._check_leader_election(workload, pod, predecessors[workload])
             texts += self.evidence.check_workload(workload, pod)
             texts += self.evidence.check_nodes(pod, {*pods_by_node, *tied_nodes[workload]}, self._list_drivers(pod))
+            if down := sorted(tied_nodes[workload] & self._cluster.loaded.down_nodes - pods_by_node.keys()):
+                texts.append(f"the scheduler may equally choose a node that is not Ready ({format_names(down)}) for")
             for name, pod in pods_by_node.items():
                 if node := self._cluster.registry.lookup.get(NODES, "", name):
                     texts += self._check_images(pod, node)

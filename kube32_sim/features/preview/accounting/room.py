@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from copy import deepcopy
-from itertools import chain, islice
+from itertools import chain, islice, repeat
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.group_resources import AUTOSCALERS, CRON_JOBS, JOBS, PODS, QUOTAS, STATEFUL_SETS
@@ -12,18 +13,23 @@ from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.quantity import parse_resource_list
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.quota_usage import ZERO, compute_scoped_usage, parse_hard_limits
+from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.accounting.omissions import Omission, Risk, list_unbound_volumes
 from kube32_sim.features.preview.cluster_copy.change_log import list_workload_pods
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import build_twin
-from kube32_sim.features.preview.source.decoding import POD, RESOURCE_TYPES
+from kube32_sim.features.preview.results import PreviewError
+from kube32_sim.features.preview.source.decoding import POD, RESOURCE_TYPES, decode_existing
+from kube32_sim.features.preview.source.kinds import SCALED_JOB_KEY
+from kube32_sim.features.preview.source.state import get_object_key
 from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.storage.objects import StoredObject
 
-# At most this many future pods, such as those of a CronJob's next run, are checked for room. Each costs a scheduling
-# cycle, and `--survive` repeats the check for every node.
+# At most this many existing pods are checked for room, and as many that do not exist yet, such as those of a CronJob's
+# next run. Each costs a scheduling cycle, and `--survive` repeats the check for every node.
 MAX_FUTURE_PODS = 100
 _CRON_JOB = "no room would be left for the next run of CronJob"
+_SCALED_JOB = "no room would be left for the next run of ScaledJob"
 _SUSPENDED_JOB = "no room would be left for the pods of the suspended Job"
 _STATEFUL_SET = "no room would be left for the replicas that still wait for their turn in StatefulSet"
 _STOPPING = "the change may have to wait for Terminating pods with a long grace period:"
@@ -34,48 +40,69 @@ _IDLE = "no room would be left for an autoscaler to wake workloads that are scal
 class FuturePod(NamedTuple):
     """A pod that may need a node later. `text` starts the warning that it lacks room, and `subject` names it there.
 
-    `needs_quota` is false for a pod that exists, because quotas already count it.
+    If the pod `exists`, `subject` is its key, and quotas already count it.
     """
 
     text: str
     subject: str
     pod: JsonObject
-    needs_quota: bool = True
+    exists: bool = False
+
+
+class Shortage(NamedTuple):
+    """A future pod's lack of room. `victims` has the keys of the pods that it would preempt, if that helps."""
+
+    text: str
+    subject: str
+    victims: frozenset[str] = frozenset()
 
 
 def list_future_pods(cluster: ClusterCopy, omitted: Iterable[tuple[StoredObject, Omission]]) -> list[FuturePod]:
-    """Return the first `MAX_FUTURE_PODS` pods that may need a node later, starting with the `omitted` pods."""
+    """Return the pods that may need a node later, starting with the `omitted` pods. See `MAX_FUTURE_PODS`."""
+    # The order decides which pod lacks room, so it must be the same before and after the change.
+    waiting = sorted((item for item in omitted if item[1].risk is Risk.NEEDS_ROOM), key=lambda item: item[0].key)
     existing = (
-        FuturePod(omission.text, stored.key, _make_schedulable(cluster, stored.get_object()), needs_quota=False)
-        for stored, omission in omitted
-        if omission.risk is Risk.NEEDS_ROOM
+        FuturePod(omission.text, stored.key, _make_schedulable(cluster, stored.get_object()), exists=True)
+        for stored, omission in waiting[:MAX_FUTURE_PODS]
     )
     planned = chain(
         _iter_stopping_pods(cluster),
         _iter_waiting_replicas(cluster),
         _iter_job_pods(cluster),
         _iter_autoscaled_pods(cluster),
+        _iter_scaled_job_pods(cluster),
     )
-    return list(islice(chain(existing, planned if cluster.is_upstream else ()), MAX_FUTURE_PODS))
+    return [*existing, *islice(planned if cluster.is_upstream else (), MAX_FUTURE_PODS)]
 
 
-def select_without_room(cluster: ClusterCopy, pods: Iterable[FuturePod]) -> list[FuturePod]:
-    """Return the pods that exceed a quota, or find no node if all are scheduled in turn without preemption.
+def count_shortages(cluster: ClusterCopy, pods: Iterable[FuturePod]) -> Counter[Shortage]:
+    """Count the pods that exceed a quota, or find no free room if all are scheduled in turn.
 
     The copy is not changed.
     """
     algorithm = cluster.scheduler.algorithm
     cache = algorithm.cache
-    without_room = []
+    shortages: Counter[Shortage] = Counter()
     with cache.transaction():
         for future in pods:
+            # A pod must not block its own replacement, through anti-affinity or a ReadWriteOncePod volume.
+            if future.exists and (original := cache.get_assigned_pod(future.subject)):
+                cache.forget(original)
             spec = cache.model.read_pod(future.pod, None).spec
-            is_denied = future.needs_quota and _exceeds_quota(cluster, future.pod)
-            if not is_denied and (best := algorithm.select_node(spec)):
+            if not future.exists and _exceeds_quota(cluster, future.pod):
+                shortages[Shortage(future.text, future.subject)] += 1
+            elif best := algorithm.select_node(spec):
                 cache.assume(cache.new_pod(spec), best[1].name)
             else:
-                without_room.append(future)
-    return without_room
+                outranks_others = spec.priority > min(cache.priorities, default=spec.priority)
+                node, victims = (outranks_others and algorithm.find_preemption(spec)) or ("", ())
+                for victim in victims:
+                    cache.forget(cache.bindings.get_pods_on_node(node)[victim])
+                if victims:
+                    cache.assume(cache.new_pod(spec), node)
+                # Omit the victims that are future pods themselves, because they have other names in every check.
+                shortages[Shortage(future.text, future.subject, frozenset(cache.pods.keys() & victims))] += 1
+    return shortages
 
 
 def _exceeds_quota(cluster: ClusterCopy, pod: JsonObject) -> bool:
@@ -98,8 +125,9 @@ def _make_schedulable(cluster: ClusterCopy, pod: JsonObject) -> JsonObject:
     return {**pod, "spec": spec}
 
 
-def _build_pod(cluster: ClusterCopy, owner: StoredObject, template: JsonObject) -> JsonObject:
-    metadata = {**(template.get("metadata") or {}), "namespace": owner.namespace, "name": owner.name}
+def _build_pod(cluster: ClusterCopy, key: str, template: JsonObject) -> JsonObject:
+    namespace, _, name = key.partition("/")
+    metadata = {**(template.get("metadata") or {}), "namespace": namespace, "name": name}
     pod = {"metadata": metadata, "spec": deepcopy(template["spec"])}
     # Apply the defaults of a Pod, which a template does not get. They set a container's missing requests to its limits,
     # and the scheduler needs those requests.
@@ -128,7 +156,7 @@ def _iter_waiting_replicas(cluster: ClusterCopy) -> Iterator[FuturePod]:
         if any(pod.key in cluster.loaded.unusual_pods and pod.uid in cluster.loaded.frozen_pods for pod in pods):
             spec = stored.get_object()["spec"]
             for _ in range(spec.get("replicas", 1) - len(pods)):
-                yield FuturePod(_STATEFUL_SET, stored.key, _build_pod(cluster, stored, spec["template"]))
+                yield FuturePod(_STATEFUL_SET, stored.key, _build_pod(cluster, stored.key, spec["template"]))
 
 
 def _iter_job_pods(cluster: ClusterCopy) -> Iterator[FuturePod]:
@@ -140,11 +168,26 @@ def _iter_job_pods(cluster: ClusterCopy) -> Iterator[FuturePod]:
         if is_cron_job == bool(spec.get("suspend")):
             continue
         job_spec = get_nested(spec, "jobTemplate.spec") if is_cron_job else spec
-        if not get_nested(job_spec, "template.spec.containers"):
-            continue
-        pod = _build_pod(cluster, stored, job_spec["template"])
-        for _ in range(job_spec.get("parallelism", 1)):
-            yield FuturePod(_CRON_JOB if is_cron_job else _SUSPENDED_JOB, stored.key, pod)
+        yield from _iter_run(cluster, _CRON_JOB if is_cron_job else _SUSPENDED_JOB, stored.key, job_spec)
+
+
+def _iter_scaled_job_pods(cluster: ClusterCopy) -> Iterator[FuturePod]:
+    """Yield the pods of one Job for each of KEDA's ScaledJobs."""
+    for obj in cluster.state.objects.get(SCALED_JOB_KEY, ()):
+        namespace, name = get_object_key(obj)
+        job = {"metadata": {"name": name}, "spec": get_nested(obj, "spec.jobTargetRef") or {}}
+        manifest = Manifest({"apiVersion": "batch/v1", "kind": "Job", **job}, "the cluster", namespace or "default")
+        try:
+            spec = decode_existing(manifest, RESOURCE_TYPES["Job"])[0]["spec"]
+        except PreviewError:
+            continue  # KEDA could not create such a Job either.
+        yield from _iter_run(cluster, _SCALED_JOB, f"{manifest.namespace}/{name}", spec)
+
+
+def _iter_run(cluster: ClusterCopy, text: str, key: str, job_spec: JsonObject) -> Iterator[FuturePod]:
+    if get_nested(job_spec, "template.spec.containers"):
+        pod = _build_pod(cluster, key, job_spec["template"])
+        yield from repeat(FuturePod(text, key, pod), job_spec.get("parallelism", 1))
 
 
 def _iter_autoscaled_pods(cluster: ClusterCopy) -> Iterator[FuturePod]:
@@ -162,7 +205,9 @@ def _iter_autoscaled_pods(cluster: ClusterCopy) -> Iterator[FuturePod]:
         elif target and not pods and _scales_from_zero(stored.get_object()):
             template = get_nested(target.get_object(), "spec.template")
             if template and get_nested(target.get_object(), "spec.replicas") == 0:
-                yield FuturePod(_IDLE, key, _build_pod(cluster, target, template))
+                yield from repeat(
+                    FuturePod(_IDLE, key, _build_pod(cluster, key, template)), spec.get("minReplicas") or 1
+                )
 
 
 def _scales_from_zero(autoscaler: JsonObject) -> bool:
@@ -171,4 +216,4 @@ def _scales_from_zero(autoscaler: JsonObject) -> bool:
     KEDA starts the first pod itself. It keeps an autoscaler for each ScaledObject, so those need not be read.
     """
     owners = autoscaler["metadata"].get("ownerReferences") or ()
-    return autoscaler["spec"].get("minReplicas") == 0 or any(owner["kind"] == "ScaledObject" for owner in owners)
+    return autoscaler["spec"].get("minReplicas") == 0 or any(owner.get("kind") == "ScaledObject" for owner in owners)

@@ -9,6 +9,7 @@ from kube32_sim.apimachinery.meta import get_labels, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.discovery.endpoints import resolve_target_port
 from kube32_sim.features.preview.accounting.census import Census, Fate
+from kube32_sim.features.preview.accounting.omissions import ON_MISSING_NODE
 from kube32_sim.features.preview.cluster_copy.backends import Backend
 from kube32_sim.features.preview.cluster_copy.notes import Notes
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
@@ -90,6 +91,22 @@ def _check_named_ports(
 
 def _has_port(pods: Iterable[JsonObject], port: JsonObject) -> bool:
     return any(resolve_target_port(port, pod) is not None for pod in pods)
+
+
+def report_missing_nodes(cluster: ClusterCopy, census: Census, notes: Notes) -> None:
+    """Name the backends that the change may need, and whose ready pods are all on nodes that were not found.
+
+    The copy treats them as available, because an export may list only some of the nodes.
+    """
+    nodes = {pod.get_field_value("spec.nodeName") for pod, why in census.left_out.values() if why is ON_MISSING_NODE}
+    for backend in filter(None, map(cluster.backends.find, sorted(cluster.backends.list_confined_to(nodes)))):
+        if (backend.roles and census.affected) or is_changed(cluster, backend):
+            notes.add_component("assuming that pods whose node was not found still serve", str(backend))
+
+
+def is_changed(cluster: ClusterCopy, backend: Backend) -> bool:
+    """Return whether the current experiment has created or updated the Service of a backend."""
+    return (SERVICES, backend.name.removeprefix("Service ")) in cluster.experiment.undo
 
 
 def _is_explained_by_pods(backend: Backend, census: Census) -> bool:

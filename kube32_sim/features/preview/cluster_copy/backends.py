@@ -186,6 +186,8 @@ class Backends:
                 roles[stored.key].append("load balancer")
             elif spec.get("type") == "NodePort":
                 roles[stored.key].append("node port")
+            elif spec.get("externalIPs"):
+                roles[stored.key].append("external IP")
             for host in (spec.get("clusterIP"), f"{stored.name}.{stored.namespace}.svc"):
                 if host and host in self._roles_by_host:
                     roles[stored.key].append(self._roles_by_host[host])
@@ -210,9 +212,11 @@ class Backends:
                 yield {"namespace": stored.namespace, "name": name}, f"Ingress {stored.name}"
         stored_types = self._store.list_group_resources()
         for kind, group_resource in ROUTE_KINDS.items():
-            # The copy stores routes only if their CRD was read. Otherwise, no manifest can have changed them.
+            # The copy has loaded the existing routes only if their CRD was read, so combine both sources.
             current = self._store.list(group_resource) if group_resource in stored_types else ()
-            for route in [stored.get_object() for stored in current] or self._routes[kind]:
+            routes = (*self._routes[kind], *(stored.get_object() for stored in current))
+            latest = {(get_object_key(item)[0] or "default", item["metadata"].get("name")): item for item in routes}
+            for route in latest.values():
                 role = f"{kind.partition('.')[0]} {route['metadata'].get('name')}"
                 for namespace, name in sorted(set(_iter_route_services(route))):
                     yield {"namespace": namespace, "name": name}, role
@@ -235,10 +239,17 @@ def _build_service_backend(service: StoredObject, roles: list[str]) -> Backend |
 
 def _iter_route_services(route: JsonObject) -> Iterator[tuple[str, str]]:
     """Yield the namespace and name of each Service to which a Gateway API route sends traffic."""
-    for rule in get_nested(route, "spec.rules") or ():
-        for item in get_nested(rule, "backendRefs") or ():
+    namespace = route["metadata"].get("namespace", "default")
+    for rule in _list_objects(route, "spec.rules"):
+        for item in _list_objects(rule, "backendRefs"):
             if item.get("kind", "Service") == "Service" and not item.get("group") and item.get("weight") != 0:
-                yield item.get("namespace") or route["metadata"].get("namespace", "default"), item.get("name", "")
+                yield str(item.get("namespace") or namespace), str(item.get("name"))
+
+
+def _list_objects(obj: JsonObject, path: str) -> list[JsonObject]:
+    """Return the objects in a list of a custom resource, which no schema may have validated."""
+    items = get_nested(obj, path)
+    return [item for item in items if isinstance(item, dict)] if isinstance(items, list) else []
 
 
 def _list_ingress_services(ingress: JsonObject) -> list[str]:

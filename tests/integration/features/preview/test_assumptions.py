@@ -65,6 +65,10 @@ DOWN_NODE = updated(node("c"), "status", conditions=[{"type": "Ready", "status":
 TOLERANT = {"tolerations": [{"effect": "NoExecute", "operator": "Exists", "tolerationSeconds": 300}]}
 SCALED_OBJECT = {"apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject", "name": "web", "uid": "1"}
 FUTURE_PODS = {
+    "next run of ScaledJob default/later": [
+        build_object("keda.sh/v1alpha1", "ScaledJob", "later", jobTargetRef=JOB_SPEC),
+        build_object("keda.sh/v1alpha1", "ScaledJob", "invalid", jobTargetRef={"template": 1}),
+    ],
     "not Ready may soon need room on the others: default/later-0": [
         DOWN_NODE,
         *running("later", "c", **TOLERANT, **LARGE),
@@ -132,6 +136,45 @@ def test_future_pod_is_named_if_the_change_uses_up_its_quota(preview_files, limi
 def test_idle_workload_is_named_only_if_its_autoscaler_can_wake_it(preview_files, minimum):
     existing = [node("a"), workload("web", 0, **LARGE), autoscaler(minimum, 2)]
     assert ("are scaled to zero" in preview_files(existing, [named_pod("p", **LARGE)])[2]) == (minimum == 0)
+
+
+@pytest.mark.parametrize("minimum", [3, 5])
+def test_idle_workload_is_named_if_fewer_of_its_first_pods_fit(preview_files, minimum):
+    scaler = updated(autoscaler(minimum, 9), "metadata", ownerReferences=[SCALED_OBJECT])
+    existing = [node("a"), workload("web", 0, containers=requesting("1")), scaler]
+    assert "are scaled to zero" in preview_files(existing, [named_pod("p", containers=requesting("2"))])[2]
+
+
+@pytest.mark.parametrize(("priority", "cpu", "is_named"), [(9, "2", True), (9, "1", False), (0, "2", False)])
+def test_pod_without_room_is_named_if_it_would_preempt_the_new_pod(preview_files, priority, cpu, is_named):
+    later = running("later", "c", priority=priority, **TOLERANT, **LARGE)
+    existing = [node("a"), DOWN_NODE, *later, *running("low", "a", containers=requesting("2"))]
+    assert (
+        "may soon need room" in preview_files(existing, [named_pod("p", containers=requesting(cpu))])[2]
+    ) == is_named
+
+
+def test_future_pod_that_preempts_another_is_not_blamed_on_the_change(preview_files):
+    existing = [node("a"), *running("first", "z", **LARGE), *running("second", "z", priority=9, **LARGE)]
+    assert "Warning" not in preview_files(existing, [named_pod("p")])[2]
+
+
+def test_pod_does_not_block_its_own_replacement(preview_files):
+    term = {"topologyKey": "zone", "labelSelector": {"matchLabels": {"app": "later"}}}
+    affinity = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+    nodes = [node("a", {"zone": "1"}), node("c", {"zone": "1"}, unschedulable=True)]
+    existing = [*nodes, *running("later", "c", affinity=affinity, **LARGE)]
+    assert "already cordoned" in preview_files(existing, [named_pod("p", **LARGE)])[2]
+
+
+def test_future_pods_that_compete_with_each_other_are_not_blamed_on_the_change(preview_files):
+    existing = [node("a"), DOWN_NODE, *failing("later", "cc", **TOLERANT, **LARGE)]
+    assert "Warning" not in preview_files(existing, [objects.config_map_manifest()])[2]
+
+
+def test_pods_of_a_missing_node_do_not_use_up_the_checks_of_cron_jobs(preview_files, monkeypatch):
+    monkeypatch.setattr("kube32_sim.features.preview.accounting.room.MAX_FUTURE_PODS", 1)
+    assert "CronJob" in preview_files([node("a"), *running("app", "z"), CRON_JOB], [named_pod("p", **LARGE)])[2]
 
 
 # The states of existing pods
@@ -375,6 +418,19 @@ def test_node_is_named_if_its_pod_cidr_is_used_up(
     existing = [node("a", podCIDR="10.0.0.0/29"), pod, agent]
     code, _, err = preview_files(existing, [workload("web", replicas, **spec)], *question)
     assert (code, "pod CIDR would be used up on a" in err) == (0, is_named)
+
+
+@pytest.mark.parametrize(("phase", "is_named"), [("Running", False), ("Succeeded", True)])
+def test_dual_stack_node_is_named_unless_a_running_pod_has_a_foreign_address(preview_files, phase, is_named):
+    small = node("a", podCIDR="fd00::/64", podCIDRs=["fd00::/64", "10.0.0.0/29"])
+    large = node("b", podCIDR="10.0.1.0/24", unschedulable=True)
+    pod = updated(named_pod("p", nodeName="b"), "status", phase=phase, podIPs=[{"ip": "fd01::1"}, {"ip": "10.9.0.1"}])
+    assert ("pod CIDR would be used up" in preview_files([small, large, pod], [workload("web", 6)])[2]) == is_named
+
+
+def test_down_node_is_named_if_it_ties_for_a_new_pod(preview_files):
+    pod = named_pod("p", tolerations=[{"operator": "Exists"}])
+    assert "may equally choose a node that is not Ready (c)" in preview_files([node("a"), DOWN_NODE], [pod])[2]
 
 
 def test_added_node_has_a_pod_cidr_as_small_as_its_model(preview_files):

@@ -133,6 +133,10 @@ def test_explain_may_suggest_deleting_the_last_pod_of_an_internal_service(previe
     [
         ([route()], [], True),
         ([updated(route(namespace="default"), "metadata", namespace="edge")], [], True),
+        ([route()], [definition(GATEWAY, "HTTPRoute"), updated(route(name="b"), "metadata", name="b")], True),
+        ([definition(GATEWAY, "HTTPRoute")], [route()], True),
+        ([updated(route(), "spec", rules=5)], [], False),
+        ([updated(route(), "spec", rules=[{"backendRefs": [None, "a", {"name": []}, {"name": "api"}]}])], [], True),
         ([route(weight=0)], [], False),
         ([route(kind="Bucket")], [], False),
         ([definition(GATEWAY, "HTTPRoute"), route()], [], True),
@@ -143,6 +147,40 @@ def test_route_is_named_if_it_sends_traffic_to_a_stopped_service(preview_files, 
     existing = [*NODES, *running("api", "a"), service("api"), *existing]
     warnings = preview_files(existing, [workload("api", 0), *manifests])[1].get("warnings")
     assert warnings == ([f"{DOWN} (HTTPRoute shop)"] if is_named else None)
+
+
+def test_service_that_is_exposed_and_broken_at_once_is_named(preview_files):
+    existing = [*NODES, *running("api", "a"), service("api")]
+    assert f"{DOWN} (external IP)" in preview_files(existing, [service("api", "typo", externalIPs=["192.0.2.1"])])[2]
+
+
+@pytest.mark.parametrize(("routes", "is_named"), [([], True), ([route()], False)])
+def test_service_without_ready_pods_is_named_if_it_gets_a_route(preview_files, routes, is_named):
+    existing = [*NODES, *failing("api", "a"), service("api"), definition(GATEWAY, "HTTPRoute"), *routes]
+    assert ("traffic would be sent where no pod is ready" in preview_files(existing, [route()])[2]) == is_named
+
+
+@pytest.mark.parametrize(
+    ("nodes", "manifest", "is_named"),
+    [
+        ("z", named_pod("p"), True),
+        ("az", named_pod("p"), False),
+        ("z", objects.config_map_manifest(), False),
+        ("z", service("other", "api"), True),
+    ],
+)
+def test_service_is_named_if_all_nodes_of_its_pods_are_missing(preview_files, nodes, manifest, is_named):
+    existing = [*NODES, *running("api", nodes), service("api"), route()]
+    assert ("node was not found still serve" in preview_files(existing, [manifest])[2]) == is_named
+
+
+@pytest.mark.parametrize("added", [[], [{"name": "metrics", "containerPort": 9153}]])
+def test_update_keeps_ports_that_differ_only_in_their_protocol(preview_files, added):
+    ports = [{"name": "udp", "containerPort": 53, "protocol": "UDP"}, {"name": "tcp", "containerPort": 53}]
+    existing = running("dns", "a", containers=[objects.container(ports=ports)])
+    update = workload("dns", containers=[objects.container(ports=ports + added)])
+    code, status, _ = preview_files([*NODES, *existing], [update])
+    assert (code, len(status["placements"])) == (0, len(added))
 
 
 def test_workload_of_a_gitops_tool_gets_no_warning(preview_files):
@@ -217,6 +255,21 @@ def test_unreadable_kind_is_named_only_where_it_matters(cluster, list_warnings, 
     install(cluster, definition("autoscaling.k8s.io", "VerticalPodAutoscaler"))
     assert [warning in text for text in list_warnings(affected, denied)] == [True]
     assert list_warnings(unaffected, denied) == list_warnings(affected) == []
+
+
+@pytest.mark.parametrize("list_warnings", ["command"], indirect=True)
+def test_simulator_kind_is_not_requested_from_a_server_without_its_group(list_warnings, monkeypatch):
+    assert list_warnings(restarted(API), "containerbehaviors")
+    original = HttpClient.request
+
+    async def hide_group(self, method, path, *args, **options):
+        result = await original(self, method, path, *args, **options)
+        if path == "/apis":
+            result["groups"] = [group for group in result["groups"] if group["name"] != "sim.kube32.io"]
+        return result
+
+    monkeypatch.setattr(HttpClient, "request", hide_group)
+    assert list_warnings(restarted(API), "containerbehaviors") == []
 
 
 def test_unreadable_kind_is_not_named_if_it_is_not_installed(list_warnings):
