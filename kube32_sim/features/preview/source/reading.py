@@ -55,6 +55,8 @@ _RESTRICTING_KINDS = (
     "MutatingWebhookConfiguration",
 )
 LARGE_EXPORT_BYTES = 1 << 20
+# A narrow role lacks dozens of kinds. More failures than this share one warning, so that they do not hide the others.
+_MAX_SEPARATE_FAILURES = 2
 
 
 class ListRequest(NamedTuple):
@@ -125,6 +127,7 @@ class StateBuilder:
         self.listed: set[tuple[str, str]] = set()
         self.unreadable_hints: set[tuple[str, str]] = set()
         self.warnings: list[str] = []
+        self._failures: dict[str, str] = {}  # The error of each list that could not be read, by its resource.
 
     def add_list(self, request: ListRequest, items: Iterable[JsonObject]) -> None:
         key = get_kind_key(request.api_version, request.kind)
@@ -132,7 +135,16 @@ class StateBuilder:
         self.listed.add((key, request.namespace))
 
     def add_failure(self, plural: str, message: str) -> None:
-        self.warnings.append(f"{plural} cannot be read and are ignored: {message}")
+        self._failures[plural] = message
+
+    def _describe_failures(self) -> list[str]:
+        # The lists were requested concurrently, so sort them to make the output reproducible.
+        plurals = sorted(self._failures)
+        if len(plurals) <= _MAX_SEPARATE_FAILURES:
+            return [f"{plural} cannot be read and are ignored: {self._failures[plural]}" for plural in plurals]
+        return [
+            f"{', '.join(plurals)} cannot be read and are ignored; the first error is: {self._failures[plurals[0]]}"
+        ]
 
     def list_policies(self) -> list[JsonObject]:
         return [*self.objects["ValidatingAdmissionPolicy"], *self.objects["MutatingAdmissionPolicy"]]
@@ -144,7 +156,7 @@ class StateBuilder:
         return ClusterState(
             nodes,
             pods,
-            warnings=self.warnings,
+            warnings=[*self._describe_failures(), *self.warnings],
             objects=dict(self.objects),
             listed=self.listed,
             unreadable_hints=self.unreadable_hints,
@@ -192,8 +204,6 @@ async def read_cluster(
             raise PreviewError(f"cannot reach the cluster: {error}; to preview without one, pass --nodes") from error
     builder.listed.add(("Pod", ""))
     settings = get_labels(clock)
-    # The lists were requested concurrently, so sort their warnings to make the output reproducible.
-    builder.warnings.sort()
     return replace(
         builder.build(nodes.items, pods.items),
         is_live=True,

@@ -215,12 +215,12 @@ def install(cluster, *items):
 
 @pytest.fixture(params=["command", "API"])
 def list_warnings(request, cluster, tmp_path, capsys, monkeypatch):
-    """Return a function that previews a manifest on the cluster, as a user who may not list the resource `denied`."""
+    """Return a function that previews a manifest on the cluster, as a user who may not list the `denied` plurals."""
     original = HttpClient.list
 
     def run_command(manifest, denied=""):
         async def list_unless_denied(self, resource, *args, **options):
-            if resource.plural == denied:
+            if resource.plural in denied.split():
                 raise ApiError(403, "Forbidden", "forbidden")
             return await original(self, resource, *args, **options)
 
@@ -229,7 +229,9 @@ def list_warnings(request, cluster, tmp_path, capsys, monkeypatch):
         return capsys.readouterr().err.splitlines()
 
     def call_api(manifest, denied=""):
-        monkeypatch.setattr(PreviewResource, "_may_list", lambda self, write, kind, namespace: kind.plural != denied)
+        monkeypatch.setattr(
+            PreviewResource, "_may_list", lambda self, write, kind, namespace: kind.plural not in denied.split()
+        )
         preview = build_object("sim.kube32.io/v1alpha1", "SchedulingPreview", "p", objects=[manifest])
         return cluster.create(preview)["status"].get("warnings", [])
 
@@ -270,6 +272,12 @@ def test_simulator_kind_is_not_requested_from_a_server_without_its_group(list_wa
 
     monkeypatch.setattr(HttpClient, "request", hide_group)
     assert list_warnings(restarted(API), "containerbehaviors") == []
+
+
+@pytest.mark.parametrize("list_warnings", ["command"], indirect=True)  # The API always reads these kinds.
+def test_many_unreadable_kinds_share_one_warning(list_warnings):
+    (warning,) = list_warnings(named_pod("p"), "resourcequotas limitranges cronjobs")
+    assert "cronjobs, limitranges, resourcequotas cannot be read" in warning
 
 
 def test_unreadable_kind_is_not_named_if_it_is_not_installed(list_warnings):
