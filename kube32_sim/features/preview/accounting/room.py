@@ -4,15 +4,19 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from copy import deepcopy
 from itertools import chain, islice, repeat
 from typing import NamedTuple
 
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import AUTOSCALERS, CRON_JOBS, JOBS, PODS, QUOTAS, STATEFUL_SETS
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.quantity import parse_resource_list
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.quota_usage import ZERO, compute_scoped_usage, parse_hard_limits
+from kube32_sim.apiserver.admission.request import CREATE
+from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.accounting.omissions import Omission, Risk, list_unbound_volumes
 from kube32_sim.features.preview.cluster_copy.change_log import list_workload_pods
@@ -128,10 +132,17 @@ def _make_schedulable(cluster: ClusterCopy, pod: JsonObject) -> JsonObject:
 def _build_pod(cluster: ClusterCopy, key: str, template: JsonObject) -> JsonObject:
     namespace, _, name = key.partition("/")
     metadata = {**(template.get("metadata") or {}), "namespace": namespace, "name": name}
-    pod = {"metadata": metadata, "spec": deepcopy(template["spec"])}
+    pod = deepcopy({"metadata": metadata, "spec": template["spec"]})
     # Apply the defaults of a Pod, which a template does not get. They set a container's missing requests to its limits,
     # and the scheduler needs those requests.
     POD.strategy.set_defaults(pod)
+    # The built-in admission plugins add default requests, overhead, a priority and a node selector. If one rejects the
+    # pod, the cause may be an object that was not exported, so still check the pod's room.
+    registry = cluster.registry
+    request = WriteRequest(registry.table.get_by_group_resource(PODS), namespace, name, dry_run=True)
+    plugins = registry.planner.get_plan(request.resource_type, CREATE).plugins
+    with suppress(ApiError):
+        plugins.mutate(pod, None, registry.build_write_context(request))
     return _make_schedulable(cluster, pod)
 
 

@@ -138,6 +138,14 @@ def test_idle_workload_is_named_only_if_its_autoscaler_can_wake_it(preview_files
     assert ("are scaled to zero" in preview_files(existing, [named_pod("p", **LARGE)])[2]) == (minimum == 0)
 
 
+@pytest.mark.parametrize(("cpu", "is_named"), [("3", True), ("1", False)])
+def test_future_pod_gets_the_default_requests_of_its_namespace(preview_files, cpu, is_named):
+    defaults = build_object("v1", "LimitRange", "cpu", limits=[{"type": "Container", "defaultRequest": {"cpu": cpu}}])
+    idle = workload("web", 0, containers=[{"name": "app", "image": "app:1"}])
+    existing = [node("a"), idle, autoscaler(0, 2), defaults]
+    assert ("are scaled to zero" in preview_files(existing, [named_pod("p", **LARGE)])[2]) == is_named
+
+
 @pytest.mark.parametrize("minimum", [3, 5])
 def test_idle_workload_is_named_if_fewer_of_its_first_pods_fit(preview_files, minimum):
     scaler = updated(autoscaler(minimum, 9), "metadata", ownerReferences=[SCALED_OBJECT])
