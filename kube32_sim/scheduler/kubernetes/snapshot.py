@@ -8,7 +8,7 @@ The functions must be pure, and callers must not modify the arrays.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Hashable, Iterable
+from collections.abc import Callable, Hashable
 from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple, TypeVar, cast
 
@@ -96,7 +96,7 @@ class Snapshot:
         self._log: list[tuple[str, KubernetesPod, int]] = []
         self._log_start = 0  # position of the first entry that has not been trimmed
         self._position = self._layout = -1
-        self._object_results: dict[Hashable, tuple[list[int], Any]] = {}  # (versions of the kinds, result)
+        self._indexes: dict[Hashable, tuple[int, Any]] = {}  # (object version, index)
 
     def update(self) -> None:
         """Update the snapshot with the nodes and pod assignments that have changed since the last call."""
@@ -161,18 +161,11 @@ class Snapshot:
 
     def index_objects(self, kind: str, build: Callable[[list[JsonObject]], T]) -> T:
         """Return `build(objects)` for all objects of a related kind, which is cached until one of them changes."""
-        index: T = self.derive_from_objects((kind,), _build_index, kind, build)
+        version = self.cache.object_versions[kind]
+        if self._indexes.get(build, (None,))[0] != version:
+            self._indexes[build] = version, build(self.cache.list_objects(kind))
+        index: T = self._indexes[build][1]
         return index
-
-    def derive_from_objects(self, kinds: Iterable[str], compute: Callable[..., T], *args: Hashable) -> T:
-        """Return `compute(cache, *args)`, which is cached until an object of one of the related `kinds` changes."""
-        key = compute, args
-        versions = [self.cache.object_versions[kind] for kind in kinds]
-        entry: tuple[list[int], T] | None = self._object_results.pop(key, None)
-        if entry is None or entry[0] != versions:
-            entry = versions, compute(self.cache, *args)
-        _put_in_cache(self._object_results, key, entry)
-        return entry[1]
 
     def select_nodes(self, predicate: Callable[..., bool], *args: Hashable) -> Mask:
         """Return `predicate(node, *args)` for each node."""
@@ -255,10 +248,6 @@ class SchedulingCycle:
             for row, pod, delta in self.changes:
                 sums[row] += delta * function(pod, *args)
         return sums
-
-
-def _build_index(cache: SchedulerCache, kind: str, build: Callable[[list[JsonObject]], T]) -> T:
-    return build(cache.list_objects(kind))
 
 
 def _build_topology(snapshot: Snapshot, key: str) -> Topology:

@@ -8,7 +8,7 @@ from math import log
 import numpy as np
 
 from kube32_sim.apimachinery.selectors import LabelSelector, Requirement, compile_label_selector
-from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL, SchedulerCache
+from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 from kube32_sim.scheduler.kubernetes.constraints import SpreadConstraint, intern_selector, parse_spread_constraints
 from kube32_sim.scheduler.kubernetes.model import KubernetesPod
 from kube32_sim.scheduler.kubernetes.plugins.node_constraints import (
@@ -89,11 +89,8 @@ def _list_constraints(cycle: SchedulingCycle) -> Sequence[SpreadConstraint]:
 
 def _deduce_selector(cycle: SchedulingCycle) -> LabelSelector | None:
     """Return the selector of default constraints: pods with the same Services and controller. None if there is none."""
-    kinds = ("Service", *cycle.pod.owner[1:2])
-    return cycle.snapshot.derive_from_objects(kinds, _merge_selectors, cycle.pod)
-
-
-def _merge_selectors(cache: SchedulerCache, pod: KubernetesPod) -> LabelSelector | None:
+    pod = cycle.pod
+    cache = cycle.snapshot.cache
     labels: dict[str, str] = {}
     requirements: tuple[Requirement, ...] = ()
     for service in cache.get_objects("Service", pod.namespace).values():
