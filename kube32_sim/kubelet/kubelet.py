@@ -19,9 +19,10 @@ from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.throttle import WriteThrottle
 from kube32_sim.apimachinery.util.timers import do_nothing
 from kube32_sim.apis.core.pod.requests import Amounts
-from kube32_sim.apis.sim.annotations import LINUX_FAULT_KINDS, NodeFault
+from kube32_sim.apis.sim.annotations import NodeFault
 from kube32_sim.client import PODS, Client, UnreachableError, WatchEvent
 from kube32_sim.client.runtime.recorder import EventRecorder
+from kube32_sim.fault_kinds import LINUX_FAULT_KINDS
 from kube32_sim.kubelet.interface import NodeContext
 from kube32_sim.kubelet.node import addresses
 from kube32_sim.kubelet.node.heartbeats import LeaseRenewer, StatusReporter

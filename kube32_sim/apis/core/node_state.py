@@ -5,7 +5,8 @@ from __future__ import annotations
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.meta import is_condition_true
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim.annotations import LINUX_FAULT_KINDS, RUNS_AS, NodeFault
+from kube32_sim.apis.sim.annotations import RUNS_AS, NodeFault
+from kube32_sim.fault_kinds import LINUX_FAULT_KINDS
 from kube32_sim.version import PROVIDER
 
 BOARD_LABEL = "kube32.io/board"

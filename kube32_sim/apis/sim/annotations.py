@@ -7,12 +7,22 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Mapping
-from typing import Any, Literal, NamedTuple
+from typing import Any, Literal, NamedTuple, cast
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import parse_duration
+from kube32_sim.fault_kinds import (
+    NODE_FAULT_SYNTAX,
+    NODE_FAULTS,
+    POD_FAULT_SYNTAX,
+    POD_FAULTS,
+    SILENCING_FAULT_KINDS,
+    NodeFaultName,
+    PodFaultName,
+    split_fault,
+)
 
 PREFIX = "sim.kube32.io/"
 
@@ -24,7 +34,7 @@ CPU_USAGE = PREFIX + "cpu-usage"
 MEMORY_USAGE = PREFIX + "memory-usage"
 FAULT = PREFIX + "fault"
 BOARD_DEFINITION = PREFIX + "board-definition"  # fields of a user-defined board type, as JSON
-RUNS_AS = PREFIX + "runs-as"  # node type used to simulate an imported node (see `kubelet/imported_nodes`)
+RUNS_AS = PREFIX + "runs-as"  # node type used to simulate an imported node (see `kubelet.restore.imported_nodes`)
 ALLOWED_UNSAFE_SYSCTLS = PREFIX + "allowed-unsafe-sysctls"  # on a Node: the kubelet flag of the same name
 ASSUME_SECRETS = PREFIX + "assume-secrets"  # on a Namespace: its pods do not wait for missing Secrets
 # Like `assume-secrets`, but only for a comma-separated list of installations (see `get_installation_name`).
@@ -61,41 +71,32 @@ class NodeFault(NamedTuple):
     """A fault injected into a node.
 
     Attributes:
-        kind: One of `FAULT_KINDS`, or empty for a healthy node.
+        kind: Empty for a healthy node.
         seconds: The interval between resets for `brownout`, the added delay for `slow`, and otherwise 0.
     """
 
-    kind: str = ""
+    kind: NodeFaultName | Literal[""] = ""
     seconds: float = 0.0
 
     @property
     def silences_node(self) -> bool:
         """Whether the fault prevents the node from reaching the API server."""
-        return self.kind in ("partitioned", "stopped")
+        return self.kind in SILENCING_FAULT_KINDS
 
 
-LINUX_FAULT_KINDS = ("memory-pressure", "disk-pressure", "shutdown")
-FAULT_KINDS = ("partitioned", "stopped", "brownout", "slow", *LINUX_FAULT_KINDS)
-_FAULT_DURATIONS = {"brownout": (60.0, 10.0, 86400.0), "slow": (5.0, 0.001, 3600.0)}
-"""The (default, minimum, maximum) duration in seconds of each fault that accepts one."""
 NO_FAULT = NodeFault()
-FAULT_SYNTAX = (
-    "partitioned, stopped, brownout, brownout:D (10s to 24h), slow, slow:D (1ms to 1h), memory-pressure, disk-pressure "
-    "and shutdown"
-)
-POD_FAULT_SYNTAX = "crash, crash:CODE (0 to 255), oom and evict"
 
 
 def parse_fault(text: str) -> NodeFault | None:
     """Parse a fault such as `stopped` or `slow:5s`. Return None if it is invalid."""
-    kind, colon, duration = text.partition(":")
-    if kind not in FAULT_KINDS or (colon and kind not in _FAULT_DURATIONS):
+    if (parts := split_fault(text, NODE_FAULTS)) is None:
         return None
-    if kind not in _FAULT_DURATIONS:
+    kind, duration = cast(NodeFaultName, parts[0]), parts[1]
+    if not duration:
         return NodeFault(kind)
-    default, minimum, maximum = _FAULT_DURATIONS[kind]
+    minimum, maximum = map(parse_duration, NODE_FAULTS[kind].limits)
     try:
-        seconds = parse_duration(duration) if colon else default
+        seconds = parse_duration(duration)
     except ValueError:
         return None
     return NodeFault(kind, seconds) if minimum <= seconds <= maximum else None
@@ -114,21 +115,22 @@ class PodFault(NamedTuple):
         container: The container to kill, or "" for the default one. `evict` applies to the whole pod.
     """
 
-    kind: Literal["crash", "oom", "evict"]
+    kind: PodFaultName
     exit_code: int = 0
     container: str = ""
 
 
 def parse_pod_fault(text: str) -> PodFault | None:
     """Parse a fault such as `evict`, `oom` or `crash:3@CONTAINER`. Return None if it is invalid."""
-    fault, _, container = text.partition("@")
-    if text == "evict":
-        return PodFault("evict")
-    if fault == "oom":
-        return PodFault("oom", 137, container)
-    kind, colon, code_text = fault.partition(":")
-    code = parse_exit_code(code_text) if colon else 1
-    return PodFault("crash", code, container) if kind == "crash" and code is not None else None
+    fault, at_sign, container = text.partition("@")
+    match split_fault(fault, POD_FAULTS):
+        case ("evict", _) if not at_sign:
+            return PodFault("evict")
+        case ("oom", _):
+            return PodFault("oom", 137, container)
+        case ("crash", value) if (code := parse_exit_code(value)) is not None:
+            return PodFault("crash", code, container)
+    return None
 
 
 def parse_seconds(text: str) -> float | None:
@@ -175,7 +177,7 @@ KNOWN_ANNOTATIONS: Mapping[str, Mapping[str, ValueRule]] = {
         **_USAGE_RULES,
     },
     "Node": {
-        FAULT: ValueRule(lambda text: parse_fault(text) is not None, f"not one of {FAULT_SYNTAX}"),
+        FAULT: ValueRule(lambda text: parse_fault(text) is not None, f"not one of {NODE_FAULT_SYNTAX}"),
         BOARD_DEFINITION: ValueRule(bool, "not a board definition"),
         RUNS_AS: ValueRule(bool, "not a node type or a list of resource amounts"),
         ALLOWED_UNSAFE_SYSCTLS: ValueRule(bool, "not a list of sysctls such as net.core.somaxconn,kernel.msg*"),

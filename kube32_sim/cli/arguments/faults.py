@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.cli.arguments.parser import Commands, add_action, add_action_subparsers, add_command, add_output_option
+from kube32_sim.fault_kinds import NODE_FAULT_SYNTAX, POD_FAULT_SYNTAX
 
 
 def add_parser(commands: Commands) -> None:
@@ -33,11 +34,7 @@ def _add_pod_fault_action(actions: Commands) -> None:
         examples={"Make a container exit with code 3": "web crash:3 -c proxy", "Evict a pod": "web evict"},
     )
     pod.add_argument("pod", metavar="POD", help="Name of a pod.")
-    pod.add_argument(
-        "fault",
-        metavar="FAULT",
-        help="One of crash[:CODE] (exits with 1 by default), oom, or evict (as under memory pressure).",
-    )
+    pod.add_argument("fault", metavar="FAULT", help=f"One of {POD_FAULT_SYNTAX}.")
     pod.add_argument(
         "-c", "--container", default="", metavar="NAME", help="Container to kill. Defaults to the first, as in kubectl."
     )
@@ -63,12 +60,7 @@ def _add_node_fault_action(actions: Commands) -> None:
         },
     )
     node.add_argument("nodes", nargs="+", metavar="NODE", help="Name of a node.")
-    node.add_argument(
-        "fault",
-        metavar="FAULT",
-        help="One of partitioned, stopped, brownout[:INTERVAL] (periodic resets), slow[:DELAY], memory-pressure, "
-        "disk-pressure, shutdown, or none to clear the fault.",
-    )
+    node.add_argument("fault", metavar="FAULT", help=f"One of {NODE_FAULT_SYNTAX}, or none to clear the fault.")
 
 
 def _add_api_fault_actions(actions: Commands) -> None:

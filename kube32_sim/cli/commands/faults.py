@@ -12,11 +12,12 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.special_files import read_with_timeout
 from kube32_sim.apimachinery.util.terminal import format_table, pluralize
 from kube32_sim.apis.sim import API_VERSION, GROUP
-from kube32_sim.apis.sim.annotations import FAULT_SYNTAX, POD_FAULT_SYNTAX, parse_fault, parse_pod_fault
+from kube32_sim.apis.sim.annotations import parse_fault, parse_pod_fault
 from kube32_sim.cli.commands.output import format_document, write_stdout
 from kube32_sim.cli.commands.requests import call_server
 from kube32_sim.client import FAULT_SCENARIOS, NODES, Client
 from kube32_sim.client.kubeconfig import Access, find_access
+from kube32_sim.fault_kinds import NODE_FAULT_SYNTAX, POD_FAULT_SYNTAX
 from kube32_sim.features.faults.inject import FaultError, inject_node_fault, inject_pod_fault
 from kube32_sim.options import CommandError, OptionError
 
@@ -52,7 +53,7 @@ def _build_node_fault_call(parsed: argparse.Namespace) -> ClientCall:
     fault = parsed.fault
     names = list(dict.fromkeys(parsed.nodes))
     if fault != NONE and parse_fault(fault) is None:
-        raise OptionError(f'invalid value "{fault}" for FAULT: must be one of {NONE}, {FAULT_SYNTAX}')
+        raise OptionError(f'invalid value "{fault}" for FAULT: must be one of {NONE}, {NODE_FAULT_SYNTAX}')
 
     async def call(client: Client) -> str:
         await client.list(FAULT_SCENARIOS)  # fails on a real cluster, whose nodes would ignore the annotation

@@ -19,7 +19,7 @@ EXAMPLES = {
     ),
     "fault": (
         'fault("pod/web", "evict")',
-        'fault("pod/web", "crash:3")  # its running container exits with 3; also "oom"',
+        'fault("pod/web", "crash", 3)  # its running container exits with 3; also "oom"',
         'fault("node/linux-0", "stopped")  # the node is lost until heal("node/linux-0")',
     ),
     "heal": ('heal("node/linux-0")',),

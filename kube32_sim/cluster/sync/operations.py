@@ -55,6 +55,7 @@ from kube32_sim.cluster.sync.wait import (
     get_event_time,
     poll_real_time,
 )
+from kube32_sim.fault_kinds import ApiFaultName, NodeFaultName, PodFaultName
 from kube32_sim.features.faults.inject import inject_node_fault, inject_pod_fault
 from kube32_sim.features.faults.named import build_rule
 from kube32_sim.features.request_log import ClientRequest
@@ -343,16 +344,23 @@ class ClusterOperations:
         self.cluster.log_requests().clear()
 
     async def fault(
-        self, target: str, fault: str = "stopped", *, container: str = "", namespace: str = DEFAULT_NAMESPACE
+        self,
+        target: str,
+        fault: NodeFaultName | PodFaultName = "stopped",
+        value: str | int | None = None,
+        *,
+        container: str = "",
+        namespace: str = DEFAULT_NAMESPACE,
     ) -> None:
         """Inject a fault into a node until `heal` is called, or into a pod once.
 
         Args:
             target: The name of a node, or a pod such as `pod/web`.
             fault: For a node, `stopped` (powered off), `partitioned` (running but unreachable), `brownout` (resets
-                repeatedly), `slow` (responds late), `memory-pressure`, `disk-pressure` or `shutdown`. `slow:2s` sets
-                the delay, and `brownout:30s` sets the reset interval. For a pod, `crash`, `crash:CODE`, `oom` or
-                `evict`.
+                repeatedly), `slow` (responds late), `memory-pressure`, `disk-pressure` or `shutdown`. For a pod,
+                `crash`, `oom` or `evict`.
+            value: The delay of `slow` or the reset interval of `brownout`, such as `"30s"`, or the exit code of
+                `crash`. The command line's form, as in `"crash:3"`, also works, but type checkers reject it.
             container: The container for `crash` and `oom`. Defaults to the pod's default container, as in kubectl.
             namespace: The pod's namespace.
 
@@ -365,7 +373,7 @@ class ClusterOperations:
             )
         if "/" in fault:
             raise UsageValueError(f"invalid fault {fault!r}: the target comes first, and the fault second")
-        await self._set_fault(target, fault, container, namespace)
+        await self._set_fault(target, _join_fault(fault, value), container, namespace)
 
     async def heal(self, node: str) -> None:
         """Remove the injected fault from a node."""
@@ -398,7 +406,8 @@ class ClusterOperations:
         self,
         verb: str,
         resource: str,
-        fault: str | int,
+        fault: ApiFaultName | int,
+        value: str | int | None = None,
         *,
         name: str = "",
         nth: int | None = None,
@@ -418,6 +427,7 @@ class ClusterOperations:
                 withholds them for that long and then expires it. `close-before:EVENT` and `expire-before:EVENT` wait
                 for an event, such as `3` or `DELETED`, and do not send it. Apart from that of `reset`, the durations
                 shown are the defaults.
+            value: The part after the colon. Type checkers accept `"late", "2s"`, but not the equivalent `"late:2s"`.
             name: A glob pattern for the name in the request's URL.
             nth: Disrupt only the nth matching request from now on.
             times: How many requests to disrupt, or None for all.
@@ -425,10 +435,12 @@ class ClusterOperations:
         Raises:
             ApiError: The rule is invalid or can never match.
         """
-        for argument, value in (("verb", verb), ("resource", resource), ("name", name)):
-            if not isinstance(value, str):
-                raise UsageTypeError(f"{argument} must be a string, not {type(value).__name__}")
-        self.cluster.faults.add_rule(build_rule(verb, resource, str(fault), name=name, nth=nth, times=times))
+        for argument, text in (("verb", verb), ("resource", resource), ("name", name)):
+            if not isinstance(text, str):
+                raise UsageTypeError(f"{argument} must be a string, not {type(text).__name__}")
+        self.cluster.faults.add_rule(
+            build_rule(verb, resource, _join_fault(fault, value), name=name, nth=nth, times=times)
+        )
 
     async def clear_api_faults(self) -> None:
         """Remove all API faults. A stream that is already disrupted stays so."""
@@ -664,3 +676,8 @@ def _check_selectors(**selectors: object) -> None:
     for name, value in selectors.items():
         if not isinstance(value, str):
             raise UsageTypeError(f'{name} must be a selector such as "key=value", not {type(value).__name__}')
+
+
+def _join_fault(fault: str | int, value: str | int | None) -> str:
+    """Write a fault and its value as annotations and the command line do, such as `slow:5s`."""
+    return str(fault) if value is None else f"{fault}:{value}"

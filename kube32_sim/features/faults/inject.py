@@ -10,15 +10,9 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 from kube32_sim.apis.core.node_state import find_fault_obstacle, has_simulated_kubelet, reports_free_resources
 from kube32_sim.apis.core.pod.state import get_default_container, is_critical, is_finished, list_running_containers
-from kube32_sim.apis.sim.annotations import (
-    FAULT,
-    FAULT_SYNTAX,
-    POD_FAULT_SYNTAX,
-    get_node_fault,
-    parse_fault,
-    parse_pod_fault,
-)
+from kube32_sim.apis.sim.annotations import FAULT, get_node_fault, parse_fault, parse_pod_fault
 from kube32_sim.client import NODES, PODS, Client
+from kube32_sim.fault_kinds import NODE_FAULT_SYNTAX, POD_FAULT_SYNTAX
 
 MAX_CONFLICTS = 10
 
@@ -38,7 +32,7 @@ async def inject_node_fault(client: Client, names: Sequence[str], text: str | No
     if text is not None and parse_pod_fault(text):
         raise FaultError(f"{text} is a fault of pods; name the target as pod/NAME")
     if text is not None and fault is None:
-        raise FaultError(f"invalid fault {text!r}: must be one of {FAULT_SYNTAX}")
+        raise FaultError(f"invalid fault {text!r}: must be one of {NODE_FAULT_SYNTAX}")
     for name in names:
         node = await client.get(NODES, "", name)
         if fault is not None and (obstacle := find_fault_obstacle(node, fault)):

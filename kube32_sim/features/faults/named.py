@@ -4,11 +4,7 @@ from __future__ import annotations
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.usage_errors import UsageValueError
-
-SYNTAX = (
-    "an HTTP status such as 500, conflict, reset[:AFTER], lost-response, slow[:DELAY], outage[:DURATION], "
-    "close[:AFTER], close-before:EVENT, late[:DELAY], expire[:SILENCE] or expire-before:EVENT"
-)
+from kube32_sim.fault_kinds import API_FAULTS, format_fault_syntax, split_fault
 
 
 def build_effect(fault: str) -> JsonObject:
@@ -17,32 +13,34 @@ def build_effect(fault: str) -> JsonObject:
     Raises:
         ValueError: The name is unknown.
     """
-    match fault.split(":", 1):
-        case [status] if status.isdecimal():
-            return {"status": int(status)}
-        case ["conflict"]:
+    if fault.isdecimal():
+        return {"status": int(fault)}
+    match split_fault(fault, API_FAULTS):
+        case ["conflict", ""]:
             return {"status": 409}
-        case ["reset"]:
+        case ["reset", ""]:
             return {"reset": True}
-        case ["lost-response"]:
+        case ["lost-response", ""]:
             return {"reset": True, "when": "After"}
-        case ["slow", *delay]:
-            return {"latency": delay[0] if delay else "1s"}
-        case ["outage", *duration]:
-            return {"outage": duration[0] if duration else "5s"}
+        case ["slow", delay]:
+            return {"latency": delay}
+        case ["outage", duration]:
+            return {"outage": duration}
         case ["reset", after]:
             return {"watch": {"after": after, "ending": "Reset"}}
-        case ["close", *after]:
-            return {"watch": {"after": after[0] if after else "0s"}}
-        case ["late", *delay]:
-            return {"watch": {"delay": delay[0] if delay else "1s"}}
-        case ["expire", *silence]:
-            return {"watch": {"silence": silence[0] if silence else "1s", "ending": "Expired"}}
+        case ["close", after]:
+            return {"watch": {"after": after}}
+        case ["late", delay]:
+            return {"watch": {"delay": delay}}
+        case ["expire", silence]:
+            return {"watch": {"silence": silence, "ending": "Expired"}}
         case ["close-before", event]:
             return {"watch": _select_event(event)}
         case ["expire-before", event]:
             return {"watch": {**_select_event(event), "silence": "1s", "ending": "Expired"}}
-    raise UsageValueError(f"invalid fault {fault!r}: must be {SYNTAX}")
+    raise UsageValueError(
+        f"invalid fault {fault!r}: must be an HTTP status such as 500, or one of {format_fault_syntax(API_FAULTS)}"
+    )
 
 
 def _select_event(event: str) -> JsonObject:

@@ -25,7 +25,8 @@ from kube32_sim.apimachinery.group_resources import (
 )
 from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
-from kube32_sim.apis.sim.annotations import FAULT, LINUX_FAULT_KINDS
+from kube32_sim.apis.sim.annotations import FAULT
+from kube32_sim.fault_kinds import LINUX_FAULT_KINDS
 from kube32_sim.features.why.journal import CHANGED, CREATED, DELETED, REMOVED, JournalEntry
 
 KUBELET = "kubelet"  # field manager of simulated kubelets

@@ -7,9 +7,10 @@ from collections.abc import Iterable
 
 import pytest
 
-from kube32_sim.apis.sim.annotations import FAULT_KINDS, KNOWN_ANNOTATIONS
+from kube32_sim.apis.sim.annotations import KNOWN_ANNOTATIONS
 from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
 from kube32_sim.cluster.controller_table import CONTROLLERS, UNSIMULATED_CONTROLLERS
+from kube32_sim.fault_kinds import NODE_FAULTS, POD_FAULTS
 from kube32_sim.kubelet.node.objects import build_node_labels, format_amounts
 from kube32_sim.kubelet.node.types import KIB, SD, load_board_types, load_machine_types
 from kube32_sim.options.admission import DEFAULT_PLUGINS, OPTIONAL_PLUGINS, UNSIMULATED_PLUGINS
@@ -130,4 +131,4 @@ def test_all_annotations_and_faults_are_documented() -> None:
     text = Page("docs/reference/simulation.md").text
     documented = re.findall(r"^\| `(sim\.kube32\.io/\S+)` \| (\w+) \|", text, re.M)
     assert documented == [(name, kind) for kind, names in KNOWN_ANNOTATIONS.items() for name in names]
-    assert all(f"`{fault}`" in text for fault in FAULT_KINDS)
+    assert all(f"`{fault}`" in text for fault in NODE_FAULTS | POD_FAULTS)

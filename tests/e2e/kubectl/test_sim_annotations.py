@@ -1,6 +1,6 @@
 """Test the warnings that kubectl shows for simulator annotations."""
 
-from kube32_sim.apis.sim.annotations import FAULT_SYNTAX
+from kube32_sim.fault_kinds import NODE_FAULT_SYNTAX
 from tests.support.waiting import until
 
 UNKNOWN_ANNOTATION = (
@@ -34,7 +34,7 @@ def test_pod_that_never_completes_produces_warning(kubectl):
 def test_unknown_node_fault_produces_warning_and_event(kubectl):
     result = kubectl.run("annotate", "node", "esp32-node-02", "sim.kube32.io/fault=broken")
     try:
-        message = f"annotation sim.kube32.io/fault is not one of {FAULT_SYNTAX}: 'broken'"
+        message = f"annotation sim.kube32.io/fault is not one of {NODE_FAULT_SYNTAX}: 'broken'"
         assert result.stderr == f"Warning: {message}\n"
         until(lambda: message in kubectl("events", "--for=node/esp32-node-02", "-n", "default"), "a warning event")
     finally:

@@ -11,6 +11,7 @@ from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 from kube32_sim.cluster.controller_table import CONTROLLERS
 from kube32_sim.cluster.wiring import build_admission_config
+from kube32_sim.fault_kinds import NODE_FAULT_SYNTAX, NODE_FAULTS
 from kube32_sim.options import ServeOptions
 from tests.support import admission
 from tests.support.objects import job
@@ -20,7 +21,7 @@ from tests.unit.apiserver.admission.helpers import FakeLookup
 PODS, NODES, DEPLOYMENTS, JOBS = ("", "pods"), ("", "nodes"), ("apps", "deployments"), ("batch", "jobs")
 WARNINGS_ENABLED = AdmissionConfig(annotation_warnings=True)
 PREFIX = "sim.kube32.io/"
-VALID_FAULTS = [*sim_annotations.FAULT_KINDS, "brownout:10s", "brownout:24h", "slow:1ms", "slow:2.5", "slow:1h"]
+VALID_FAULTS = [*NODE_FAULTS, "brownout:10s", "brownout:24h", "slow:1ms", "slow:2.5", "slow:1h"]
 INVALID_FAULTS = ["broken", "Stopped", "", "stopped:5s", "slow:", "slow:0s", "slow:61m", "brownout:9s", "brownout:soon"]
 
 
@@ -57,7 +58,7 @@ def pod(**annotations: str) -> JsonObject:
         ("Pod", "ready-after-seconds", ["0", "2"], ["", "1s"], "not a valid number of seconds"),
         ("Pod", "exit-code", ["0", "255"], ["256", "-1", "²", "", "0001"], "not an exit code between 0 and 255"),
         ("Pod", "log", ["", "led on\n"], [], ""),
-        ("Node", "fault", VALID_FAULTS, INVALID_FAULTS, f"not one of {sim_annotations.FAULT_SYNTAX}"),
+        ("Node", "fault", VALID_FAULTS, INVALID_FAULTS, f"not one of {NODE_FAULT_SYNTAX}"),
     ],
 )
 def test_annotation_values_are_validated(kind: str, name: str, good: list[str], bad: list[str], reason: str) -> None:
