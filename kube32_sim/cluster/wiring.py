@@ -166,7 +166,7 @@ def register_virtual_resources(deps: SimApiDependencies) -> Sequence[Stoppable]:
     clocks = ClockResource(
         registry.clock,
         registry.ids,
-        advance=deps.external_kubelets.advance,
+        kubelets=deps.external_kubelets,
         persist=registry.store.persist_time,
         profile=profile.name,
         scheduler=profile.scheduler,

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
-from typing import Any
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.types import JsonObject
@@ -22,6 +22,9 @@ from kube32_sim.apis.sim import API_VERSION, GROUP, PROFILE_LABEL, SCHEDULER_LAB
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import CLOCKS
 
+if TYPE_CHECKING:  # The `clock` command imports this module, and must not load the API server.
+    from kube32_sim.features.external_kubelets import ExternalKubelets
+
 NAME = "cluster"
 DURATION_FIELD = "spec.duration"
 
@@ -29,22 +32,21 @@ DURATION_FIELD = "spec.duration"
 class ClockResource:
     """The virtual resource for the Clock singleton.
 
-    `advance` takes the seconds and a function that receives warnings. After each advance, `persist` is called with the
-    new Unix time before the response is sent.
+    After each advance, `persist` is called with the new Unix time before the response is sent.
     """
 
     def __init__(
         self,
         clock: Clock,
         ids: IdGenerator,
-        advance: Callable[[float, Callable[[Sequence[str]], None]], Coroutine[Any, Any, float]],
+        kubelets: ExternalKubelets,
         persist: Callable[[float], Awaitable[None]],
         profile: str,
         scheduler: str,
         annotations: Mapping[str, str],
     ) -> None:
         self._clock = clock
-        self._advance_clock = advance
+        self._kubelets = kubelets
         self._persist = persist
         self._metadata = {
             "name": NAME,
@@ -64,6 +66,8 @@ class ClockResource:
         status: JsonObject = {"mode": self._clock.mode, "now": format_rfc3339_micro(now)}
         if self._clock.mode == "Ticking":
             status["speed"] = f"{self._clock.speed:.12g}"
+        if self._kubelets.wait_notice:
+            status["message"] = self._kubelets.wait_notice
         return status
 
     async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
@@ -98,7 +102,7 @@ class ClockResource:
     async def _advance(self, seconds: float, request: WriteRequest) -> float:
         """Advance the clock, then persist and return the new time."""
         # Use a separate task, so that `stop` can cancel the advance and the client still gets a response.
-        task = asyncio.get_running_loop().create_task(self._advance_clock(seconds, request.warn), name="advance")
+        task = asyncio.get_running_loop().create_task(self._kubelets.advance(seconds, request.warn), name="advance")
         self._in_flight.add(task)
         try:
             reached = await task

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Iterator, Sequence
-from math import inf
+from math import ceil, inf
 
 from kube32_controllers.common.node_monitor import LEASE_NAMESPACE, NodeMonitorBase, is_marked_unknown, is_self_reported
 
@@ -20,6 +20,7 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import IDLE_POLL_SECONDS, Clock, RealClock, parse_optional_time
 from kube32_sim.apimachinery.util.durations import format_duration
+from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apimachinery.util.ticking_clock import TickingClock
 from kube32_sim.apimachinery.util.timers import Callback
 from kube32_sim.apis.core.node_state import is_node_ready
@@ -29,6 +30,7 @@ from kube32_sim.storage.interface import Store
 
 MAX_HINTS = 3  # about failed nodes in one response or report, because thousands of nodes can fail together
 MAX_REQUEST_DELAY = 1.0  # real seconds from when a kubelet reads the system time until its heartbeat arrives
+QUIET_WAIT = 5.0  # real seconds for which the clock waits for evidence before the user is told why
 _FAILURE_HINTS = {
     "Ticking": (
         "node {name} failed because its Lease was not renewed for {timeout}; a script that does not renew in the "
@@ -41,6 +43,7 @@ _FAILURE_HINTS = {
 }
 
 log = logging.getLogger(__name__)
+progress_log = logging.getLogger("kube32_sim.progress")  # The pytest plugin shows these records despite its capture.
 
 
 def _get_heartbeat_timestamps(write: Write, monitor: NodeMonitorBase) -> tuple[object, object]:
@@ -67,9 +70,13 @@ class ExternalKubelets(KindHook):
 
     It observes writes and not the store's events. While the clock is paused, a renewal that is dated by the cluster's
     clock changes nothing, and so causes no event.
+
+    Attributes:
+        wait_notice: Explains why the current advance is taking long, or is "".
     """
 
     def __init__(self, store: Store, clock: Clock) -> None:
+        self.wait_notice = ""
         self._store = store
         self._clock = clock
         self._real = RealClock()
@@ -212,16 +219,39 @@ class ExternalKubelets(KindHook):
         That is the first expiry among the kubelets that count as alive, but have sent no heartbeat after `since` on the
         monotonic real clock. It is in the past while a healed node has yet to recover.
         """
-        if self._monitor is None:
-            return inf
-        if any(map(self._awaits_recovery, tuple(self._recovery_deadlines))):
-            return 0.0
-        unproven = (
-            node
+        return min(self._get_unproven_expiries(since).values(), default=inf)
+
+    def _get_unproven_expiries(self, since: float) -> dict[str, float]:
+        expiries = {
+            get_name(node): self._monitor.get_expiry(node)
             for node in self._iter_tracked_nodes()
-            if self._last_heartbeats[get_name(node)] <= since and self.get_real_time_left(node) > 0
+            if self._monitor and self._last_heartbeats[get_name(node)] <= since and self.get_real_time_left(node) > 0
+        }
+        return expiries | dict.fromkeys(filter(self._awaits_recovery, tuple(self._recovery_deadlines)), 0.0)
+
+    def announce_long_wait(self, since: float, until: float) -> str:
+        """Log which nodes keep the clock from reaching the Unix time `until`, and return that message.
+
+        Do nothing and return "" if there are none, or during the first `QUIET_WAIT` seconds after `since`.
+        """
+        now = self._real.monotonic()
+        expiries = self._get_unproven_expiries(since) if now >= since + QUIET_WAIT else {}
+        seconds_left = {
+            name: max(self.get_real_time_left(stored.get_object()), self._recovery_deadlines.get(name, now) - now)
+            for name, expiry in sorted(expiries.items())
+            if expiry <= until and (stored := self._store.get(NODES, name))
+        }
+        if not seconds_left:
+            return ""
+        slowest = max(seconds_left, key=seconds_left.__getitem__)
+        notice = (
+            f"the clock is waiting for a heartbeat from {format_names([f'node {name}' for name in seconds_left])}, "
+            f"for up to {format_duration(ceil(seconds_left[slowest]))} more of real time; to avoid this, renew the "
+            "Lease in the background, shorten its leaseDurationSeconds, use a virtual clock, or first stop the node "
+            f'with fault("{slowest}", "stopped") or `kube32-sim faults node {slowest} stopped`'
         )
-        return min(map(self._monitor.get_expiry, unproven), default=inf)
+        progress_log.warning("%s", notice)
+        return notice
 
     def _iter_tracked_nodes(self) -> Iterator[JsonObject]:
         """Yield the nodes that have sent a heartbeat, and forget those that are gone or now have a local kubelet."""
@@ -257,6 +287,7 @@ class ExternalKubelets(KindHook):
             clock.set_ceiling(self, clock.now())
             await clock.settle()  # This also starts the kubelets of nodes that have just been imported.
             while self.get_unproven_expiry(since) <= clock.now() + seconds:
+                self.wait_notice = self.wait_notice or self.announce_long_wait(since, clock.now() + seconds)
                 await self._real.step(self._real.now() + IDLE_POLL_SECONDS)
                 if self._is_stopped:
                     raise RuntimeError("the cluster was stopped while an advance waited for a node's heartbeat")
@@ -267,6 +298,7 @@ class ExternalKubelets(KindHook):
             self._credited_times.update(dict.fromkeys(self._seen_in_jump or (), self._clock.now()))
             self._clock.set_ceiling(self, inf)
         self._seen_in_jump = None
+        self.wait_notice = ""
         for listener in tuple(self._listeners):  # The timeouts of the surviving nodes now count from the jump's end.
             listener()
         hints = self._failures_in_jump[:MAX_HINTS]

@@ -9,10 +9,11 @@ Apart from the declarations of its options, the simulator is not imported until 
 
 from __future__ import annotations
 
+import logging
 import sys
 import warnings
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, nullcontext
 from functools import partial
 from importlib.machinery import ModuleSpec, PathFinder
 from pathlib import Path
@@ -51,6 +52,26 @@ class _PlainImporter:
         if name.startswith(("kube32_sim.", "kube32_controllers.")):
             return PathFinder.find_spec(name, path)
         return None
+
+
+class _ProgressHandler(logging.Handler):
+    """Says at once why a test is blocked. Pytest would show captured output only after the test has ended."""
+
+    def __init__(self, config: pytest.Config) -> None:
+        super().__init__()
+        self._capture = config.pluginmanager.getplugin("capturemanager")
+
+    def emit(self, record: logging.LogRecord) -> None:
+        with self._capture.global_and_fixture_disabled() if self._capture else nullcontext():
+            print(f"\nkube32-sim: {record.getMessage()}", file=sys.stderr, flush=True)
+
+
+def pytest_sessionstart(session: pytest.Session) -> None:
+    logger = logging.getLogger("kube32_sim.progress")
+    logger.setLevel(logging.WARNING)  # A project's `log_level` must not hide these messages.
+    handler = _ProgressHandler(session.config)
+    logger.addHandler(handler)
+    session.config.add_cleanup(partial(logger.removeHandler, handler))
 
 
 @pytest.hookimpl(tryfirst=True)  # Run before any conftest.py, which may import the simulator or create a client.

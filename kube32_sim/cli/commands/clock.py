@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Callable, Coroutine
+from contextlib import suppress
 from typing import Any
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock, cancel_and_wait, parse_time
 from kube32_sim.apimachinery.util.durations import format_duration
+from kube32_sim.apimachinery.util.terminal import print_stderr
 from kube32_sim.apis.sim import API_VERSION
 from kube32_sim.cli.commands.output import format_document, write_stdout
 from kube32_sim.cli.commands.requests import call_server
@@ -19,6 +21,7 @@ from kube32_sim.client.kubeconfig import find_access
 from kube32_sim.features.clock import NAME
 
 POLL_INTERVAL = 0.5  # seconds between progress updates
+QUIET_WAIT = 5.0  # seconds before asking the server why an advance has not finished
 
 ClientCall = Callable[[Client], Coroutine[Any, Any, JsonObject]]
 
@@ -48,16 +51,25 @@ def _build_advance_call(seconds: float) -> ClientCall:
     async def call(client: Client) -> JsonObject:
         spec = {"duration": format_duration(seconds)}
         body = {"apiVersion": API_VERSION, "kind": "ClockAdvance", "spec": spec}
-        if not is_stderr_tty():
-            return await client.create(CLOCKS, "", body, subresource="advance", name=NAME)
         real_clock = RealClock()
-        progress_task = real_clock.spawn(_show_progress(client, seconds, real_clock), "progress")
+        tasks = [real_clock.spawn(_explain_long_wait(client, real_clock), "long wait")]
+        if is_stderr_tty():
+            tasks.append(real_clock.spawn(_show_progress(client, seconds, real_clock), "progress"))
         try:
             return await client.create(CLOCKS, "", body, subresource="advance", name=NAME)
         finally:
-            await cancel_and_wait(progress_task)
+            await cancel_and_wait(*tasks)
 
     return call
+
+
+async def _explain_long_wait(client: Client, real_clock: RealClock) -> None:
+    """Print the server's message if the advance keeps waiting for a node."""
+    await real_clock.sleep(QUIET_WAIT)
+    with suppress(ApiError):  # A user may be allowed to advance the clock, but not to read it.
+        while not (message := (await _get_clock(client))["status"].get("message")):
+            await real_clock.sleep(POLL_INTERVAL)
+        print_stderr(f"kube32-sim: {message}")
 
 
 async def _show_progress(client: Client, seconds: float, real_clock: RealClock) -> None:

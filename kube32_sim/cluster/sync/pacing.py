@@ -112,6 +112,7 @@ class ClockDriver:
         self._until = round_to_micros(min(self._start + timeout, MAX_TIME))
         self._real_start = self._real.monotonic()
         self._real_until = self._real_start + min(timeout, MAX_REAL_WAIT)
+        self._wait_notice = ""
         self._speed_limit = inf
         self._throttle_start = (0.0, 0.0)  # the simulated and real time at which that limit began to apply
 
@@ -176,6 +177,10 @@ class ClockDriver:
         has_time_left = real_time_left > 0 or now < self._until
         if has_time_left:
             self._speed_limit = inf  # The throttle must not make up for this pause afterwards.
+            if not self._wait_notice:
+                self._wait_notice = self._programs.kubelets.announce_long_wait(
+                    self._real_start, now + 2 * EXPIRY_MARGIN
+                )
             await self._pause()
         await clock.settle()
         return has_time_left

@@ -70,3 +70,29 @@ def test_unmodified_clients_can_wait(suite: Suite, monkeypatch: pytest.MonkeyPat
     monkeypatch.setenv("TEST_HELM", str(programs.HELM[max(programs.HELM)].path()))
     suite.write(test_clients=TESTS)
     suite.run().assert_outcomes(passed=4)
+
+
+BLOCKED_TEST = """
+import threading
+
+from kube32_sim.features import external_kubelets
+
+
+def test_blocked(kube32, capsys):
+    external_kubelets.QUIET_WAIT = 0
+    kube32.create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "desk"}})
+    advance = threading.Thread(target=kube32.advance, args=["2h"])
+    advance.start()
+    while advance.is_alive() and "message" not in kube32.get("clock/cluster")["status"]:
+        advance.join(0.01)
+    kube32.fault("desk", "stopped")
+    advance.join()
+"""
+
+
+@pytest.mark.slow
+def test_long_wait_for_a_heartbeat_is_shown_despite_capturing(suite: Suite) -> None:
+    suite.write(test_blocked=BLOCKED_TEST)
+    result = suite.run("--log-level=ERROR", "-o", "kube32_not_ready_timeout=10m", "-o", "kube32_eviction_timeout=20m")
+    result.assert_outcomes(passed=1)
+    result.stderr.fnmatch_lines(["kube32-sim: the clock is waiting for a heartbeat from node desk, *"])

@@ -7,6 +7,7 @@ A kubelet that must fail has a short one.
 from __future__ import annotations
 
 import asyncio
+import re
 import subprocess
 import sys
 import threading
@@ -28,9 +29,11 @@ from kube32_sim.apimachinery.util.clock import (
     parse_time,
 )
 from kube32_sim.apis.sim.annotations import FAULT
+from kube32_sim.cli.commands import clock as clock_command
 from kube32_sim.client import DEPLOYMENTS, EVENTS, JOBS, LEASES, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync import pacing
+from kube32_sim.cluster.sync.operations import ClusterOperations
 from kube32_sim.features import external_kubelets
 from kube32_sim.testing import Kube32
 from tests.support import kubelet_script
@@ -190,6 +193,34 @@ async def test_clock_is_paused_until_a_renewal_which_counts_as_made_at_the_end_o
         await cluster.client.patch(NODES, "", "desk", {"metadata": {"annotations": {FAULT: "stopped"}}})
         await cluster.advance("1h")
         assert failures["desk"] == pytest.approx(paused_at + 3600 + NEVER + 0.25, abs=0.3, rel=0)
+
+
+@pytest.mark.parametrize("operation", ["advance", "wait_for", "command"])
+async def test_long_wait_for_a_heartbeat_is_announced_once(
+    operation: str, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    printed: list[str] = []
+    monkeypatch.setattr(external_kubelets, "QUIET_WAIT", 0)
+    monkeypatch.setattr(clock_command, "QUIET_WAIT", 0)
+    monkeypatch.setattr(clock_command, "print_stderr", printed.append)
+    monkeypatch.setattr(pacing, "MAX_REAL_WAIT", 0)
+    async with build_cluster(LONG) as cluster:
+        await register(cluster, leaseDurationSeconds=3600)
+        await register(cluster, "outlasts-the-jump", leaseDurationSeconds=36000)
+        start: dict[str, Callable[[], Any]] = {
+            "advance": lambda: cluster.advance("2h"),
+            "wait_for": lambda: ClusterOperations(cluster).wait_for("pod/p", "create", timeout="2h"),
+            "command": lambda: clock_command._build_advance_call(7200)(cluster.client),
+        }
+        monkeypatch.setattr(pacing, "MAX_SPEEDUP", 1e6)
+        task = asyncio.create_task(start[operation]())
+        await eventually(lambda: printed if operation == "command" else caplog.messages, "the wait is announced")
+        await asyncio.wait([task], timeout=0.1)
+        await cancel_and_wait(task)
+        [message] = caplog.messages
+        assert re.search(r'from node desk, for up to (1h|5\dm).* fault\("desk", "stopped"\)', message)
+        assert printed == ([f"kube32-sim: {message}"] if operation == "command" else [])
+        assert not cluster.external_kubelets.wait_notice
 
 
 async def test_renewal_that_repeats_the_time_of_the_paused_clock_counts() -> None:
