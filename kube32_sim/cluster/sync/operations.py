@@ -484,6 +484,7 @@ class ClusterOperations:
         env: Mapping[str, PathLike] | None = None,
         network: Literal["host", "isolated"] = "host",
         probes: Literal["send", "assume"] = "send",
+        volumes: Literal["check", "ignore"] = "check",
     ) -> None:
         """Run matching containers as processes on the host, as in `run_locally(image="op:*", command=["./op"])`.
 
@@ -495,11 +496,14 @@ class ClusterOperations:
             namespace, labels: The pod's namespace, and a label selector such as `app=etl`. At least one of these four
                 arguments is required.
             command: Replaces the container's command, and is followed by its `args`.
-            working_dir: A directory on the host. Defaults to the current one.
+            working_dir: A directory on the host. Defaults to the container's `workingDir` if that is in a volume, and
+                otherwise to the current directory.
             env: Variables that are added to those of the container, and override them.
             network: With `isolated`, each pod has its own ports, and reaches only the API server. This needs
                 unprivileged namespaces on Linux.
             probes: With `assume`, HTTP and TCP probes and HTTP hooks succeed without being sent.
+            volumes: Without namespaces, a container fails if the mount path of a writable volume exists on the host,
+                because the program would change your files there. With `ignore`, it starts anyway.
 
         Raises:
             ValueError: An argument is invalid, the cluster requires no authentication, or the system cannot
@@ -510,7 +514,7 @@ class ClusterOperations:
         match = {"image": image, "container": container, "namespace": namespace, "labelSelector": labels}
         fields = {"command": command, "workingDir": working_dir, "env": env, "network": network, "probes": probes}
         try:
-            rule = parse_rule({"match": match, **fields})
+            rule = parse_rule({"match": match, "volumes": volumes, **fields})
         except ValueError as error:
             raise UsageValueError(str(error)) from None
         await self._wait_until_idle()

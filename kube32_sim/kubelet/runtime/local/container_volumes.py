@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import os
 import posixpath
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from importlib import resources
 from math import inf
 from pathlib import Path
 
@@ -22,6 +24,7 @@ from kube32_sim.kubelet.runtime.local.process import LaunchError
 from kube32_sim.kubelet.runtime.mounted_sources import SourceKey, list_mounted_sources
 from kube32_sim.kubelet.runtime.pod_data import PodData, expand_references
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
+from kube32_sim.kubelet.runtime.records import AttemptRecord
 from kube32_sim.kubelet.runtime.scripts.inputs import ProjectedFile, Projection
 from kube32_sim.kubelet.runtime.scripts.projections import read_projection
 from kube32_sim.kubelet.runtime.unsimulated import format_message
@@ -31,15 +34,29 @@ TOKEN_SECONDS = 1 << 32
 
 
 class LocalPodData(PodData):
-    """Reads a pod's data like `PodData`, except that its tokens do not expire."""
+    """Reads a pod's data like `PodData`, except that tokens do not expire and Services have no addresses."""
 
     async def read_token(self, source: JsonObject) -> str | None:
         return await super().read_token({**source, "expirationSeconds": TOKEN_SECONDS})
+
+    async def _read_service_variables(self, started: AttemptRecord | None) -> dict[str, str]:
+        # A cluster IP may belong to a real cluster on the user's network, so keep only the ports. The API server does
+        # not listen on the port of its Service, so `LocalProgram` sets that variable.
+        return {
+            name: value
+            for name, value in (await super()._read_service_variables(started)).items()
+            if "_SERVICE_PORT" in name and value.isdigit() and not name.startswith("KUBERNETES_SERVICE_PORT")
+        }
 
 
 def get_mount_target(mount: JsonObject) -> str:
     """Return the normalized, absolute path of an entry of `volumeMounts`."""
     return str(join_inside(Path("/"), mount["mountPath"]))
+
+
+def is_in_volume(container: JsonObject, path: str) -> bool:
+    """Return whether a normalized, absolute path is inside a volume that the container mounts."""
+    return any(is_below(path, get_mount_target(mount)) for mount in container.get("volumeMounts") or ())
 
 
 @dataclass(slots=True)
@@ -80,6 +97,24 @@ class ContainerVolumes:
                     self._warn(f'it does not see what the simulated container {writer} writes to the volume "{name}"')
                 self._writable[name] = join_inside(self._workspace.open_volume(location.volume), location.sub_path)
 
+    def check_mount_paths(self) -> None:
+        """Raise LaunchError if a program without namespaces would take the user's files for a writable volume."""
+        for mount in self._spec.get("volumeMounts") or ():
+            target = get_mount_target(mount)
+            is_writable = mount["name"] in self._writable and not self._is_read_only(mount)
+            # Many manifests mount an emptyDir at /tmp, and programs expect to share that directory with others.
+            if is_writable and target != "/tmp" and os.path.lexists(target):
+                raise LaunchError(
+                    f'the volume "{mount["name"]}" cannot be mounted without namespaces, so the program would change '
+                    f'the host\'s own "{target}"; enable namespaces, use another mountPath, or accept this with '
+                    "`volumes: ignore` in the rule"
+                )
+
+    def create_working_dir(self, mounts: Sequence[Mount], path: str) -> Path:
+        """Create a directory in the innermost volume that contains it, as runc does. Return its path on the host."""
+        mount = next(mount for mount in reversed(mounts) if is_below(path, mount["target"]))
+        return self._workspace.open_sub_path(Path(mount["source"]), posixpath.relpath(path, mount["target"]))
+
     async def create_mounts(self, root: Path, variables: Mapping[str, str]) -> list[Mount]:
         """Put the volumes below `root`, and return their mounts, the outer ones first."""
         mounts: list[Mount] = []
@@ -93,13 +128,28 @@ class ContainerVolumes:
             if self._has_namespaces and any(is_below(target, outer["target"]) for outer in mounts):
                 path = root.with_name(f"mount-{len(mounts)}")
             if name in self._writable:
-                self._workspace.link(path, self._workspace.open_sub_path(self._writable[name], sub_path))
+                self._workspace.link(path, self._open_writable(name, sub_path, target))
             else:
                 await self._project(name, path, sub_path)
             read_only = name not in self._writable or self._is_read_only(mount)
             mounts.append(Mount(source=str(path), target=target, read_only=read_only))
         self.schedule_update()  # A source may have changed between the container's start and now.
         return mounts
+
+    def _open_writable(self, name: str, sub_path: str, target: str) -> Path:
+        """Return the file or directory to mount at `target`. A host path is the simulated node's, never the user's."""
+        path = self._workspace.open_sub_path(self._writable[name], sub_path)
+        host_path = find_volume(self._owner.pod, name).get("hostPath")
+        if not host_path:
+            return path
+        # A manifest need not give the type of a host path, but only a file can be mounted where the host has one.
+        covers_file = os.path.exists(target) and not os.path.isdir(target)
+        if target == "/etc/localtime":
+            # Many manifests mount this file, and time zone libraries fail if it is empty. Nodes use UTC.
+            self._workspace.ensure_file(path, resources.files("tzdata").joinpath("zoneinfo/UTC").read_bytes())
+        elif covers_file or (host_path.get("type") or "").startswith("File"):
+            self._workspace.ensure_file(path)
+        return path
 
     async def create_token_mount(self, path: Path, access: Access) -> Mount | None:
         """Write the in-cluster files to `path` if admission has not mounted them, as under the `kube32` profile."""

@@ -41,12 +41,14 @@ class Workspace:
         return volume in self._volumes
 
     def open_volume(self, volume: WritableVolume) -> Path:
-        """Return the directory of a volume, after copying what scripts have written since it was last opened.
+        """Return the path of a volume, after copying what scripts have written since it was last opened.
 
-        A host path gets such a directory too, and never the host's files.
+        A host path gets a private file or directory too, and never the host's files.
         """
         if volume not in self._volumes:
             self._volumes[volume] = self.create_directory("volume")
+            if volume.kind == "file":
+                self.ensure_file(self._volumes[volume])
         if volume.files is not None:
             self._copy_script_files(volume.files.root, self._volumes[volume])
         return self._volumes[volume]
@@ -76,6 +78,13 @@ class Workspace:
             make_directories(path)
         return path
 
+    def ensure_file(self, path: Path, contents: bytes = b"") -> None:
+        """Put a file at a path in a volume, unless a file or directory there already has contents."""
+        if self._check(path).is_dir() and not any(path.iterdir()):
+            path.rmdir()
+        if not path.exists() or (contents and not path.stat().st_size):
+            self._write_file(path, contents, 0o644, len(contents))
+
     def link(self, mount_point: Path, source: Path) -> None:
         """Make a file or directory appear at a mount point."""
         make_directories(self._check(mount_point.parent))
@@ -102,7 +111,8 @@ class Workspace:
 
     def _write_file(self, path: Path, data: bytes, mode: int, size: int) -> None:
         """Replace a file atomically, because a program may be reading it."""
-        make_directories(self._check(path.parent))
+        if path.parent != self.path:  # A volume that is a single file lies directly in the workspace.
+            make_directories(self._check(path.parent))
         descriptor, temporary = tempfile.mkstemp(dir=self.path)
         with open(descriptor, "wb") as file:
             file.write(data)

@@ -7,24 +7,24 @@ import json
 import os
 import signal
 import socket
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Protocol
 from urllib.parse import urlsplit
 
-from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.remote_command import ProcessStreams
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock
+from kube32_sim.apimachinery.util.hosts import parse_address
 from kube32_sim.client.kubeconfig import Access, build_kubeconfig
 from kube32_sim.kubelet.runtime.interface import START_ERROR, find_container
 from kube32_sim.kubelet.runtime.local import view
-from kube32_sim.kubelet.runtime.local.container_volumes import ContainerVolumes, LocalPodData, get_mount_target
+from kube32_sim.kubelet.runtime.local.container_volumes import ContainerVolumes, LocalPodData, is_in_volume
 from kube32_sim.kubelet.runtime.local.files import Workspace, join_inside
 from kube32_sim.kubelet.runtime.local.helper.cleanup import ROOT_VARIABLE, remove_tree
-from kube32_sim.kubelet.runtime.local.helper.mounts import is_below
 from kube32_sim.kubelet.runtime.local.helper.supervisor import Launch
 from kube32_sim.kubelet.runtime.local.host_network import HostNetwork, describe_port_user
 from kube32_sim.kubelet.runtime.local.isolated_network import IsolatedNetwork
@@ -105,6 +105,8 @@ class LocalProgram:
         self.volumes: ContainerVolumes | None = None
         self._has_namespaces = not host.namespace_obstacle
         self._port_user = describe_port_user(pod, self._spec) if self._rule.network == "host" else None
+        self._working_dir_in_volume = _find_working_dir_in_volume(self._rule, self._spec)
+        self._server = host.access.server  # the URL at which the program reaches the API server
         self._output_tail = b""
         self._hosts_entries: str | None = None
         self._readiness_timer: asyncio.TimerHandle | None = None
@@ -137,6 +139,8 @@ class LocalProgram:
                 self._owner, self._spec["name"], workspace, has_namespaces=self._has_namespaces
             )
             self.volumes.open(lambda spec: self._host.find_rule(self._owner.pod, spec) is not None)
+            if not self._has_namespaces and self._rule.volumes == "check":
+                self.volumes.check_mount_paths()
         except (LaunchError, OSError) as error:
             self._fail_to_start(str(error))
             return
@@ -180,7 +184,8 @@ class LocalProgram:
         for local in services:
             if local.problem and any(backend.pod["metadata"]["uid"] == self.pod_uid for backend in local.backends):
                 self._add_notice(f"Service {get_name(local.service)}", format_problem(local))
-        entries = format_hosts_entries(self._owner.pod, services if self._rule.network == "host" else ())
+        api_address = str(parse_address(urlsplit(self._server).hostname or "") or "127.0.0.1")
+        entries = format_hosts_entries(self._owner.pod, services if self._rule.network == "host" else (), api_address)
         if entries != self._hosts_entries:
             self._hosts_entries = entries
             try:
@@ -197,6 +202,8 @@ class LocalProgram:
                 f"its {subject} would not reach it on a real node, where a loopback address leads to the node itself; "
                 "remove `host`",
             )
+        if get_nested(self._spec, "securityContext.readOnlyRootFilesystem"):
+            self._add_notice("root filesystem", "readOnlyRootFilesystem is not enforced for a local program")
         # The view is what a program would see inside its pod, such as volumes at their mount paths. Many programs work
         # without it, so store the notice for `kube32-sim why` and pytest's report, but record no Event.
         key = (self._spec["name"], "view")
@@ -220,8 +227,10 @@ class LocalProgram:
         if not os.path.isdir(self._rule.working_dir):
             raise LaunchError(f'the working directory "{self._rule.working_dir}" does not exist')
         program = words[0]
-        targets = map(get_mount_target, self._spec.get("volumeMounts") or ())
-        may_be_in_volume = self._has_namespaces and any(is_below(program, target) for target in targets)
+        if os.path.isabs(program):
+            may_be_in_volume = self._has_namespaces and is_in_volume(self._spec, program)
+        else:
+            may_be_in_volume = "/" in program and bool(self._working_dir_in_volume) and not self._rule.command
         if "$(" not in program and not may_be_in_volume and view.find_program(self._rule, program) is None:
             problem = "no such file or directory" if "/" in program else "executable file not found in $PATH"
             raise LaunchError(f'exec: "{program}": {problem}')
@@ -272,12 +281,12 @@ class LocalProgram:
     async def _prepare(self, directory: Path, volumes: ContainerVolumes) -> Launch:
         """Create the program's network and files, and return what the supervisor must run."""
         variables = await self._read_variables()
-        access = replace(self._host.access, token=await self._read_token())
         network_holder = None
         if self._rule.network == "isolated":
             network = self._host.ensure_isolated_network(self.pod_uid)
             network_holder = await network.open()
-            access = replace(access, server=network.server)
+            self._server = network.server
+        access = replace(self._host.access, server=self._server, token=await self._read_token())
         for name in ("root", "home", "empty"):
             (directory / name).mkdir()
         (directory / view.TERMINATION_LOG).touch()
@@ -297,20 +306,34 @@ class LocalProgram:
             "KUBECONFIG": str(own_files / "kubeconfig"),
             ROOT_VARIABLE: str(own_files / "root"),
         }
-        command = [*self._rule.command, *(expand_references(word, variables) for word in self._list_manifest_words())]
+        command = self._build_command({**variables, **self._rule.env})
+        cwd = self._rule.working_dir
+        if self._working_dir_in_volume:
+            on_host = volumes.create_working_dir(mounts, self._working_dir_in_volume)
+            cwd = self._working_dir_in_volume if self._has_namespaces else str(on_host)
         hostname = get_hostname(self._owner.pod)
         log = str(join_inside(Path("/"), self._spec.get("terminationMessagePath") or "/dev/termination-log"))
+        files = view.describe_view(
+            self._rule, command[0], directory, mounts, log, runs_in_volume=bool(self._working_dir_in_volume)
+        )
         return Launch(
             command=command,
-            cwd=self._rule.working_dir,
+            cwd=cwd,
             hostname=hostname,
             env={"HOSTNAME": hostname, **variables, **fixed, **self._rule.env},
-            view=view.describe_view(self._rule, command[0], directory, mounts, log) if self._has_namespaces else None,
+            view=files if self._has_namespaces else None,
             network=network_holder,
         )
 
+    def _build_command(self, variables: Mapping[str, str]) -> list[str]:
+        command = [*self._rule.command, *(expand_references(word, variables) for word in self._list_manifest_words())]
+        if self._working_dir_in_volume and self._rule.command and "/" in command[0]:
+            # A rule's program, such as ./manager, is on the host even if it runs in a volume.
+            command[0] = os.path.join(self._rule.working_dir, command[0])
+        return command
+
     async def _read_variables(self) -> dict[str, str]:
-        variables, is_complete = await self._data.read_environment(self._spec, with_services=False)
+        variables, is_complete = await self._data.read_environment(self._spec)
         if unknown := [name for name, value in variables.items() if value is None]:
             raise LaunchError(f"the value of ${unknown[0]} is unknown; create the object that it refers to")
         if not is_complete:
@@ -365,3 +388,12 @@ class LocalProgram:
         message = f"failed to start the local program: {reason}"
         time = self._owner.clock.now() if self._record.lacks_history else self._record.attempt.started_at
         self._listener.report_exit(ProgramExit(START_ERROR_EXIT_CODE, time, START_ERROR, message))
+
+
+def _find_working_dir_in_volume(rule: LocalRule, container: JsonObject) -> str:
+    """Return the container's `workingDir` if the program runs there, or "" if it runs in the rule's directory.
+
+    Outside of a volume, `workingDir` names a directory of the image, for which the rule's directory stands in.
+    """
+    path = str(join_inside(Path("/"), container.get("workingDir") or "/"))
+    return path if not rule.sets_working_dir and is_in_volume(container, path) else ""

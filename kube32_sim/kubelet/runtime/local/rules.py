@@ -14,8 +14,9 @@ from kube32_sim.options import OptionError
 
 Network = Literal["host", "isolated"]
 Probes = Literal["send", "assume"]
+Volumes = Literal["check", "ignore"]
 
-_RULE_FIELDS = ("match", "command", "workingDir", "env", "network", "probes")
+_RULE_FIELDS = ("match", "command", "workingDir", "env", "network", "probes", "volumes")
 _MATCH_FIELDS = ("image", "command", "container", "namespace", "labelSelector")
 
 
@@ -25,16 +26,20 @@ class LocalRule(NamedTuple):
     Attributes:
         match: As in a ContainerBehavior.
         command: Replaces the container's `command`, unless it is empty.
-        working_dir: An absolute path on the host.
+        working_dir: An absolute path on the host. It defaults to the current directory.
+        sets_working_dir: The rule names `working_dir`, which then overrides a container's directory in a volume.
         probes: Whether HTTP and TCP probes and HTTP hooks are really sent.
+        volumes: With `ignore`, a program without namespaces starts even if a mount path exists on the host.
     """
 
     match: Mapping[str, str]
     command: tuple[str, ...]
     working_dir: str
+    sets_working_dir: bool
     env: Mapping[str, str]
     network: Network
     probes: Probes
+    volumes: Volumes
 
 
 def read_rule_file(path: Path) -> list[LocalRule]:
@@ -80,9 +85,11 @@ def parse_rule(entry: object) -> LocalRule:
         match=_parse_match(fields.get("match", {})),
         command=tuple(_parse_text(f"command[{index}]", word) for index, word in enumerate(command or ())),
         working_dir=os.path.abspath(_parse_text("workingDir", fields.get("workingDir", os.curdir))),
+        sets_working_dir="workingDir" in fields,
         env=_parse_env(fields.get("env", {})),
         network=_parse_choice(fields, "network", get_args(Network)),
         probes=_parse_choice(fields, "probes", get_args(Probes)),
+        volumes=_parse_choice(fields, "volumes", get_args(Volumes)),
     )
 
 

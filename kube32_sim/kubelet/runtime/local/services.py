@@ -62,16 +62,22 @@ def format_problem(local: LocalService) -> str:
     )
 
 
-def format_hosts_entries(pod: JsonObject, services: Iterable[LocalService]) -> str:
-    """Return the lines that a pod's `/etc/hosts` has in addition to the host's."""
+def format_hosts_entries(pod: JsonObject, services: Iterable[LocalService], api_address: str = "127.0.0.1") -> str:
+    """Return the lines that a pod's `/etc/hosts` has in addition to the host's.
+
+    The names of the `kubernetes` Service lead to `api_address`, the IP address at which the pod reaches the simulator.
+    """
     entries = [("127.0.0.1", list_hostnames(pod))]
     entries += [(alias["ip"], alias.get("hostnames") or []) for alias in pod["spec"].get("hostAliases") or ()]
-    for local in services:
-        namespace = local.service["metadata"]["namespace"]
+    targets = [(api_address, "default", "kubernetes")]
+    targets += [
+        ("127.0.0.1", local.service["metadata"]["namespace"], name) for local in services for name in local.names
+    ]
+    for address, namespace, name in targets:
         suffixes = [f".{namespace}{domain}" for domain in (".svc.cluster.local", ".svc.cluster.local.", ".svc", "")]
         if namespace == pod["metadata"]["namespace"]:
             suffixes.append("")
-        entries += [("127.0.0.1", [name + suffix for suffix in suffixes]) for name in local.names]
+        entries.append((address, [name + suffix for suffix in suffixes]))
     return "".join(f"{address}\t{' '.join(names)}\n" for address, names in entries)
 
 

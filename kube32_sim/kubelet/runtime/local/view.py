@@ -65,13 +65,15 @@ def locate_own_files(directory: Path, volumes: Sequence[Mount]) -> Path:
     return _MOVED_DIRECTORY if is_covered else directory
 
 
-def describe_view(rule: LocalRule, program: str, directory: Path, volumes: Sequence[Mount], log_path: str) -> View:
+def describe_view(
+    rule: LocalRule, program: str, directory: Path, volumes: Sequence[Mount], log_path: str, *, runs_in_volume: bool
+) -> View:
     """Return the view of a program whose own `directory` has `root`, `hosts`, `empty` and `TERMINATION_LOG`.
 
-    `log_path` is the container's `terminationMessagePath`, as a normalized absolute path.
+    `log_path` is the container's `terminationMessagePath`, as a normalized absolute path. With `runs_in_volume`, the
+    program does not use the rule's working directory, so a volume may hide that.
     """
-    # A host path such as /etc/localtime is an empty directory here, which cannot be mounted on the host's file.
-    mounts = [mount for mount in volumes if not _is_placeholder_for_file(mount)]
+    mounts = list(volumes)
     targets = {mount["target"] for mount in mounts}
     if HOSTS_PATH not in targets:
         mounts.append(Mount(source=str(directory / "hosts"), target=HOSTS_PATH, read_only=False))
@@ -82,14 +84,15 @@ def describe_view(rule: LocalRule, program: str, directory: Path, volumes: Seque
     # If the server itself runs in a pod, a program must not find that pod's token for a real cluster.
     if TOKEN_MOUNT_PATH not in targets and os.path.isdir(TOKEN_MOUNT_PATH):
         mounts.append(Mount(source=str(directory / "empty"), target=TOKEN_MOUNT_PATH, read_only=True))
-    required = {os.path.realpath(rule.working_dir): "the working directory"}
+    working_dirs = [] if runs_in_volume else [rule.working_dir]
+    required = {os.path.realpath(path): "the working directory" for path in working_dirs}
     executable = find_program(rule, program)
     # A rule's command always names a program of the host. The container's own command may name one in a volume, which
     # is then allowed to hide the host's.
     if executable and rule.command:
         required[os.path.realpath(executable)] = "the program"
     search_paths = os.pathsep.join({"PATH": os.environ.get("PATH", ""), **rule.env}.values()).split(os.pathsep)
-    named = [path for path in (rule.working_dir, executable or "", *rule.command, *search_paths) if os.path.isabs(path)]
+    named = [path for path in (*working_dirs, executable or "", *rule.command, *search_paths) if os.path.isabs(path)]
     return View(
         directory=str(directory),
         own_files=str(locate_own_files(directory, volumes)),
@@ -116,11 +119,6 @@ def explain_hidden_file(command: Sequence[str], view: View, output: str) -> str:
                 "if the program needs that file, name it in the rule's command"
             )
     return ""
-
-
-def _is_placeholder_for_file(mount: Mount) -> bool:
-    is_on_file = os.path.exists(mount["target"]) and not os.path.isdir(mount["target"])
-    return is_on_file and os.path.isdir(mount["source"]) and not os.listdir(mount["source"])
 
 
 def write_hosts_file(path: Path, entries: str) -> None:

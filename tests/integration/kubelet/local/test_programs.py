@@ -65,7 +65,7 @@ def test_newest_rule_replaces_the_command_and_keeps_the_args(cluster: Kube32, tm
     command = ["sh", "-c", 'echo "$PWD" "$@" "$LEVEL"', "sh"]
     cluster.run_locally(container="main", command=command, working_dir=tmp_path, env={"LEVEL": "debug"})
     container = {"args": ["--level=$(LEVEL)"], "env": [{"name": "LEVEL", "value": "info"}]}
-    assert run(cluster, build_local_pod("exit 1", container=container)) == f"{tmp_path} --level=info debug\n"
+    assert run(cluster, build_local_pod("exit 1", container=container)) == f"{tmp_path} --level=debug debug\n"
 
 
 def test_annotations_take_precedence_over_a_rule(cluster: Kube32, tmp_path: Path) -> None:
@@ -88,7 +88,7 @@ def test_environment_has_nothing_else_from_the_host_or_services(cluster: Kube32,
             cluster.url
             == f"https://{variables.pop('KUBERNETES_SERVICE_HOST')}:{variables.pop('KUBERNETES_SERVICE_PORT')}"
         )
-    assert variables == {"PATH": os.environ["PATH"], "HOSTNAME": "p", "OWN": "/pod"}
+    assert variables == {"PATH": os.environ["PATH"], "HOSTNAME": "p", "OWN": "/pod", "DB_SERVICE_PORT": "5432"}
 
 
 def send(cluster: Kube32, path: str, body: JsonObject | None = None, token: str = "", url: str = "") -> tuple[int, str]:
@@ -157,31 +157,50 @@ def test_change_to_the_pod_rewrites_only_the_volumes_that_have_changed(cluster: 
 
 
 def test_empty_dir_is_shared_with_earlier_containers_and_ends_with_the_pod(cluster: Kube32, temporary: Path) -> None:
-    mounts = {"volumeMounts": [{"name": "work", "mountPath": "/work"}]}
+    mounts = {"volumeMounts": [{"name": "work", "mountPath": "/scratch-volume"}]}
     init = [
-        {"name": "script", "image": "busybox", "command": ["sh", "-c", "mkdir /work/d; echo a >/work/d/f"], **mounts},
-        {"name": "local", "image": IMAGE, "command": ["sh", "-c", "echo b >>$KUBE32_SIM_ROOT/work/d/f"], **mounts},
+        {
+            "name": "script",
+            "image": "busybox",
+            "command": ["sh", "-c", "mkdir /scratch-volume/d; echo a >/scratch-volume/d/f"],
+            **mounts,
+        },
+        {
+            "name": "local",
+            "image": IMAGE,
+            "command": ["sh", "-c", "echo b >>$KUBE32_SIM_ROOT/scratch-volume/d/f"],
+            **mounts,
+        },
     ]
     volumes = [{"name": "work", "emptyDir": {}}]
-    pod = build_local_pod("cat $KUBE32_SIM_ROOT/work/d/f", container=mounts, initContainers=init, volumes=volumes)
+    pod = build_local_pod(
+        "cat $KUBE32_SIM_ROOT/scratch-volume/d/f", container=mounts, initContainers=init, volumes=volumes
+    )
     assert run(cluster, pod) == "a\nb\n"
     cluster.settle()
     assert list(temporary.glob("*/*")) == []
 
 
 def test_script_does_not_guess_what_a_local_program_wrote(cluster: Kube32) -> None:
-    mounts = {"volumeMounts": [{"name": "work", "mountPath": "/work"}]}
-    init = {"name": "local", "image": IMAGE, "command": ["sh", "-c", "echo a >$KUBE32_SIM_ROOT/work/f"], **mounts}
+    mounts = {"volumeMounts": [{"name": "work", "mountPath": "/scratch-volume"}]}
+    init = {
+        "name": "local",
+        "image": IMAGE,
+        "command": ["sh", "-c", "echo a >$KUBE32_SIM_ROOT/scratch-volume/f"],
+        **mounts,
+    }
     volumes = [{"name": "work", "emptyDir": {}}]
     container = {"image": "busybox", **mounts}
-    cluster.create(build_local_pod("cat /work/f", container=container, initContainers=[init], volumes=volumes))
+    cluster.create(
+        build_local_pod("cat /scratch-volume/f", container=container, initContainers=[init], volumes=volumes)
+    )
     cluster.wait_for("pod/p", "condition=Initialized")
     cluster.settle()
     assert "NotSimulated" in [event["reason"] for event in cluster.events("pod/p")]
 
 
 def test_user_is_warned_that_a_program_misses_the_writes_of_a_script(cluster: Kube32) -> None:
-    mounts = {"volumeMounts": [{"name": "work", "mountPath": "/work"}]}
+    mounts = {"volumeMounts": [{"name": "work", "mountPath": "/scratch-volume"}]}
     pod = build_local_pod("true", container=mounts, volumes=[{"name": "work", "emptyDir": {}}])
     pod["spec"]["containers"].append({"name": "helper", "image": "busybox", "command": ["true"], **mounts})
     run(cluster, pod)
@@ -200,10 +219,10 @@ def test_program_without_namespaces_runs_and_its_lacks_are_reported(cluster: Kub
 
 @pytest.mark.usefixtures("without_namespaces")
 def test_user_is_warned_that_a_read_only_mount_is_writable(cluster: Kube32) -> None:
-    mounts = {"volumeMounts": [{"name": "work", "mountPath": "/work", "readOnly": True}]}
+    mounts = {"volumeMounts": [{"name": "work", "mountPath": "/scratch-volume", "readOnly": True}]}
     run(cluster, build_local_pod("true", container=mounts, volumes=[{"name": "work", "emptyDir": {}}]))
     [warning] = cluster.cluster.log_requests().pop_warnings()
-    assert "it can write to /work, because readOnly is not enforced" in warning
+    assert "it can write to /scratch-volume, because readOnly is not enforced" in warning
 
 
 def test_mount_paths_and_host_paths_do_not_reach_the_host(cluster: Kube32, tmp_path: Path) -> None:
@@ -228,10 +247,10 @@ def test_mount_paths_and_host_paths_do_not_reach_the_host(cluster: Kube32, tmp_p
 @pytest.mark.parametrize("image", [IMAGE, "busybox"])
 def test_link_in_a_volume_does_not_lead_a_mount_to_the_host(cluster: Kube32, tmp_path: Path, image: str) -> None:
     cluster.create(build_object("ConfigMap", "settings", data={"key": "value"}))
-    work = {"name": "work", "mountPath": "/work"}
-    script = f"ln -s {tmp_path} $KUBE32_SIM_ROOT/work/link"
+    work = {"name": "work", "mountPath": "/scratch-volume"}
+    script = f"ln -s {tmp_path} $KUBE32_SIM_ROOT/scratch-volume/link"
     init = {"name": "link", "image": image, "command": ["sh", "-c", script], "volumeMounts": [work]}
-    container = {"volumeMounts": [work, {"name": "settings", "mountPath": "/work/link"}]}
+    container = {"volumeMounts": [work, {"name": "settings", "mountPath": "/scratch-volume/link"}]}
     volumes = [{"name": "work", "emptyDir": {}}, {"name": "settings", "configMap": {"name": "settings"}}]
     cluster.create(build_local_pod("true", container=container, initContainers=[init], volumes=volumes))
     assert "symbolic link" in wait_for_exit(cluster)["message"]

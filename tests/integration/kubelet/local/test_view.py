@@ -92,6 +92,33 @@ def test_read_only_applies_to_each_mount(cluster: Kube32) -> None:
     assert cluster.cluster.log_requests().pop_warnings() == []
 
 
+def mount_host_path(script: str, name: str, path: Path | str, path_type: str, *, read_only: bool) -> JsonObject:
+    mounts = [{"name": "node", "mountPath": str(path), "readOnly": read_only}]
+    volumes = [{"name": "node", "hostPath": {"path": str(path), "type": path_type}}]
+    return build_local_pod(script, name=name, container={"volumeMounts": mounts}, volumes=volumes)
+
+
+@pytest.mark.parametrize("path_type", ["", "File", "FileOrCreate"])
+def test_host_path_file_belongs_to_the_node(cluster: Kube32, tmp_path: Path, path_type: str) -> None:
+    file = tmp_path / "file"
+    file.write_text("user")
+    run(cluster, mount_host_path(f"printf node >>{file}", "writer", file, path_type, read_only=False))
+    script = f"(echo changed >{file}) 2>/dev/null; cat {file}"
+    assert run(cluster, mount_host_path(script, "reader", file, path_type, read_only=True)) == "node"
+    assert file.read_text() == "user"
+
+
+def test_time_zone_file_of_the_node_is_valid(cluster: Kube32) -> None:
+    assert run(cluster, mount_host_path("head -c4 /etc/localtime", "p", "/etc/localtime", "", read_only=True)) == "TZif"
+
+
+@pytest.mark.parametrize("network", ["host", "isolated"])
+def test_name_of_the_kubernetes_service_leads_to_the_simulator(cluster: Kube32, network: Any) -> None:
+    script = WHO_AM_I.replace('os.environ["KUBERNETES_SERVICE_HOST"]', '"kubernetes.default.svc"')
+    cluster.run_locally(image=IMAGE, command=[sys.executable, "-ISc", script], network=network)
+    assert run(cluster, build_local_pod("")) == "default system:serviceaccount:default:default\n"
+
+
 def test_mounted_files_follow_updates_and_the_token_does_not_expire(cluster: Kube32) -> None:
     root = start_idle(cluster, build_mounting_pod("", ("settings", "/conf")))
     token = Path(f"{root}{os.path.realpath(TOKEN_MOUNT_PATH)}/token").read_text()
@@ -148,7 +175,10 @@ def test_service_names_follow_the_services_of_local_programs(cluster: Kube32) ->
         spec = {"selector": {"app": app}, "ports": [{"port": 80, "targetPort": target}]}
         cluster.create(build_object("Service", name, spec=spec))
     cluster.settle()
-    assert [name for name in hosts.read_text().split() if name.endswith(".svc")] == ["same.default.svc"]
+    assert [name for name in hosts.read_text().split() if name.endswith(".svc")] == [
+        "kubernetes.default.svc",
+        "same.default.svc",
+    ]
     for reference in ("pod/p", "service/mapped"):
         [message] = list_messages(cluster, reference, "NotSimulated")
         assert '"mapped" by its name, because its port 80 differs from its target port 8080' in message

@@ -67,7 +67,6 @@ class _Supervisor:
                 launch: Launch = json.load(file)
             program = subprocess.Popen(
                 launch["command"],
-                cwd=launch["cwd"],
                 env=launch["env"],
                 process_group=0,
                 preexec_fn=lambda: self._prepare_child(launch),  # noqa: PLW1509
@@ -97,7 +96,7 @@ class _Supervisor:
             if launch["view"] is not None:
                 namespaces.enter_container_namespaces(launch["hostname"])
                 mounts.build_view(launch["view"])
-                os.chdir(launch["cwd"])
+            os.chdir(launch["cwd"])  # The directory may be in a volume, so it must be entered after mounting.
         except OSError as error:
             self._reply(f"failed {error}")  # `Popen` does not pass on the text of an exception.
             raise
