@@ -27,7 +27,6 @@ from kube32_controllers.common.node_monitor import (
 from kube32_controllers.common.pod_garbage_collector import build_failed_status_patch
 from kube32_controllers.common.util.pod_conditions import build_disruption_condition, with_condition
 from kube32_controllers.common.util.pod_control import build_pod_deletion
-from kube32_controllers.common.util.taints import NO_EXECUTE, NO_SCHEDULE, UNREACHABLE, compute_tolerated_seconds
 from kube32_controllers.upstream.node_zones import ZoneRateLimiter
 from kube32_sim.apimachinery.meta import find_condition, get_conditions, get_labels, get_name
 from kube32_sim.apimachinery.types import JsonObject
@@ -35,6 +34,7 @@ from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.core.pod import state as pod_state
+from kube32_sim.apis.core.taints import NO_EXECUTE, NO_SCHEDULE, NOT_READY, UNREACHABLE, compute_tolerated_seconds
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
@@ -49,7 +49,6 @@ from kube32_sim.client.runtime.controller import (
 )
 from kube32_sim.storage.objects import StoredObject
 
-NOT_READY = "node.kubernetes.io/not-ready"
 UNSCHEDULABLE = "node.kubernetes.io/unschedulable"
 OUT_OF_SERVICE = "node.kubernetes.io/out-of-service"
 EVICTION_COMPONENT = "taint-eviction-controller"

@@ -11,7 +11,6 @@ from math import ceil, inf
 from typing import Protocol, TypeVar
 
 from kube32_controllers.common.node_monitor import NodeMonitorBase, is_marked_unknown
-from kube32_controllers.common.util.taints import compute_tolerated_seconds
 from kube32_controllers.kube32.eviction import compute_eviction_time
 from kube32_controllers.kube32.node_lifecycle import NodeLifecycleController
 from kube32_controllers.upstream.job import UpstreamJobController
@@ -25,6 +24,7 @@ from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.apis.core.taints import compute_tolerated_seconds
 from kube32_sim.apis.sim.annotations import get_node_fault
 from kube32_sim.client.runtime.controller import Controller
 from kube32_sim.features.external_kubelets import MAX_HINTS, ExternalKubelets

@@ -8,6 +8,7 @@ from __future__ import annotations
 from kube32_sim.apimachinery.meta import get_annotations, get_labels
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.validation.annotations import MIRROR_POD_ANNOTATION
+from kube32_sim.apis.core.taints import is_tolerated
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.kubelet.interface import NodeContext, StartProblems
 from kube32_sim.kubelet.linux import eviction, pod_lifecycle
@@ -65,7 +66,7 @@ def check_os_and_taints(pod: JsonObject, node: JsonObject | None) -> Rejection |
         return Rejection("PodOSSelectorNodeLabelDoesNotMatch", message)
     for taint in (node.get("spec") or {}).get("taints") or ():
         is_exempt = taint.get("effect") != "NoExecute" or MIRROR_POD_ANNOTATION in get_annotations(pod)
-        if not is_exempt and not eviction.tolerates(pod, taint):
+        if not is_exempt and not is_tolerated(taint, pod["spec"].get("tolerations")):
             problem = "Predicate TaintToleration failed: node(s) had taints that the pod didn't tolerate"
             return Rejection("TaintToleration", f"Pod was rejected: {problem}")
     return None

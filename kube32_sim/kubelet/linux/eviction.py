@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.resources import compute_pod_requests_and_limits, compute_qos_class
 from kube32_sim.apis.core.pod.state import is_critical
+from kube32_sim.apis.core.taints import is_tolerated
 from kube32_sim.apis.sim.annotations import NodeFault
 from kube32_sim.kubelet.runtime.interface import DiskUsage, iter_containers
 from kube32_sim.kubelet.state.pod import Termination
@@ -38,19 +39,9 @@ def check_node_condition(pod: JsonObject, fault: NodeFault) -> Rejection | None:
     if fault.kind == "disk-pressure":
         return Rejection(EVICTED, "Pod was rejected: The node had condition: [DiskPressure]. ")
     taint = {"key": "node.kubernetes.io/memory-pressure", "effect": "NoSchedule"}
-    if compute_qos_class(pod["spec"]) != "BestEffort" or tolerates(pod, taint):
+    if compute_qos_class(pod["spec"]) != "BestEffort" or is_tolerated(taint, pod["spec"].get("tolerations")):
         return None
     return Rejection(EVICTED, "Pod was rejected: The node had condition: [MemoryPressure]. ")
-
-
-def tolerates(pod: JsonObject, taint: JsonObject) -> bool:
-    """Return whether a pod tolerates a taint, at least for a while."""
-    return any(
-        toleration.get("key", "") in ("", taint.get("key"))
-        and toleration.get("effect", "") in ("", taint["effect"])
-        and (toleration.get("operator") == "Exists" or toleration.get("value", "") == taint.get("value", ""))
-        for toleration in pod["spec"].get("tolerations") or ()
-    )
 
 
 def measure_usage(pod: JsonObject, resource: StarvedResource, usage: PodUsage, disk: DiskUsage) -> int:

@@ -285,7 +285,8 @@ def _find_blocked_reason(spec: JsonObject) -> str:
 def _parse_tolerations(spec: JsonObject) -> Iterator[Toleration]:
     for entry in spec.get("tolerations") or ():
         key, operator, value, effect = (entry.get(field) or "" for field in Toleration._fields)
-        yield Toleration(key, operator or "Equal", value, effect)
+        if operator in ("", "Equal", "Exists"):  # Lt and Gt match nothing while their feature gate is off.
+            yield Toleration(key, operator or "Equal", value, effect)
 
 
 def _parse_host_ports(containers: list[JsonObject], host_network: bool) -> Iterator[HostPort]:

@@ -7,13 +7,12 @@ from collections.abc import Callable, Collection
 from math import inf
 from typing import Literal
 
-from kube32_controllers.common.util.taints import compute_tolerated_seconds
-
 from kube32_sim.apimachinery import group_resources
 from kube32_sim.apimachinery.errors import qualify_resource
 from kube32_sim.apimachinery.meta import get_conditions, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import reports_free_resources
+from kube32_sim.apis.core.taints import compute_tolerated_seconds
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.storage.objects import Event, StoredObject
 from kube32_sim.testing.exploration.observer import TestObserver

@@ -4,12 +4,12 @@ from math import inf
 
 import pytest
 from kube32_controllers.common.node_monitor import NodeObservation, NodeTimeouts, build_unknown_status_update
-from kube32_controllers.common.util.taints import UNREACHABLE, compute_tolerated_seconds
 from kube32_controllers.kube32.eviction import build_evicted_pod, compute_eviction_time
 from kube32_controllers.kube32.node_lifecycle import NodeLifecycleController, reconcile_node
 from kube32_controllers.upstream.node_lifecycle import NodeMonitor
 
 from kube32_sim.apimachinery.util.clock import EPOCH, format_rfc3339, format_rfc3339_micro
+from kube32_sim.apis.core.taints import UNREACHABLE, compute_tolerated_seconds
 from kube32_sim.client import LEASES, NODES, PODS
 from kube32_sim.client.runtime.controller import Delete, Emit, Patch, ReconcileResult, Update
 from tests.support.control_plane import control_plane

@@ -6,9 +6,9 @@ from collections.abc import Iterable
 
 from kube32_controllers.common.util.daemons import HASH_LABEL
 from kube32_controllers.common.util.pod_control import build_pod_from_template
-from kube32_controllers.common.util.taints import tolerates
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.taints import is_tolerated
 from kube32_sim.client.runtime.controller import build_object_reference
 from kube32_sim.scheduler.kubernetes.constraints import REQUIRED, parse_node_selector
 
@@ -43,7 +43,7 @@ def match_nodes(daemonset: JsonObject, nodes: Iterable[JsonObject]) -> dict[str,
         effects = {
             taint["effect"]
             for taint in node.get("spec", {}).get("taints") or ()
-            if not any(tolerates(item, taint["key"], taint.get("value", ""), taint["effect"]) for item in tolerations)
+            if not is_tolerated(taint, tolerations)
         }
         if "NoExecute" not in effects and (terms is None or any(term.matches(name, labels) for term in terms)):
             matching[name] = "NoSchedule" not in effects

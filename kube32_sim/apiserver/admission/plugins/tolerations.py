@@ -6,14 +6,15 @@ from math import inf
 
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.taints import NOT_READY, UNREACHABLE
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
 
-NOT_READY = "node.kubernetes.io/not-ready"
-UNREACHABLE = "node.kubernetes.io/unreachable"
 
+def _overrides_default(tolerations: list[JsonObject], key: str) -> bool:
+    """Return whether any toleration takes the place of the default one for a taint key.
 
-def tolerates_no_execute(tolerations: list[JsonObject], key: str) -> bool:
-    """Return whether any toleration matches the taint key `key` and the NoExecute effect. Values are ignored."""
+    Like upstream's plugin, this ignores operators and values, so such a toleration need not match the taint.
+    """
     return any(
         toleration.get("key", "") in ("", key) and toleration.get("effect", "") in ("", "NoExecute")
         for toleration in tolerations
@@ -22,7 +23,7 @@ def tolerates_no_execute(tolerations: list[JsonObject], key: str) -> bool:
 
 def add_default_tolerations(spec: JsonObject, seconds: int) -> None:
     tolerations = spec.get("tolerations") or []
-    missing = [key for key in (NOT_READY, UNREACHABLE) if not tolerates_no_execute(tolerations, key)]
+    missing = [key for key in (NOT_READY, UNREACHABLE) if not _overrides_default(tolerations, key)]
     if missing:
         spec["tolerations"] = tolerations + [
             {"key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": seconds} for key in missing

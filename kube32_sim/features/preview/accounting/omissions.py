@@ -7,11 +7,11 @@ from math import inf
 from typing import NamedTuple
 
 from kube32_controllers.common.util.pod_control import get_controller_ref
-from kube32_controllers.common.util.taints import NO_EXECUTE, compute_tolerated_seconds
 
 from kube32_sim.apimachinery.group_resources import CLAIMS, NODES, PODS
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.taints import NO_EXECUTE, compute_tolerated_seconds
 from kube32_sim.features.preview.cluster_copy.new_nodes import REMOVAL_TAINTS
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy

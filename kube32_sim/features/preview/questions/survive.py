@@ -11,13 +11,13 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 
 from kube32_controllers.common.util.pod_control import get_controller_ref
-from kube32_controllers.common.util.taints import compute_tolerated_seconds
 
 from kube32_sim.apimachinery.group_resources import BUDGETS, PODS
 from kube32_sim.apimachinery.meta import get_labels, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod.state import is_active, is_ready
+from kube32_sim.apis.core.taints import compute_tolerated_seconds
 from kube32_sim.features.preview.accounting.control_plane_hosts import ControlPlaneHosts
 from kube32_sim.features.preview.accounting.new_pods import is_attached_to_one_node, list_persistent_volumes
 from kube32_sim.features.preview.cluster_copy.notes import Notes

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from kube32_sim.kestrel.filters import tolerates
 from kube32_sim.kestrel.models import Labels, Taint, Toleration
 from kube32_sim.scheduler.kubernetes.constraints import NodeTerm
 from kube32_sim.scheduler.kubernetes.model import KubernetesNode
@@ -69,12 +70,7 @@ def _count_soft_taints(node: KubernetesNode, tolerations: tuple[Toleration, ...]
 
 
 def _is_tolerated(taint: Taint, tolerations: tuple[Toleration, ...]) -> bool:
-    return any(
-        key in ("", taint.key)
-        and effect in ("", taint.effect)
-        and (operator == "Exists" or (operator == "Equal" and value == taint.value))
-        for key, operator, value, effect in tolerations
-    )
+    return any(tolerates(toleration, taint) for toleration in tolerations)
 
 
 def check_named_nodes(cycle: SchedulingCycle) -> str:
