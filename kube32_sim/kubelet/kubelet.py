@@ -29,7 +29,7 @@ from kube32_sim.kubelet.node.heartbeats import LeaseRenewer, StatusReporter
 from kube32_sim.kubelet.node.status import LastHeartbeats, NodeStatusManager
 from kube32_sim.kubelet.node.types import NodeType
 from kube32_sim.kubelet.platforms import select_platform
-from kube32_sim.kubelet.pod_manager import PodManager, get_pod_key
+from kube32_sim.kubelet.pod_manager import PodManager, get_namespace_and_name
 from kube32_sim.kubelet.pods.admission_retry import AdmissionRetries
 from kube32_sim.kubelet.pods.table import PodTable
 from kube32_sim.kubelet.publish import PodPublisher
@@ -150,7 +150,7 @@ class Kubelet:
 
     def list_backoffs(self, pod: JsonObject) -> dict[str, float]:
         """Return the Unix time at which the back-off of a restart or an image pull ends, by container name."""
-        entry = self.state.pods.get(get_pod_key(pod))
+        entry = self.state.pods.get(get_namespace_and_name(pod))
         state = None if entry is None or self.state.fault.silences_node else entry.state
         waits = {container.name: container.waiting for container in state.all_containers} if state else {}
         return {

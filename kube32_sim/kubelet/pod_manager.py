@@ -60,7 +60,7 @@ class PodManager:
 
     def replace_all(self, pods: list[JsonObject]) -> None:
         """Replace the tracked pods with the result of a list request, and make all of them due."""
-        listed = set(map(get_pod_key, pods))
+        listed = set(map(get_namespace_and_name, pods))
         for worker in [worker for worker in self._pods if worker.runtime.key not in listed]:
             self._pods.remove(worker)
         for pod in pods:
@@ -76,7 +76,7 @@ class PodManager:
     def on_event(self, event: WatchEvent) -> bool:
         """Update the tracked pods from a watch event. Return False if it only repeats the kubelet's own write."""
         pod = event.object
-        worker = self._pods.get(get_pod_key(pod))
+        worker = self._pods.get(get_namespace_and_name(pod))
         version = pod["metadata"]["resourceVersion"]
         if event.type == "DELETED":
             if worker is not None and worker.runtime.uid == pod["metadata"]["uid"]:
@@ -93,7 +93,7 @@ class PodManager:
 
     def _observe(self, cached: CachedPod) -> None:
         pod = cached.get_object()
-        worker = self._pods.get(get_pod_key(pod))
+        worker = self._pods.get(get_namespace_and_name(pod))
         if worker is not None and worker.runtime.uid != pod["metadata"]["uid"]:
             self._pods.remove(worker)
             worker = None
@@ -194,5 +194,5 @@ class PodManager:
         self.requeue_all()
 
 
-def get_pod_key(pod: JsonObject) -> PodKey:
+def get_namespace_and_name(pod: JsonObject) -> PodKey:
     return pod["metadata"]["namespace"], pod["metadata"]["name"]

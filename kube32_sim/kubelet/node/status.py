@@ -11,6 +11,7 @@ from kube32_sim.apimachinery.errors import ApiError, already_exists
 from kube32_sim.apimachinery.meta import get_nested, strip_managed_fields
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, format_rfc3339, format_rfc3339_micro, parse_time
+from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.sim.annotations import NO_FAULT, NodeFault, get_node_fault, validate_sim_annotations
 from kube32_sim.client import LEASES, NODES, Client, HeartbeatClient, WatchEvent
@@ -363,7 +364,7 @@ class NodeStatusManager:
             self._set_lease(None)
             self.state.warnings = []
         self._warn_invalid_annotations(node)
-        is_wrongly_unready = not is_ready(node) and self.fault.kind != "shutdown"
+        is_wrongly_unready = not is_node_ready(node) and self.fault.kind != "shutdown"
         if not same_node or rolled_back or is_wrongly_unready or fault != self.fault:
             self.state.reported = None
             self._on_change()
@@ -396,8 +397,3 @@ class NodeStatusManager:
 
 def _get_revision(node: JsonObject | None) -> int:
     return int(node["metadata"]["resourceVersion"]) if node is not None else 0
-
-
-def is_ready(node: JsonObject) -> bool:
-    conditions = (node.get("status") or {}).get("conditions") or ()
-    return any(condition.get("type") == "Ready" and condition.get("status") == "True" for condition in conditions)

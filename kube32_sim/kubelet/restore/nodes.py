@@ -7,10 +7,9 @@ from collections.abc import Iterator
 from kube32_sim.apimachinery.group_resources import LEASES, NODES, PODS
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
-from kube32_sim.apis.core.node_state import get_node_type_name, get_simulated_node_type
+from kube32_sim.apis.core.node_state import get_node_type_name, get_simulated_node_type, is_node_ready
 from kube32_sim.apis.sim.annotations import RUNS_AS, get_node_fault
 from kube32_sim.kubelet.node.objects import LEASE_NAMESPACE
-from kube32_sim.kubelet.node.status import is_ready
 from kube32_sim.kubelet.node.types import NodeType, detect_node_type
 from kube32_sim.kubelet.restore.imported_nodes import format_runs_as_annotation, parse_runs_as_annotation
 from kube32_sim.options import BOARDS, NODE_PREFIX, ServeOptions
@@ -44,7 +43,7 @@ def iter_running_nodes(store: Store, now: float, *, include_ready: bool = False)
     for stored in store.list(NODES):
         node = stored.get_object()
         imported = RUNS_AS in (node["metadata"].get("annotations") or {})
-        is_alive = (include_ready and is_ready(node)) or _has_valid_lease(store, stored.name, now)
+        is_alive = (include_ready and is_node_ready(node)) or _has_valid_lease(store, stored.name, now)
         if imported or get_node_fault(node).kind or is_alive:
             node_type = resolve_node_type(store, node)
             if node_type is not None:

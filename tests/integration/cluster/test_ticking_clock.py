@@ -18,9 +18,9 @@ from kube32_sim.apimachinery.util.clock import (
     yield_to_loop,
 )
 from kube32_sim.apimachinery.util.ticking_clock import TickingClock
+from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.client import CLOCKS, JOBS, NODES
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.kubelet.node.status import is_ready
 from kube32_sim.options import OptionError, ServeOptions
 from tests.support.objects import job, pod_template
 from tests.support.waiting import eventually
@@ -33,7 +33,7 @@ CRAWL = 1e-9  # a speed at which the clock does not noticeably move by itself
 def record_nodes_not_ready(cluster: Cluster) -> set[str]:
     names: set[str] = set()
     cluster.store.subscribe(
-        lambda event: is_ready(event.stored.get_object()) or names.add(event.stored.name), [("", "nodes")]
+        lambda event: is_node_ready(event.stored.get_object()) or names.add(event.stored.name), [("", "nodes")]
     )
     return names
 
@@ -159,7 +159,7 @@ async def test_fork_continues_on_a_virtual_clock() -> None:
         await eventually(lambda: cluster.clock.now() > forked_at + 1, "the original moves on")
         await fork.advance("10m")
         assert fork.clock.now() == pytest.approx(forked_at + 600, abs=1e-5, rel=0)
-        assert all(map(is_ready, (await fork.client.list(NODES)).items))
+        assert all(map(is_node_ready, (await fork.client.list(NODES)).items))
 
 
 @pytest.mark.parametrize(

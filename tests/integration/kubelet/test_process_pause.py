@@ -5,9 +5,10 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim import Cluster
+from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client import NODES
-from kube32_sim.kubelet.node.status import NodeStatusManager, is_ready
+from kube32_sim.kubelet.node.status import NodeStatusManager
 
 
 @pytest.mark.sample(2)
@@ -22,7 +23,7 @@ async def test_pause_expires_only_the_lease_of_a_failed_node(
         await cluster.settle()
         not_ready = set()
         cluster.store.subscribe(
-            lambda event: is_ready(event.stored.get_object()) or not_ready.add(event.stored.name), [("", "nodes")]
+            lambda event: is_node_ready(event.stored.get_object()) or not_ready.add(event.stored.name), [("", "nodes")]
         )
         # As with etcd or a webhook, the controller's check runs before the kubelet's writes complete.
         monkeypatch.setattr(NodeStatusManager, "renew_nowait", lambda self: False)

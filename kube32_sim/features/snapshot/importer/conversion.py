@@ -26,10 +26,9 @@ from kube32_sim.apimachinery.group_resources import (
 )
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import get_simulated_node_type, reports_free_resources
+from kube32_sim.apis.core.node_state import get_simulated_node_type, is_node_ready, reports_free_resources
 from kube32_sim.apis.sim.annotations import FAULT, RUNS_AS
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject
-from kube32_sim.kubelet.node.status import is_ready
 from kube32_sim.kubelet.restore.imported_nodes import format_runs_as_annotation
 
 
@@ -163,7 +162,7 @@ def adopt_node(node: JsonObject, simulated_nodes: Iterable[str], pods: Iterable[
     if metadata["name"] in simulated_nodes:
         return False
     annotations = dict(metadata.get("annotations") or {})
-    stopped = not is_ready(node) and FAULT not in annotations
+    stopped = not is_node_ready(node) and FAULT not in annotations
     if stopped:
         annotations[FAULT] = "stopped"
     annotations.setdefault(RUNS_AS, format_runs_as_annotation(node, pods))
