@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apis.sim.annotations import parse_fault, parse_pod_fault
 from kube32_sim.cluster.sync.operations import ClusterOperations
 from kube32_sim.fault_kinds import API_FAULTS, NODE_FAULTS, POD_FAULTS, split_fault
@@ -33,8 +34,8 @@ def test_unknown_name_and_misplaced_value_are_rejected(text: str) -> None:
 def test_value_can_be_a_separate_argument(kube32: Kube32) -> None:
     kube32.fault("esp32-node-01", "slow", "2s")
     assert kube32.get("node/esp32-node-01")["metadata"]["annotations"]["sim.kube32.io/fault"] == "slow:2s"
-    kube32.api_fault("watch", "pods", "close-before", 3)
-    assert kube32.get("faultscenario/cluster")["spec"]["rules"][0]["effect"]["watch"]["beforeEvent"] == 3
+    with pytest.raises(ApiError, match="invalid duration 'soon'"):
+        kube32.api_fault("watch", "pods", "late", "soon")
     with pytest.raises(ValueError, match="invalid fault 'stopped:0'"):
         kube32.fault("esp32-node-01", "stopped", 0)
 

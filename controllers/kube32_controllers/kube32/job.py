@@ -18,6 +18,7 @@ from kube32_controllers.common.util.pod_control import (
     compute_creation_budget,
     filter_owned_pods,
 )
+from kube32_controllers.kube32.ownership import get_controller_or_first_owner
 from kube32_controllers.kube32.workload_controller import build_status_patches, drop_zero_counts, is_running_and_ready
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
@@ -48,7 +49,7 @@ def build_pod(job: JsonObject, reference: JsonObject) -> JsonObject:
 
 def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> ReconcileResult:
     """Compute the actions for a Job, given the pods that it owns."""
-    owned = filter_owned_pods(pods, "Job", job["metadata"])
+    owned = filter_owned_pods(pods, "Job", job["metadata"], get_controller_or_first_owner)
     active = list(filter(is_active, owned))
     phases = [pod.get("status", {}).get("phase") for pod in owned if not is_terminating(pod)]
     succeeded = phases.count("Succeeded")
@@ -111,3 +112,4 @@ class Kube32JobController(JobController):
     """Reconciles Jobs as kube32 does."""
 
     sync = staticmethod(reconcile_job)
+    get_owner = staticmethod(get_controller_or_first_owner)

@@ -14,6 +14,7 @@ from kube32_controllers.common.util.pod_control import (
     is_namespace_terminating,
     plan_orphan_deletions,
 )
+from kube32_controllers.kube32.ownership import get_controller_or_first_owner
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.client import PODS, Resource
@@ -35,7 +36,10 @@ def has_hash(pod: JsonObject, label: str, value: str) -> bool:
 
 
 def list_sorted_owned_pods(pods: Iterable[JsonObject], kind: str, owner: JsonObject) -> list[JsonObject]:
-    return sorted(filter_owned_pods(pods, kind, owner["metadata"]), key=lambda pod: pod["metadata"]["name"])
+    return sorted(
+        filter_owned_pods(pods, kind, owner["metadata"], get_controller_or_first_owner),
+        key=lambda pod: pod["metadata"]["name"],
+    )
 
 
 def is_running_and_ready(pod: JsonObject) -> bool:
@@ -82,7 +86,7 @@ class Kube32WorkloadController(Controller):
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == self.resource:
             return (get_object_key(obj, self.resource, lister),)
-        key = get_owner_key(obj, self.resource, "apps", self.kind, lister)
+        key = get_owner_key(obj, self.resource, "apps", self.kind, lister, get_controller_or_first_owner)
         return (key,) if key is not None else ()
 
     def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
@@ -91,7 +95,7 @@ class Kube32WorkloadController(Controller):
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, name, *deleted_uid = key.split("/")
         if deleted_uid:
-            return plan_orphan_deletions(lister, self.kind, key)
+            return plan_orphan_deletions(lister, self.kind, key, get_controller_or_first_owner)
         workload = lister.get(self.resource, namespace, name)
         if workload is None or is_namespace_terminating(lister, namespace):
             return ReconcileResult()

@@ -11,7 +11,7 @@ from typing import Any, Protocol
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.group_resources import EVENTS, NODES, PODS
-from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.meta import get_controller_of, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.causes import ObjectRef, build_object_ref
@@ -52,7 +52,7 @@ def derive_links_from_pod(pod: JsonObject, scheduled: bool) -> Iterator[CausalLi
     created = parse_optional_time(metadata.get("creationTimestamp"))
     manager = _get_first_manager(metadata)
     creator = f" by {manager}" if manager else ""
-    owner = next((ref for ref in metadata.get("ownerReferences") or () if ref.get("controller")), None)
+    owner = get_controller_of(pod)
     owned_by = f" for {owner['kind']} {owner['name']}, which owns it" if owner else ""
     message = f"created{creator}{owned_by}"
     yield CausalLink(created or 0.0, manager or "unknown", "Created", message, pod_ref, manager=manager, source=OBJECT)

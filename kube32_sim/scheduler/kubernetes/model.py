@@ -25,6 +25,7 @@ from kube32_sim.apimachinery.group_resources import (
     VOLUME_ATTACHMENTS,
     VOLUMES,
 )
+from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod.requests import get_resized_resources
@@ -192,9 +193,8 @@ def read_pod(obj: JsonObject, previous: PodInfo | None = None) -> PodRequirement
         fields["identity"] = metadata["name"], metadata["uid"]
     if volumes := spec.get("volumes"):
         fields["disks"] = [volume for volume in volumes if not _DISK_SOURCES.isdisjoint(volume)]
-    for owner in metadata.get("ownerReferences") or ():
-        if owner.get("controller"):
-            fields["owner"] = owner.get("apiVersion"), owner.get("kind"), owner.get("name")
+    if owner := get_controller_of(obj):
+        fields["owner"] = owner.get("apiVersion"), owner.get("kind"), owner.get("name")
     if metadata.get("deletionTimestamp"):
         fields["terminating"] = True
         fields["preempted"] = any(map(_is_preemption, status.get("conditions") or ()))

@@ -53,11 +53,11 @@ from kube32_controllers.common.util.pod_control import (
     filter_owned_pods,
     find_earliest_after,
     find_orphaned_pods,
-    get_controller_ref,
     get_object_key,
     get_owner_key,
     is_namespace_terminating,
 )
+from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339
@@ -338,11 +338,12 @@ class JobController(Controller):
 
     watches: tuple[Resource, ...] = (JOBS, PODS)
     sync: staticmethod[[JsonObject, Iterable[JsonObject], float], ReconcileResult] = staticmethod(reconcile_job)
+    get_owner = staticmethod(get_controller_of)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == JOBS:
             return (get_object_key(obj, JOBS, lister),)
-        key = get_owner_key(obj, JOBS, "batch", "Job", lister)
+        key = get_owner_key(obj, JOBS, "batch", "Job", lister, self.get_owner)
         if key is not None:
             return (key,)
         metadata = obj["metadata"]
@@ -356,7 +357,7 @@ class JobController(Controller):
         if not name:
             return self._reconcile_orphan(lister.get(PODS, namespace, rest[0]))
         if rest:
-            orphans = find_orphaned_pods(lister, "Job", key)
+            orphans = find_orphaned_pods(lister, "Job", key, self.get_owner)
             cause = build_owner_deleted_cause("Job", key)
             return ReconcileResult(tuple(plan_orphan_cleanup(orphans, cause)))
         job = lister.get(JOBS, namespace, name)
@@ -368,10 +369,9 @@ class JobController(Controller):
             return ReconcileResult(tuple(map(build_remove_finalizer_patch, tracked)))
         return self.sync(job, pods, now)
 
-    @staticmethod
-    def _reconcile_orphan(pod: JsonObject | None) -> ReconcileResult:
+    def _reconcile_orphan(self, pod: JsonObject | None) -> ReconcileResult:
         if pod is None or not has_tracking_finalizer(pod):
             return ReconcileResult()
-        owner = get_controller_ref(pod)
+        owner = self.get_owner(pod)
         has_job = owner is not None and owner.get("kind") == "Job"
         return ReconcileResult(() if has_job else (build_remove_finalizer_patch(pod),))

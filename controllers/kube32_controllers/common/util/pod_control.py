@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import lru_cache
 from itertools import islice
@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 import orjson
 
-from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.meta import get_controller_of, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
 from kube32_sim.apimachinery.util.clock import parse_time
@@ -58,37 +58,42 @@ def build_pod_from_template(
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": copy["spec"]}
 
 
-def get_controller_ref(pod: JsonObject) -> JsonObject | None:
-    """Return the controlling owner reference, or else the first reference, or None if there are no owners."""
-    owners: list[JsonObject] = pod["metadata"].get("ownerReferences", [])
-    for owner in owners:
-        if owner.get("controller"):
-            return owner
-    return owners[0] if owners else None
+OwnerGetter = Callable[[JsonObject], JsonObject | None]
+"""Returns the reference to the owner that manages an object. kube32 has a rule of its own for this."""
 
 
-def filter_owned_pods(pods: Iterable[JsonObject], kind: str, owner: JsonObject) -> list[JsonObject]:
+def filter_owned_pods(
+    pods: Iterable[JsonObject], kind: str, owner: JsonObject, get_owner: OwnerGetter = get_controller_of
+) -> list[JsonObject]:
     """Return the pods that belong to the owner with the given kind and metadata."""
-    return [pod for pod in pods if _is_owned_by(pod, kind, owner["namespace"], owner["name"], owner["uid"])]
+    return [
+        pod for pod in pods if _is_owned_by(pod, get_owner(pod), kind, owner["namespace"], owner["name"], owner["uid"])
+    ]
 
 
-def _is_owned_by(pod: JsonObject, kind: str, namespace: str, name: str, uid: str) -> bool:
-    """Return whether the pod belongs to the owner with the given kind, namespace, name and UID.
+def _is_owned_by(pod: JsonObject, owner: JsonObject | None, kind: str, namespace: str, name: str, uid: str) -> bool:
+    """Return whether the pod's owner reference names the owner with the given kind, namespace, name and UID.
 
     The UID alone is not sufficient, because a client can put any UID in an owner reference.
     """
-    owner = get_controller_ref(pod)
     if owner is None or owner["uid"] != uid or pod["metadata"]["namespace"] != namespace:
         return False
     return bool(owner["kind"] == kind and owner["name"] == name)
 
 
-def get_owner_key(obj: JsonObject, resource: Resource, group: str, kind: str, lister: Lister) -> str | None:
+def get_owner_key(
+    obj: JsonObject,
+    resource: Resource,
+    group: str,
+    kind: str,
+    lister: Lister,
+    get_owner: OwnerGetter = get_controller_of,
+) -> str | None:
     """Return the reconcile key of a pod's controller, or None unless that controller has the given group and kind.
 
     The key is `namespace/name` if the controller exists, and `namespace/name/uid` if it was deleted.
     """
-    owner = get_controller_ref(obj)
+    owner = get_owner(obj)
     if owner is None or owner.get("kind") != kind or owner["apiVersion"].partition("/")[0] != group:
         return None
     namespace = obj["metadata"]["namespace"]
@@ -128,15 +133,19 @@ def build_pod_deletion(pod: JsonObject, cause: Cause | None = None) -> Delete:
     return Delete(PODS, metadata["namespace"], metadata["name"], metadata["uid"], cause=cause)
 
 
-def find_orphaned_pods(lister: Lister, kind: str, key: str) -> Iterator[JsonObject]:
+def find_orphaned_pods(lister: Lister, kind: str, key: str, get_owner: OwnerGetter) -> Iterator[JsonObject]:
     """Return the pods of the deleted owner whose key is `namespace/name/uid`."""
     namespace, name, uid = key.split("/")
-    return (pod for pod in lister.list_owned(PODS, uid) if _is_owned_by(pod, kind, namespace, name, uid))
+    return (
+        pod for pod in lister.list_owned(PODS, uid) if _is_owned_by(pod, get_owner(pod), kind, namespace, name, uid)
+    )
 
 
-def plan_orphan_deletions(lister: Lister, kind: str, key: str) -> ReconcileResult:
+def plan_orphan_deletions(
+    lister: Lister, kind: str, key: str, get_owner: OwnerGetter = get_controller_of
+) -> ReconcileResult:
     """Return a result that deletes up to `BURST` pods of a deleted owner."""
-    remaining = (pod for pod in find_orphaned_pods(lister, kind, key) if not is_terminating(pod))
+    remaining = (pod for pod in find_orphaned_pods(lister, kind, key, get_owner) if not is_terminating(pod))
     cause = build_owner_deleted_cause(kind, key)
     return ReconcileResult(tuple(build_pod_deletion(pod, cause) for pod in islice(remaining, BURST)))
 

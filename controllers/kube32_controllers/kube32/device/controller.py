@@ -6,11 +6,18 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from math import inf
 
-from kube32_controllers.common.util.pod_control import get_controller_ref, is_namespace_terminating
+from kube32_controllers.common.util.pod_control import is_namespace_terminating
 from kube32_controllers.common.util.status import build_status_patch
 from kube32_controllers.kube32.device.discovery import DISCOVERED_LABEL, iter_detected_chips
 from kube32_controllers.kube32.device.objects import HASH_ANNOTATION, build_pod, build_service
-from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_labels, get_name, get_nested
+from kube32_controllers.kube32.ownership import get_controller_or_first_owner
+from kube32_sim.apimachinery.meta import (
+    get_annotations,
+    get_conditions,
+    get_labels,
+    get_name,
+    get_nested,
+)
 from kube32_sim.apimachinery.selectors import compile_map_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
@@ -146,7 +153,7 @@ def _list_subscriptions(pod: JsonObject) -> list[str]:
 
 def _get_owner_uid(obj: JsonObject, name: str) -> str:
     """Return the UID of an object's owner if that is a Device with the given name, and "" otherwise."""
-    owner = get_controller_ref(obj)
+    owner = get_controller_or_first_owner(obj)
     if owner is None or (owner["apiVersion"], owner["kind"], owner["name"]) != (API_VERSION, "Device", name):
         return ""
     return str(owner["uid"])

@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection
 
-from kube32_controllers.common.util.pod_control import get_controller_ref
-
+from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.features.preview.accounting.census import Census, Fate
@@ -135,6 +134,6 @@ def _describe_side_effect(pod: JsonObject, fate: Fate) -> str:
         return "these pods would also not run:"
     if fate is Fate.MOVED:
         return "these pods would also be replaced:"
-    if get_controller_ref(pod) is None:
+    if get_controller_of(pod) is None:
         return "pods without a controller would be deleted for good:"
     return "these pods would also be deleted, and nothing would run in their place:"

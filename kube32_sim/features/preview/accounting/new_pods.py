@@ -6,7 +6,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 from functools import cached_property
 
-from kube32_controllers.common.util.pod_control import get_controller_ref, resolve_int_or_percent
+from kube32_controllers.common.util.pod_control import resolve_int_or_percent
 
 from kube32_sim.apimachinery.group_resources import (
     CLAIMS,
@@ -20,7 +20,7 @@ from kube32_sim.apimachinery.group_resources import (
     VOLUME_ATTACHMENTS,
     VOLUMES,
 )
-from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name, get_nested
+from kube32_sim.apimachinery.meta import get_annotations, get_controller_of, get_labels, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.node_state import reports_free_resources
@@ -125,7 +125,7 @@ class NewPodChecks:
 
         The deletion of a pod wakes the real controller only if no pod remains, and a finished pod counts as one.
         """
-        is_rollout = any(get_controller_ref(old) != get_controller_ref(pod) for old in predecessors)
+        is_rollout = any(get_controller_of(old) != get_controller_of(pod) for old in predecessors)
         if self._cluster.state.server_profile or not is_rollout:
             return
         deployment = self._find_deployment(workload)
@@ -148,7 +148,7 @@ class NewPodChecks:
             return
         old = predecessors[0]
         deployment = self._find_deployment(workload)
-        if deployment is None or get_controller_ref(old) == get_controller_ref(pod):
+        if deployment is None or get_controller_of(old) == get_controller_of(pod):
             return
         is_first_rollout = get_annotations(deployment).get("deployment.kubernetes.io/revision") == "2"
         if not is_first_rollout or not _starts_new_pod_first(deployment):

@@ -6,10 +6,8 @@ from enum import Enum, auto
 from math import inf
 from typing import NamedTuple
 
-from kube32_controllers.common.util.pod_control import get_controller_ref
-
 from kube32_sim.apimachinery.group_resources import CLAIMS, NODES, PODS
-from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.meta import get_controller_of, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.taints import NO_EXECUTE, compute_tolerated_seconds
 from kube32_sim.features.preview.cluster_copy.new_nodes import REMOVAL_TAINTS
@@ -62,7 +60,7 @@ def find_omission(cluster: ClusterCopy, stored: StoredObject) -> Omission | None
         # A deleted pod on a node that is down stays Terminating until the node returns or is deleted. A ReplicaSet
         # replaces it at once, but other controllers may create their replacement only then.
         pod = stored.get_object()
-        is_replaced = (get_controller_ref(pod) or {}).get("kind") in (None, "ReplicaSet")
+        is_replaced = (get_controller_of(pod) or {}).get("kind") in (None, "ReplicaSet")
         return None if is_replaced or is_tied_to_node(pod) else ON_DOWN_NODE
     if stored.deleting:
         return OVERDUE if stored.uid in loaded.stuck_pods else None

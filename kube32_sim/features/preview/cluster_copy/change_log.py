@@ -7,11 +7,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from kube32_controllers.common.scheduler import Scheduler
-from kube32_controllers.common.util.pod_control import get_controller_ref
 from kube32_controllers.common.util.unbinding import is_daemon_pod
 from kube32_controllers.upstream.deployment.replica_sets import strip_hash_label
 
 from kube32_sim.apimachinery.group_resources import DEPLOYMENTS
+from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_active, is_terminating
 from kube32_sim.client import PODS
@@ -64,7 +64,7 @@ def without_node(pod: JsonObject) -> JsonObject:
 def find_workload(store: Store, pod: JsonObject) -> Workload:
     """Return the Deployment or other workload that controls a pod, or the pod itself."""
     metadata = pod["metadata"]
-    reference = get_controller_ref(pod)
+    reference = get_controller_of(pod)
     if reference is None:
         return metadata["namespace"], f"Pod/{metadata.get('name', '')}"
     return find_owner_workload(store, metadata["namespace"], reference)
@@ -73,13 +73,13 @@ def find_workload(store: Store, pod: JsonObject) -> Workload:
 def find_owner_workload(store: Store, namespace: str, reference: JsonObject) -> Workload:
     """Return the workload that a reference names, or the controller of that workload if it is a ReplicaSet."""
     if reference["kind"] == "ReplicaSet" and (replica_set := store.get_by_uid(reference["uid"])):
-        reference = get_controller_ref(replica_set.get_object()) or reference
+        reference = get_controller_of(replica_set.get_object()) or reference
     return namespace, f"{reference['kind']}/{reference['name']}"
 
 
 def has_old_template(store: Store, pod: JsonObject) -> bool:
     """Return whether a pod belongs to a ReplicaSet that its Deployment is replacing."""
-    reference = get_controller_ref(pod)
+    reference = get_controller_of(pod)
     replica_set = store.get_by_uid(reference["uid"]) if reference and reference["kind"] == "ReplicaSet" else None
     deployment = store.get_by_uid(replica_set.owners[0]) if replica_set and replica_set.owners else None
     if replica_set is None or deployment is None or deployment.group_resource != DEPLOYMENTS:
@@ -224,7 +224,7 @@ class ChangeLog:
         if not decision.node and not decision.victims:
             # The kube32 scheduler tells the client why a standalone pod does not fit when the pod is created. Record
             # that first reason, because boards report different free amounts once the earlier pods have started.
-            if is_first and not self.algorithm.event_driven and get_controller_ref(pod) is None:
+            if is_first and not self.algorithm.event_driven and get_controller_of(pod) is None:
                 self.refusals[info.uid] = self.evaluate(info, "", None, decision.message)
             return
         record = self.evaluate(info, decision.node or decision.nominated, decision.score, decision.message)

@@ -7,9 +7,9 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
 from kube32_controllers.common.job.pods import TRACKING_FINALIZER
-from kube32_controllers.common.util.pod_control import get_controller_ref, resolve_int_or_percent
+from kube32_controllers.common.util.pod_control import resolve_int_or_percent
 
-from kube32_sim.apimachinery.meta import get_conditions, get_labels, get_nested
+from kube32_sim.apimachinery.meta import get_conditions, get_controller_of, get_labels, get_nested
 from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339
@@ -86,7 +86,7 @@ def inspect_owners(objects: Objects, manifests: Sequence[Manifest], result: Load
     result.unknown_owners -= {metadata["uid"] for metadata in everything}
     orphans = []
     for (namespace, name), pod in objects["Pod"].items():
-        if (owner := get_controller_ref(pod)) is None:
+        if (owner := get_controller_of(pod)) is None:
             continue
         is_unknown = owner["uid"] in result.unknown_owners
         if (is_unknown or is_custom_group(owner.get("apiVersion", "").rpartition("/")[0])) and not is_finished(pod):
@@ -98,7 +98,7 @@ def inspect_owners(objects: Objects, manifests: Sequence[Manifest], result: Load
             if TRACKING_FINALIZER in (finalizers := pod["metadata"].get("finalizers") or ()):
                 pod["metadata"]["finalizers"] = [item for item in finalizers if item != TRACKING_FINALIZER]
         replica_set = objects["ReplicaSet"].get((namespace, owner["name"]))
-        parent = replica_set and get_controller_ref(replica_set)
+        parent = replica_set and get_controller_of(replica_set)
         if is_unknown or (parent and parent["uid"] in result.unknown_owners):
             orphans.append(pod)
     # Do not convert a budget that a manifest updates. It would end up with both `minAvailable` and `maxUnavailable`,

@@ -6,7 +6,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 import orjson
-from kube32_controllers.common.util.pod_control import get_controller_ref
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.group_resources import (
@@ -18,7 +17,7 @@ from kube32_sim.apimachinery.group_resources import (
     STORAGE_CLASSES,
     VOLUMES,
 )
-from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name, get_nested
+from kube32_sim.apimachinery.meta import get_annotations, get_controller_of, get_labels, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
@@ -106,7 +105,7 @@ def _iter_templates(cluster: ClusterCopy) -> Iterator[NodeTemplate]:
     for stored in store.list(NODES):
         pods = [pod.get_object() for pod in store.list_by_field(PODS, "spec.nodeName", stored.name)]
         unmanaged = [pod for pod in filter(is_active, pods) if is_mirror_pod(pod) or cluster.has_absent_controller(pod)]
-        owners = (get_controller_ref(pod) or {} for pod in unmanaged if not is_tied_to_node(pod))
+        owners = (get_controller_of(pod) or {} for pod in unmanaged if not is_tied_to_node(pod))
         yield NodeTemplate(
             _reset_node(copy_nodes_without_pods([stored.get_object()], pods)[0]),
             list(filter(is_tied_to_node, unmanaged)),

@@ -11,13 +11,13 @@ from collections.abc import Iterable, Mapping, Sequence
 from copy import deepcopy
 from typing import Any
 
-from kube32_controllers.common.util.pod_control import compute_template_hash, get_controller_ref
+from kube32_controllers.common.util.pod_control import compute_template_hash
 from kube32_controllers.kube32.daemonset import compute_revision_hash
 from kube32_controllers.kube32.deployment import compute_pod_template_hash
 from kube32_controllers.kube32.workload_controller import has_hash
 from kube32_controllers.upstream.deployment.replica_sets import HASH_LABEL, compute_current_hash, strip_hash_label
 
-from kube32_sim.apimachinery.meta import get_labels, get_name, get_nested
+from kube32_sim.apimachinery.meta import get_controller_of, get_labels, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.features.preview.cluster_copy.injection import Sample
@@ -40,7 +40,7 @@ def adopt_pods(objects: Objects, planned: Mapping[WorkloadKey, JsonObject], *, r
         planned: The defaulted workloads of the manifests. One whose pods exist is assumed to exist too.
         replica_sets: Deployments own their pods through ReplicaSets, as they do upstream.
     """
-    with_history = {get_nested(get_controller_ref(obj), "uid") for obj in objects["ControllerRevision"].values()}
+    with_history = {get_nested(get_controller_of(obj), "uid") for obj in objects["ControllerRevision"].values()}
     for key, pods in _group_by_workload(objects).items():
         kind, namespace, name = key
         workload = objects[kind].get((namespace, name))
@@ -57,7 +57,7 @@ def adopt_pods(objects: Objects, planned: Mapping[WorkloadKey, JsonObject], *, r
         for pod in pods:
             _set_controller(pod, workload)
     for replica_set in objects["ReplicaSet"].values():
-        reference = get_controller_ref(replica_set) or {}
+        reference = get_controller_of(replica_set) or {}
         if deployment := objects["Deployment"].get((get_object_key(replica_set)[0], reference.get("name", ""))):
             _set_controller(replica_set, deployment)
 
@@ -71,7 +71,7 @@ def find_samples(objects: Objects) -> dict[tuple[str, str], Sample]:
     for (kind, namespace, name), pods in _group_by_workload(objects).items():
         workload = objects[kind].get((namespace, name))
         for pod in sorted(filter(is_active, pods), key=lambda pod: pod["metadata"]["creationTimestamp"], reverse=True):
-            reference = get_controller_ref(pod) or {}
+            reference = get_controller_of(pod) or {}
             replica_set = objects["ReplicaSet"].get((namespace, reference["name"]))
             source = replica_set if reference["kind"] == "ReplicaSet" else None
             if source is None and workload is not None and _is_current(objects, workload, pod):
@@ -85,14 +85,14 @@ def find_samples(objects: Objects) -> dict[tuple[str, str], Sample]:
 def _group_by_workload(objects: Objects) -> dict[WorkloadKey, list[JsonObject]]:
     groups = defaultdict(list)
     for (namespace, _), pod in objects["Pod"].items():
-        reference = get_controller_ref(pod)
+        reference = get_controller_of(pod)
         if reference is None or reference.get("apiVersion") not in ("apps/v1", "batch/v1", "v1"):
             continue
         kind = reference.get("kind", "")
         name = reference.get("name", "")
         if kind == "ReplicaSet":
             replica_set = objects[kind].get((namespace, name))
-            parent = get_controller_ref(replica_set) if replica_set else None
+            parent = get_controller_of(replica_set) if replica_set else None
             suffix = f"-{get_labels(pod).get(HASH_LABEL)}"
             if parent is not None and parent.get("kind") == "Deployment":
                 kind = "Deployment"
@@ -142,7 +142,7 @@ def _add_replica_sets(objects: Objects, deployment: JsonObject, pods: Iterable[J
     namespace, name = get_object_key(deployment)
     assumed: set[str] = set()
     for pod in pods:
-        reference = get_controller_ref(pod) or {}
+        reference = get_controller_of(pod) or {}
         replica_set = objects["ReplicaSet"].get((namespace, reference.get("name", "")))
         if reference.get("kind") != "ReplicaSet" or replica_set is None:
             is_current = _is_current(objects, deployment, pod)
@@ -204,7 +204,7 @@ def _is_current(objects: Objects, workload: JsonObject, pod: JsonObject) -> bool
     The first conclusive source decides: the pod's ReplicaSet, the workload's status, or the pod's fields.
     """
     template = workload["spec"]["template"]
-    reference = get_controller_ref(pod) or {}
+    reference = get_controller_of(pod) or {}
     replica_set = objects["ReplicaSet"].get((get_object_key(pod)[0], reference.get("name", "")))
     if replica_set is not None and reference.get("kind") == "ReplicaSet":
         return strip_hash_label(replica_set["spec"]["template"]) == strip_hash_label(template)
@@ -242,7 +242,7 @@ def _set_label(pod: JsonObject, label: str, value: str) -> None:
 
 def _set_controller(obj: JsonObject, owner: JsonObject) -> None:
     uid = owner["metadata"]["uid"]
-    old = get_controller_ref(obj)
+    old = get_controller_of(obj)
     if old is None or old.get("uid") != uid:
         others = [reference for reference in obj["metadata"].get("ownerReferences") or () if reference is not old]
         reference = {"apiVersion": owner["apiVersion"], "kind": owner["kind"], "name": get_name(owner), "uid": uid}

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from kube32_controllers.common.util.pod_control import get_controller_ref
 from kube32_controllers.common.util.unbinding import is_daemon_pod
 
 from kube32_sim.apimachinery.group_resources import BUDGETS
-from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_nested
+from kube32_sim.apimachinery.meta import get_annotations, get_controller_of, get_labels, get_nested
 from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, list_container_statuses
@@ -23,13 +22,13 @@ def is_mirror_pod(pod: JsonObject) -> bool:
 def is_tied_to_node(pod: JsonObject) -> bool:
     """Return whether a pod is a DaemonSet or static pod, which exists only for its node and never moves."""
     # Other projects, such as OpenKruise, have their own kind named DaemonSet, which works in the same way.
-    is_custom_daemon_pod = (get_controller_ref(pod) or {}).get("kind") == "DaemonSet"
+    is_custom_daemon_pod = (get_controller_of(pod) or {}).get("kind") == "DaemonSet"
     return is_daemon_pod(pod) or is_custom_daemon_pod or is_mirror_pod(pod)
 
 
 def honors_deletion_cost(pod: JsonObject) -> bool:
     """Return whether the annotation pod-deletion-cost can make a pod's controller choose it when scaling down."""
-    return (get_controller_ref(pod) or {}).get("kind") in ("ReplicaSet", "ReplicationController")
+    return (get_controller_of(pod) or {}).get("kind") in ("ReplicaSet", "ReplicationController")
 
 
 def is_running_task(pod: JsonObject) -> bool:

@@ -12,11 +12,9 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from kube32_controllers.common.util.pod_control import get_controller_ref
-
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.group_resources import EVENTS, LEASES, NODES, PODS
-from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.meta import get_controller_of, get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
@@ -108,7 +106,7 @@ class _PodHook(KindHook):
         experiment = self._cluster.experiment
         if len(experiment.log.created) >= self._cluster.max_pods:
             raise errors.bad_request(f"a preview is limited to {self._cluster.max_pods} pods")
-        owner = get_controller_ref(write.obj) if "metadata" in write.obj else None
+        owner = get_controller_of(write.obj) if "metadata" in write.obj else None
         if owner is not None and experiment.failed_pods[owner.get("uid", "")] >= MAX_FAILED_PODS:
             raise errors.bad_request(f"the preview stopped replacing pods after {MAX_FAILED_PODS} had failed")
 
@@ -288,7 +286,7 @@ class ClusterCopy:
 
     def has_absent_controller(self, pod: JsonObject) -> bool:
         """Return whether a pod has a controller in the real cluster, but not in the copy."""
-        return get_pod_key(pod) in self.loaded.unmanaged_pods and get_controller_ref(pod) is not None
+        return get_pod_key(pod) in self.loaded.unmanaged_pods and get_controller_of(pod) is not None
 
     def list_controller_errors(self) -> dict[tuple[str, str], str]:
         """Return the errors that the controllers keep getting, by controller and key."""
@@ -381,7 +379,7 @@ class ClusterCopy:
             return ""
         namespace, workload = find_workload(self.store, obj)
         prefix = obj["metadata"]["generateName"]
-        if get_controller_ref(obj) is not None:
+        if get_controller_of(obj) is not None:
             prefix = workload.partition("/")[2] + ("-old-" if has_old_template(self.store, obj) else "-")
         numbers = self.experiment.next_numbers
         while True:
@@ -431,7 +429,7 @@ class ClusterCopy:
         experiment = self.experiment
         experiment.log.observe_pod(event)
         self._track_pod(stored, is_gone=event.type == "DELETED")
-        owner = get_controller_ref(pod)
+        owner = get_controller_of(pod)
         if event.type == "ADDED":
             self.on_pod_created(1)
             if is_indexed_pod(pod):

@@ -5,11 +5,16 @@ from __future__ import annotations
 from copy import deepcopy
 from functools import partial
 
-from kube32_controllers.common.util.pod_control import get_controller_ref
-
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import AUTOSCALERS, EVENTS, LEASES, PODS, SERVICES
-from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_name, get_nested, set_condition
+from kube32_sim.apimachinery.meta import (
+    get_annotations,
+    get_conditions,
+    get_controller_of,
+    get_name,
+    get_nested,
+    set_condition,
+)
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import FOREVER, RUN_SECONDS
 from kube32_sim.apiserver.admission.request import AdmissionRequest
@@ -53,7 +58,7 @@ class StandIns:
         if request.subresource == "status" or group_resource in (EVENTS, LEASES):
             return None
         obj = request.obj or request.old or {}
-        is_replica = group_resource == PODS and not request.subresource and get_controller_ref(obj) is not None
+        is_replica = group_resource == PODS and not request.subresource and get_controller_of(obj) is not None
         workload = find_workload(cluster.store, obj) if is_replica else ("", "")
         subject = f"the pods of {workload[1]}" if is_replica else f"{request.resource_type.kind}/{request.name}"
         if request.subresource:
@@ -139,7 +144,7 @@ class StandIns:
     def _replace_if_managed(self, pod: JsonObject) -> None:
         """Recreate a deleted pod if an absent controller would, or if Kestrel would look for a new node for it."""
         cluster = self._cluster
-        owner = get_controller_ref(pod)
+        owner = get_controller_of(pod)
         if owner is None:
             is_preempted = pod["metadata"]["uid"] in cluster.experiment.log.preemptors
             is_displaced = is_preempted or pod["spec"].get("nodeName") in cluster.scope.failed_nodes
@@ -162,7 +167,7 @@ class StandIns:
         failed_pods[key] += 1
         if cluster.store.get(PODS, key) is not None or failed_pods[key] > MAX_FAILED_PODS:
             return
-        if cluster.is_upstream and get_controller_ref(pod) is not None:
+        if cluster.is_upstream and get_controller_of(pod) is not None:
             try:
                 await cluster.client.create(POD_RESOURCE, pod["metadata"]["namespace"], deepcopy(build_twin(pod)))
                 return

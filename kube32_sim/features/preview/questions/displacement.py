@@ -6,10 +6,8 @@ from collections import Counter
 from collections.abc import Collection, Sequence
 from itertools import islice
 
-from kube32_controllers.common.util.pod_control import get_controller_ref
-
 from kube32_sim.apimachinery.group_resources import JOBS, PODS
-from kube32_sim.apimachinery.meta import get_conditions, get_labels
+from kube32_sim.apimachinery.meta import get_conditions, get_controller_of, get_labels
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.accounting.audit import Audit
 from kube32_sim.features.preview.accounting.census import Census, Fate, take_census
@@ -88,7 +86,7 @@ def _note_caveats(cluster: ClusterCopy, displaced: Sequence[JsonObject], nodes: 
         successor = cluster.store.get(PODS, key)
         if successor is not None and successor.labels.get(REVISION_LABEL) != get_labels(pod).get(REVISION_LABEL):
             notes.add("assuming that the newer template of its StatefulSet works for the replacement of", key)
-        owner = cluster.store.get_by_uid((get_controller_ref(pod) or {}).get("uid", ""))
+        owner = cluster.store.get_by_uid((get_controller_of(pod) or {}).get("uid", ""))
         for condition in get_conditions(owner.get_object()) if owner and owner.group_resource == JOBS else ():
             if condition["type"] in ("FailureTarget", "Failed"):
                 notes.add(f"a Job would fail with {condition.get('reason')} on losing", key)

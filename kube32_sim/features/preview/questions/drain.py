@@ -5,10 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from kube32_controllers.common.util.pod_control import get_controller_ref
-
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.meta import get_controller_of, get_name
 from kube32_sim.apimachinery.selectors import parse_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
@@ -89,7 +87,7 @@ async def drain_nodes(
     for node in nodes:
         pods = [pod.get_object() for pod in cluster.store.list_by_field(PODS.group_resource, "spec.nodeName", node)]
         pods = list(filter(_is_selected, pods))
-        if refused := [pod for pod in pods if not get_controller_ref(pod) and not is_finished(pod)]:
+        if refused := [pod for pod in pods if not get_controller_of(pod) and not is_finished(pod)]:
             # If a node has a pod without a controller, kubectl evicts nothing from it. Evict the other pods in a trial,
             # which is undone, to show what else would block the drain.
             async with cluster.trial() as trial:
@@ -116,7 +114,7 @@ async def drain_nodes(
 
 def _is_selected(pod: JsonObject) -> bool:
     """Return whether kubectl waits for a pod to leave. That includes finished and terminating pods."""
-    owner = get_controller_ref(pod) or {}
+    owner = get_controller_of(pod) or {}
     is_daemon_pod = (owner.get("apiVersion"), owner.get("kind")) == ("apps/v1", "DaemonSet")
     return not is_mirror_pod(pod) and (is_finished(pod) or not is_daemon_pod)
 
@@ -177,7 +175,7 @@ def _describe_denial(cluster: ClusterCopy, node: str, pod: JsonObject, error: Ap
     names = ", ".join(budget.key for budget in budgets)
     for budget in budgets:
         # Some operators relax their budget when they see a cordoned node, for example after a database switchover.
-        if owner := get_controller_ref(budget.get_object()):
+        if owner := get_controller_of(budget.get_object()):
             message += f"; its controller {owner['kind']}/{owner['name']} is not simulated, and may unblock the drain"
     return BlockedPod(get_pod_key(pod), node, names, f"PodDisruptionBudget {names}: {message}")
 

@@ -10,10 +10,8 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 
-from kube32_controllers.common.util.pod_control import get_controller_ref
-
 from kube32_sim.apimachinery.group_resources import BUDGETS, PODS
-from kube32_sim.apimachinery.meta import get_labels, get_name, get_nested
+from kube32_sim.apimachinery.meta import get_controller_of, get_labels, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod.state import is_active, is_ready
@@ -149,7 +147,7 @@ async def analyze_failures(
         if not lost_components and control_plane.loses_all_nodes(nodes):
             notes.add("assuming that the control plane keeps running, although all its nodes are lost with", domain)
         for pod in pods if cluster.is_upstream else ():
-            if get_controller_ref(pod) is None and get_pod_key(pod) in stranded:
+            if get_controller_of(pod) is None and get_pod_key(pod) in stranded:
                 notes.add("pods without a controller are not recreated:", get_pod_key(pod))
         failures.append(DomainFailure(domain, nodes, len(pods), tuple(stranded)))
         progress(len(nodes))
@@ -206,7 +204,7 @@ async def _wait_for_recovery(cluster: ClusterCopy, nodes: Collection[str], pods:
         stored = cluster.store.get_by_uid(pod["metadata"]["uid"])
         if stored is not None and stored.deleting and _waits_for_deletion(cluster, pod):
             await cluster.store.delete(PODS, stored.key, lambda current: None)
-            if (get_controller_ref(pod) or {}).get("kind") not in (None, "ReplicaSet"):
+            if (get_controller_of(pod) or {}).get("kind") not in (None, "ReplicaSet"):
                 experiment.notes.add(_FENCING_WARNING, stored.key)
     if experiment.log.denied_by_quota:
         # A quota stops charging for a terminating pod when its grace period ends.
@@ -219,7 +217,7 @@ async def _wait_for_recovery(cluster: ClusterCopy, nodes: Collection[str], pods:
 
 def _waits_for_deletion(cluster: ClusterCopy, pod: JsonObject) -> bool:
     """Return whether a pod's controller replaces it only after it is gone."""
-    reference = get_controller_ref(pod)
+    reference = get_controller_of(pod)
     if reference is None:
         return cluster.requeues_standalone_pods
     owner = cluster.store.get_by_uid(reference["uid"])

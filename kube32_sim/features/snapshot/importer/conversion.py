@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 import orjson
 from kube32_controllers.common.util.daemons import HASH_LABEL as DAEMON_HASH_LABEL
-from kube32_controllers.common.util.pod_control import compute_template_hash, get_controller_ref
+from kube32_controllers.common.util.pod_control import compute_template_hash
 from kube32_controllers.upstream.deployment.replica_sets import HASH_LABEL as DEPLOYMENT_HASH_LABEL
 from kube32_controllers.upstream.deployment.replica_sets import compute_current_hash, strip_hash_label
 
@@ -24,6 +24,7 @@ from kube32_sim.apimachinery.group_resources import (
     PODS,
     REPLICA_SETS,
 )
+from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import get_simulated_node_type, is_node_ready, reports_free_resources
@@ -74,7 +75,7 @@ class WorkloadConverter:
         elif resource_type.group_resource == REPLICA_SETS and self._keep_replica_sets:
             self._kept_uids.add(uid)
         elif resource_type.group_resource == REPLICA_SETS:
-            controller = get_controller_ref(obj)
+            controller = get_controller_of(obj)
             if controller is not None and controller["kind"] == "Deployment":
                 self._replica_sets[uid] = (
                     controller["uid"],
@@ -83,7 +84,7 @@ class WorkloadConverter:
         elif resource_type.group_resource == DAEMONSETS:
             self._daemon_sets[uid] = compute_template_hash(obj["spec"]["template"])
         elif resource_type.group_resource == CONTROLLER_REVISIONS:
-            controller = get_controller_ref(obj)
+            controller = get_controller_of(obj)
             if controller is not None:
                 label = (metadata.get("labels") or {}).get(DAEMON_HASH_LABEL, "")
                 latest = self._latest_revisions.get(controller["uid"], (-1, ""))
@@ -99,7 +100,7 @@ class WorkloadConverter:
         This lets the simulator's controllers adopt the pod instead of recreating it. Other objects are left unchanged.
         """
         if resource_type.group_resource == PODS:
-            controller = get_controller_ref(obj)
+            controller = get_controller_of(obj)
             if controller is not None and controller["kind"] == "ReplicaSet":
                 self._reparent(obj, controller)
             elif controller is not None and controller["kind"] == "DaemonSet":

@@ -247,6 +247,13 @@ def test_drain_evicts_nothing_from_a_node_with_a_bare_pod(preview_files):
     assert preview_files(MACHINES, manifests[:2], "--drain", "a")[1]["drain"]["evicted"] == []
 
 
+def test_drain_refuses_a_pod_whose_owner_is_not_a_controller(preview_files):
+    pod = named_pod("owned", nodeName="a")
+    pod["metadata"]["ownerReferences"] = [{"apiVersion": "example.com/v1", "kind": "Run", "name": "r", "uid": "1"}]
+    code, result = preview_files([*MACHINES, pod], [], "--drain", "a")[:2]
+    assert (code, len(result["drain"]["blocked"]), result["drain"]["evicted"]) == (1, 1, [])
+
+
 def test_drain_waits_for_a_long_grace_period(preview_files):
     lingering = [objects.container(lifecycle={"preStop": {"sleep": {"seconds": 1500}}})]
     assert (

@@ -5,10 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
-from kube32_controllers.common.util.pod_control import get_controller_ref
-
 from kube32_sim.apimachinery.group_resources import NODES, PODS, SERVICES
-from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.meta import get_controller_of, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import offload
 from kube32_sim.apimachinery.util.terminal import format_names
@@ -101,7 +99,7 @@ def iter_manifest_warnings(
             yield f"{manifest.display_name}: assuming that its scripts also work for the indexes that start later"
         for name, service in _iter_unserved_webhooks(cluster, obj):
             yield f'{manifest.display_name}: webhook "{name}" rejects requests until Service {service} has a ready pod'
-        if manifest in updated and manifest.kind != "Pod" and (owner := get_controller_ref(obj)):
+        if manifest in updated and manifest.kind != "Pod" and (owner := get_controller_of(obj)):
             controller = f"{owner.get('kind')}/{owner.get('name')}"
             yield f"{manifest.display_name}: its controller {controller} may undo the change"
     workloads = {identify(obj) for manifest, obj in applied if is_workload(manifest)}

@@ -6,9 +6,7 @@ from collections.abc import Container, Iterator
 from dataclasses import replace
 from itertools import islice
 
-from kube32_controllers.common.util.pod_control import get_controller_ref
-
-from kube32_sim.apimachinery.meta import get_labels
+from kube32_sim.apimachinery.meta import get_controller_of, get_labels
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import get_node_type_name, reports_free_resources
 from kube32_sim.features.preview.cluster_copy.new_nodes import NodeTemplate, list_node_templates
@@ -132,7 +130,7 @@ def _find_blocking_pods(
 
 def _build_deletion(victim: JsonObject) -> ProposedChange:
     name = format_namespaced_name(victim)
-    owner = get_controller_ref(victim)
+    owner = get_controller_of(victim)
     node = victim["spec"]["nodeName"]
     action = "lower its pod-deletion-cost, then scale down" if honors_deletion_cost(victim) else "scale down"
     hint = f" ({action} {_describe_scalable_owner(victim, owner)})" if owner and owner.get("kind") != "Job" else ""

@@ -6,13 +6,12 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 import orjson
-from kube32_controllers.common.util.pod_control import get_controller_ref
 from kube32_controllers.upstream.replicaset import DELETION_COST
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import NODES, PODS, QUOTAS
-from kube32_sim.apimachinery.meta import get_name, get_nested
+from kube32_sim.apimachinery.meta import get_controller_of, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.prepare import unmerge_label_keys
 from kube32_sim.apis.core.quota_usage import compute_scoped_usage
@@ -122,7 +121,7 @@ class SuggestionTrials:
         cluster = self._cluster
         namespace, workload = find_workload(cluster.store, victim)
         kind, _, name = workload.partition("/")
-        reference = get_controller_ref(victim)
+        reference = get_controller_of(victim)
         resource_type = RESOURCE_TYPES.get(kind) if reference and cluster.store.get_by_uid(reference["uid"]) else None
         owner = cluster.registry.lookup.get(resource_type.group_resource, namespace, name) if resource_type else None
         replicas = get_nested(owner, "spec.replicas")
