@@ -54,7 +54,7 @@ from kube32_sim.cluster.controller_descriptor import (
     Enabled,
     UnsimulatedController,
 )
-from kube32_sim.kubelet.usage import create_usage_reader, is_reporting_usage
+from kube32_sim.kubelet.runtime.usage import create_usage_reader, is_reporting_usage
 from kube32_sim.storage.interface import Store
 
 KUBE32 = ("kube32",)

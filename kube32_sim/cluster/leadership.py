@@ -30,9 +30,9 @@ from kube32_sim.cluster.profile import Profile
 from kube32_sim.kubelet.node.heartbeats import LeaseRenewer
 from kube32_sim.kubelet.process import PROGRAM as KUBELET
 from kube32_sim.kubelet.process import KubeletGroup
-from kube32_sim.kubelet.restore.nodes import iter_running_nodes, list_local_nodes
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.state.kubelet import KubeletState
+from kube32_sim.kubelet.takeover.nodes import iter_running_nodes, list_local_nodes
 from kube32_sim.options import LeaderElectionOptions, ServeOptions
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject

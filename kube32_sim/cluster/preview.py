@@ -30,13 +30,13 @@ from kube32_sim.features.preview.cluster_copy.scope import RunScope
 from kube32_sim.features.preview.source.server_options import INHERITED_OPTIONS
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.kubelet.node.objects import LEASE_NAMESPACE
-from kube32_sim.kubelet.node.types import NodeType
+from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.platforms import select_platform
 from kube32_sim.kubelet.process import PROGRAM as KUBELET
 from kube32_sim.kubelet.process import KubeletGroup
-from kube32_sim.kubelet.restore.nodes import resolve_node_type
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
-from kube32_sim.kubelet.usage import create_usage_reader
+from kube32_sim.kubelet.runtime.usage import create_usage_reader
+from kube32_sim.kubelet.takeover.nodes import resolve_node_type
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.logs import LogStore
 from kube32_sim.storage.memory import MemoryStore

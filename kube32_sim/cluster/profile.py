@@ -13,7 +13,7 @@ from kube32_sim.apis.core.node_ttl import select_ttl
 from kube32_sim.apiserver.bootstrap import KUBE32_NAMESPACE
 from kube32_sim.cluster.controller_descriptor import ControllerDescriptor, Enabled, select_controllers
 from kube32_sim.cluster.controller_table import CONTROLLERS, UNSIMULATED_CONTROLLERS
-from kube32_sim.kubelet.node.types import NodeType, get_builtin_node_types, load_node_types
+from kube32_sim.kubelet.node_types import NodeType, get_builtin_node_types, load_node_types
 from kube32_sim.options import (
     DEFAULT_KUBELET_RULES,
     KUBELET_RULES_BY_PROFILE,

@@ -35,7 +35,7 @@ from kube32_sim.features.boards.lease_warning import LeaseWarningHook
 from kube32_sim.features.boards.pod_warnings import PodWarningHook
 from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.storage import FlashUsage, limit_events_and_logs
-from kube32_sim.kubelet.usage import simulate_usage
+from kube32_sim.kubelet.runtime.usage import simulate_usage
 from kube32_sim.options import ServeOptions, parse_webhook_routes
 from kube32_sim.options.admission import UNSIMULATED_PLUGINS
 from kube32_sim.storage.interface import Store

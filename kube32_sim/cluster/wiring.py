@@ -31,9 +31,9 @@ from kube32_sim.features.faults import resource
 from kube32_sim.features.faults.resource import FaultScenarioResource
 from kube32_sim.features.preview.source.server_options import publish_options
 from kube32_sim.features.why.journal import Journal
-from kube32_sim.kubelet.restore.nodes import list_local_nodes
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.runtime.sources import may_exit_by_itself
+from kube32_sim.kubelet.takeover.nodes import list_local_nodes
 from kube32_sim.options import OptionError, ServeOptions
 from kube32_sim.storage.interface import Store
 

@@ -27,7 +27,7 @@ from kube32_sim.kubelet.interface import NodeContext
 from kube32_sim.kubelet.node import addresses
 from kube32_sim.kubelet.node.heartbeats import LeaseRenewer, StatusReporter
 from kube32_sim.kubelet.node.status import LastHeartbeats, NodeStatusManager
-from kube32_sim.kubelet.node.types import NodeType
+from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.platforms import select_platform
 from kube32_sim.kubelet.pod_manager import PodManager, get_namespace_and_name
 from kube32_sim.kubelet.pods.admission_retry import AdmissionRetries

@@ -5,7 +5,7 @@ from __future__ import annotations
 from kube32_sim.kubelet.board.platform import BoardPlatform
 from kube32_sim.kubelet.interface import Platform
 from kube32_sim.kubelet.linux.platform import LinuxPlatform
-from kube32_sim.kubelet.node.types import NodeType
+from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.options import DEFAULT_KUBELET_RULES, KubeletRules
 
 

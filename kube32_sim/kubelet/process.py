@@ -16,12 +16,12 @@ from kube32_sim.apimachinery.util.throttle import WriteThrottle
 from kube32_sim.client import CLOCKS, CONTAINER_BEHAVIORS, Client, UnreachableError
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.kubelet.kubelet import Kubelet
-from kube32_sim.kubelet.node.types import NodeType, get_builtin_node_types
-from kube32_sim.kubelet.restore.imported_nodes import get_annotated_node_type
+from kube32_sim.kubelet.node_types import NodeType, get_builtin_node_types
 from kube32_sim.kubelet.retry import list_and_watch
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.state.kubelet import KubeletState
+from kube32_sim.kubelet.takeover.imported_nodes import get_annotated_node_type
 from kube32_sim.options import DEFAULT_KUBELET_RULES, RENEWALS_PER_LEASE, HeartbeatConfig, KubeletRules
 from kube32_sim.storage.logs import LogStore
 

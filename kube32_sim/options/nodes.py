@@ -25,7 +25,7 @@ BOARDS = (
     "esp32-c6",
     "linux",
 )
-"""Names of the built-in node types. The boards are defined in `kubelet/node/boards.toml`."""
+"""Names of the built-in node types. The boards are defined in `kubelet/boards.toml`."""
 
 LINUX = "linux"  # the only node type that is not a board
 
@@ -39,7 +39,7 @@ RENEWALS_PER_LEASE = 3
 
 
 def read_board_file(path: Path | None) -> dict[str, Any]:
-    """Return the tables of a `--board-file`, keyed by type name. `kubelet/node/types.py` validates their fields."""
+    """Return the tables of a `--board-file`, keyed by type name. `kubelet/node_types.py` validates their fields."""
     if path is None:
         return {}
     import tomllib

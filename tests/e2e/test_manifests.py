@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from kube32_sim.kubelet.node.objects import build_node_labels, format_amounts
-from kube32_sim.kubelet.node.types import get_builtin_node_types
+from kube32_sim.kubelet.node_types import get_builtin_node_types
 from tests.support.kubectl import Kubectl
 from tests.support.servers import CLONE, running_server
 from tests.support.waiting import until

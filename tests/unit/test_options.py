@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.kubelet.node.addresses import compute_node_cidr_index, format_node_ip, format_pod_cidr
-from kube32_sim.kubelet.node.types import get_builtin_node_types
+from kube32_sim.kubelet.node_types import get_builtin_node_types
 from kube32_sim.options import (
     BOARDS,
     LINUX,

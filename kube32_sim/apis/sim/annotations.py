@@ -34,7 +34,7 @@ CPU_USAGE = PREFIX + "cpu-usage"
 MEMORY_USAGE = PREFIX + "memory-usage"
 FAULT = PREFIX + "fault"
 BOARD_DEFINITION = PREFIX + "board-definition"  # fields of a user-defined board type, as JSON
-RUNS_AS = PREFIX + "runs-as"  # node type used to simulate an imported node (see `kubelet.restore.imported_nodes`)
+RUNS_AS = PREFIX + "runs-as"  # node type used to simulate an imported node (see `kubelet.takeover.imported_nodes`)
 ALLOWED_UNSAFE_SYSCTLS = PREFIX + "allowed-unsafe-sysctls"  # on a Node: the kubelet flag of the same name
 ASSUME_SECRETS = PREFIX + "assume-secrets"  # on a Namespace: its pods do not wait for missing Secrets
 # Like `assume-secrets`, but only for a comma-separated list of installations (see `get_installation_name`).

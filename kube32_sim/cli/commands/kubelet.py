@@ -26,7 +26,7 @@ def run(parsed: argparse.Namespace) -> int:
 
 
 def _build_kubelet_runner(parsed: argparse.Namespace) -> Work:
-    from kube32_sim.kubelet.node.types import load_node_types
+    from kube32_sim.kubelet.node_types import load_node_types
 
     node_types = load_node_types(parsed.board_file)
     board = get_default_node_type(parsed.profile) if parsed.board is None else parsed.board

@@ -15,7 +15,7 @@ from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PAT
 from kube32_sim.apiserver.registry.kinds.inline_images import BlobStore
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.features.boards.hints import explain_oversized_pod
-from kube32_sim.kubelet.node.types import PSRAM
+from kube32_sim.kubelet.node_types import PSRAM
 from kube32_sim.storage.interface import Store
 
 WORKLOAD_APIS = ("apps/v1", "batch/v1")

@@ -19,7 +19,7 @@ from kube32_sim.kubelet.board.lifecycle import (
     wait_for_image,
 )
 from kube32_sim.kubelet.interface import NodeContext, StartProblems
-from kube32_sim.kubelet.node.types import KIB, PSRAM, SD, NodeType, parse_amount
+from kube32_sim.kubelet.node_types import KIB, PSRAM, SD, NodeType, parse_amount
 from kube32_sim.kubelet.pods.ledger import ResourceLedger, build_out_of_resource_rejection
 from kube32_sim.kubelet.pods.transitions import reject_pod
 from kube32_sim.kubelet.pods.worker import PodWorker

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.pin_annotations import describe_syntax, parse_number, parse_pins
-from kube32_sim.kubelet.node.types import COUNTED_RESOURCES, SD, Chip, parse_amount
+from kube32_sim.kubelet.node_types import COUNTED_RESOURCES, SD, Chip, parse_amount
 from kube32_sim.kubelet.state.grant import Unit
 
 GPIO = "esp32.io/gpio"

@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.kube32 import modules, node_files
 from kube32_sim.client import BLOBS, Client
 from kube32_sim.kubelet.interface import StartProblems
-from kube32_sim.kubelet.node.types import Chip
+from kube32_sim.kubelet.node_types import Chip
 from kube32_sim.kubelet.state.rejection import IMAGE_ERROR, Rejection
 
 

@@ -19,7 +19,7 @@ from kube32_sim.kubelet.node.objects import (
     format_amounts,
     index_conditions_by_type,
 )
-from kube32_sim.kubelet.node.types import KIB
+from kube32_sim.kubelet.node_types import KIB
 from kube32_sim.version import KUBE32_VERSION
 
 # A board reports the MemoryPressure condition while it has fewer free bytes than this.

@@ -11,7 +11,7 @@ from kube32_sim.kubelet.board.node import BoardNodeBuilder
 from kube32_sim.kubelet.board.restore import restore_board_state
 from kube32_sim.kubelet.board.status import generate_board_status, has_transitioned
 from kube32_sim.kubelet.interface import NodeContext, Platform, StartProblems
-from kube32_sim.kubelet.node.types import NodeType
+from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.pods.environment import check_environment
 from kube32_sim.kubelet.pods.ledger import ResourceLedger
 from kube32_sim.kubelet.pods.worker import PodWorker

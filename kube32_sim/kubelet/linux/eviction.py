@@ -16,9 +16,9 @@ from kube32_sim.apis.core.pod.state import is_critical
 from kube32_sim.apis.core.taints import is_tolerated
 from kube32_sim.apis.sim.annotations import NodeFault
 from kube32_sim.kubelet.runtime.interface import DiskUsage, iter_containers
+from kube32_sim.kubelet.runtime.usage import PodUsage
 from kube32_sim.kubelet.state.pod import Termination
 from kube32_sim.kubelet.state.rejection import Rejection
-from kube32_sim.kubelet.usage import PodUsage
 
 StarvedResource = Literal["memory", "ephemeral-storage"]
 

@@ -18,7 +18,7 @@ from kube32_sim.kubelet.node.objects import (
     format_amounts,
     format_uuid,
 )
-from kube32_sim.kubelet.node.types import NodeType
+from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.version import GIT_VERSION, PROVIDER, VERSION
 
 _CONDITIONS = (

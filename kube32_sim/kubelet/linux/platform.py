@@ -13,7 +13,7 @@ from kube32_sim.kubelet.linux.restore import restore_pod_state
 from kube32_sim.kubelet.linux.start_checks.pod import check_start
 from kube32_sim.kubelet.linux.start_checks.volumes import list_attachable_volumes
 from kube32_sim.kubelet.linux.status import generate_pod_status
-from kube32_sim.kubelet.node.types import NodeType
+from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.pods.ledger import ResourceLedger
 from kube32_sim.kubelet.pods.worker import PodWorker
 from kube32_sim.kubelet.runtime.allocated_resources import build_allocated_pod

@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.meta import get_annotations, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.validation.security import SAFE_SYSCTLS
 from kube32_sim.apis.sim.annotations import ALLOWED_UNSAFE_SYSCTLS
-from kube32_sim.kubelet.node.types import NodeType
+from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.pods.ledger import IGNORED_RESOURCES, ResourceLedger, build_out_of_resource_rejection
 from kube32_sim.kubelet.state.grant import ResourceGrant
 from kube32_sim.kubelet.state.rejection import Rejection

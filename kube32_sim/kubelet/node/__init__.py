@@ -1,1 +1,1 @@
-"""The Node and its Lease: node types, registration, status and heartbeats."""
+"""The Node and its Lease: registration, status and heartbeats."""

@@ -14,7 +14,7 @@ from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_ttl import TTL_ANNOTATION
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.kubelet.node import addresses
-from kube32_sim.kubelet.node.types import COUNTED_RESOURCES, HARDWARE_PREFIX, PSRAM, SD, NodeType, detect_node_type
+from kube32_sim.kubelet.node_types import COUNTED_RESOURCES, HARDWARE_PREFIX, PSRAM, SD, NodeType, detect_node_type
 from kube32_sim.version import PROVIDER
 
 LEASE_NAMESPACE = "kube-node-lease"

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import Amounts, compute_effective_pod_requests, get_container_requests_or_limits
-from kube32_sim.kubelet.node.types import NodeType, parse_amount
+from kube32_sim.kubelet.node_types import NodeType, parse_amount
 from kube32_sim.kubelet.state.grant import ResourceGrant, Unit
 from kube32_sim.kubelet.state.rejection import Rejection
 

@@ -47,6 +47,7 @@ from kube32_sim.kubelet.runtime.program import (
 )
 from kube32_sim.kubelet.runtime.records import AttemptRecord, PodRecord
 from kube32_sim.kubelet.runtime.stock_images import find_stock_image
+from kube32_sim.kubelet.runtime.usage import PodUsage, simulate_pod_usage
 from kube32_sim.kubelet.runtime.volumes import (
     SANDBOX_FILES,
     SHARED_MEMORY,
@@ -54,7 +55,6 @@ from kube32_sim.kubelet.runtime.volumes import (
     VolumeLocation,
     locate_volume,
 )
-from kube32_sim.kubelet.usage import PodUsage, simulate_pod_usage
 from kube32_sim.storage.logs import LogStore, Stream
 
 if TYPE_CHECKING:

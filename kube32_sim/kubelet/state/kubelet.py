@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import NO_FAULT, NodeFault
 from kube32_sim.client import WatchEvent
 from kube32_sim.client.runtime.recorder import EventHistory
-from kube32_sim.kubelet.node.types import NodeType
+from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.retry import INITIAL_RETRY_DELAY
 from kube32_sim.kubelet.runtime.cached_pod import CachedPod
 from kube32_sim.kubelet.state.grant import ResourceGrant

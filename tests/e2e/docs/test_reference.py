@@ -12,7 +12,7 @@ from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
 from kube32_sim.cluster.controller_table import CONTROLLERS, UNSIMULATED_CONTROLLERS
 from kube32_sim.fault_kinds import NODE_FAULTS, POD_FAULTS
 from kube32_sim.kubelet.node.objects import build_node_labels, format_amounts
-from kube32_sim.kubelet.node.types import KIB, SD, load_board_types, load_machine_types
+from kube32_sim.kubelet.node_types import KIB, SD, load_board_types, load_machine_types
 from kube32_sim.options.admission import DEFAULT_PLUGINS, OPTIONAL_PLUGINS, UNSIMULATED_PLUGINS
 from kube32_sim.scheduler.kubernetes.profiles import PLUGINS
 from tests.conformance.compatibility import render_compatibility

@@ -9,8 +9,8 @@ from kube32_sim import Cluster
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.cli.main import run
 from kube32_sim.client import NODES, PODS
-from kube32_sim.kubelet.node.types import detect_node_type, load_node_types
-from kube32_sim.kubelet.restore.imported_nodes import format_runs_as_annotation, parse_runs_as_annotation
+from kube32_sim.kubelet.node_types import detect_node_type, load_node_types
+from kube32_sim.kubelet.takeover.imported_nodes import format_runs_as_annotation, parse_runs_as_annotation
 from kube32_sim.options import OptionError
 from tests.support.objects import node, pod, with_kind
 from tests.support.restart import RestartableCluster

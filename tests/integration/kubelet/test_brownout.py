@@ -11,7 +11,7 @@ from kube32_sim.client import EVENTS, LEASES, NODES, PODS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.kubelet import BOOT_SECONDS, Kubelet
-from kube32_sim.kubelet.node.types import get_builtin_node_types
+from kube32_sim.kubelet.node_types import get_builtin_node_types
 from kube32_sim.options import HeartbeatConfig
 from tests.support import objects
 from tests.support.waiting import eventually

@@ -11,7 +11,7 @@ from kube32_sim.client import EVENTS, LEASES, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.kubelet import Kubelet
 from kube32_sim.kubelet.node.heartbeats import USAGE_REPORT_DELAY
-from kube32_sim.kubelet.node.types import get_builtin_node_types
+from kube32_sim.kubelet.node_types import get_builtin_node_types
 from kube32_sim.options import ServeOptions
 
 NODE = "bench-0"

@@ -15,7 +15,7 @@ from kube32_sim.features.preview.results import CandidatePod
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kubelet.node import addresses
-from kube32_sim.kubelet.node.types import load_board_types, load_machine_types
+from kube32_sim.kubelet.node_types import load_board_types, load_machine_types
 from kube32_sim.kubelet.platforms import select_platform
 from kube32_sim.kubelet.runtime.cached_pod import CachedPod
 from kube32_sim.kubelet.state.grant import ResourceGrant

@@ -9,9 +9,9 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.kubelet.node.types import get_builtin_node_types
+from kube32_sim.kubelet.node_types import get_builtin_node_types
 from kube32_sim.kubelet.platforms import select_platform
-from kube32_sim.kubelet.restore.imported_nodes import format_runs_as_annotation
+from kube32_sim.kubelet.takeover.imported_nodes import format_runs_as_annotation
 from tests.support.objects import pod
 from tests.support.restart import RestartableCluster
 

@@ -7,12 +7,12 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kubelet.board.admission import BoardLedger, compute_board_usage, get_grant_restore_sort_key
-from kube32_sim.kubelet.node.types import KIB, PSRAM, SD, get_builtin_node_types
+from kube32_sim.kubelet.node_types import KIB, PSRAM, SD, get_builtin_node_types
 from kube32_sim.kubelet.platforms import select_platform
 from kube32_sim.kubelet.pods.ledger import ResourceLedger
-from kube32_sim.kubelet.restore.imported_nodes import ImportedNodeType
 from kube32_sim.kubelet.state.grant import ResourceGrant
 from kube32_sim.kubelet.state.rejection import Rejection
+from kube32_sim.kubelet.takeover.imported_nodes import ImportedNodeType
 from tests.support import objects
 
 

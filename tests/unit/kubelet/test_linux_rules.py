@@ -5,7 +5,7 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kubelet.linux.eviction import rank_for_eviction
 from kube32_sim.kubelet.linux.predicates import PredicateLedger
-from kube32_sim.kubelet.node.types import get_builtin_node_types
+from kube32_sim.kubelet.node_types import get_builtin_node_types
 from kube32_sim.kubelet.state.grant import ResourceGrant
 from tests.support import objects
 from tests.unit.kubelet.pods import pod, simulate

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from kube32_sim.kubelet.node import addresses
 from kube32_sim.kubelet.node.objects import build_lease, format_amounts
-from kube32_sim.kubelet.node.types import KIB, Chip, NodeType, load_board_types
+from kube32_sim.kubelet.node_types import KIB, Chip, NodeType, load_board_types
 from kube32_sim.kubelet.platforms import select_platform
 
 NAMES = sorted(load_board_types())

@@ -10,7 +10,7 @@ from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.features.preview.scheduling.boards import find_node_type, is_running
 from kube32_sim.features.preview.source.state import get_object_key
 from kube32_sim.kubelet.board.admission import RUNTIME_OVERHEAD, BoardLedger
-from kube32_sim.kubelet.node.types import KIB
+from kube32_sim.kubelet.node_types import KIB
 
 
 def collect_overhead_warnings(

@@ -20,7 +20,7 @@ from kube32_sim.kestrel.policies import KUBE32
 from kube32_sim.scheduler.kube32.model import read_node
 
 if TYPE_CHECKING:
-    from kube32_sim.kubelet.node.types import NodeType
+    from kube32_sim.kubelet.node_types import NodeType
 
 
 def is_running(pod: JsonObject) -> bool:
@@ -87,7 +87,7 @@ def find_node_type(node: JsonObject) -> NodeType | None:
     """
     if not get_node_type_name(node):
         return None
-    from kube32_sim.kubelet.node.types import PSRAM, SD, detect_node_type, parse_amount
+    from kube32_sim.kubelet.node_types import PSRAM, SD, detect_node_type, parse_amount
 
     node_type = detect_node_type(node)
     status = node.get("status") or {}

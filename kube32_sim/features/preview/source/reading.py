@@ -365,7 +365,7 @@ def assume_pod_limits(state: ClusterState) -> ClusterState:
 
 def add_board_types(state: ClusterState, board_file: Path) -> ClusterState:
     """Add a file's board types to the state, and apply them to the nodes that are labeled with their names."""
-    from kube32_sim.kubelet.node.types import load_node_types  # slow to import
+    from kube32_sim.kubelet.node_types import load_node_types  # slow to import
 
     defined = {name: board for name, board in load_node_types(board_file).items() if board.definition}
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from kube32_sim.apimachinery.types import JsonObject
 
 if TYPE_CHECKING:
-    from kube32_sim.kubelet.node.types import NodeType
+    from kube32_sim.kubelet.node_types import NodeType
     from kube32_sim.options.values import ConfigDocument
 
 

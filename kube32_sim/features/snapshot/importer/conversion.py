@@ -30,7 +30,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import get_simulated_node_type, is_node_ready, reports_free_resources
 from kube32_sim.apis.sim.annotations import FAULT, RUNS_AS
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject
-from kube32_sim.kubelet.restore.imported_nodes import format_runs_as_annotation
+from kube32_sim.kubelet.takeover.imported_nodes import format_runs_as_annotation
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,7 +17,7 @@ from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.faults.named import build_effect
 from kube32_sim.kubelet.kubelet import Kubelet
-from kube32_sim.kubelet.node.types import get_builtin_node_types
+from kube32_sim.kubelet.node_types import get_builtin_node_types
 from kube32_sim.options import HeartbeatConfig, OptionError
 from tests.support.faults import SCENARIO, SCENARIOS, rule, scenario
 from tests.support.loop_time import skip_time

@@ -15,7 +15,7 @@ from kube32_sim.features.preview.results import CandidatePod, Prediction
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kubelet.node.objects import build_node_labels, format_amounts
-from kube32_sim.kubelet.node.types import get_builtin_node_types
+from kube32_sim.kubelet.node_types import get_builtin_node_types
 from tests.support import objects
 from tests.support.objects import with_kind
 

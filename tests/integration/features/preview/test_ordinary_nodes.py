@@ -10,7 +10,7 @@ from kube32_sim import Cluster
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.cli import main
 from kube32_sim.client import NODES, PODS, Resource
-from kube32_sim.kubelet.restore.nodes import iter_running_nodes
+from kube32_sim.kubelet.takeover.nodes import iter_running_nodes
 from kube32_sim.scheduler.algorithms import load_algorithm
 from kube32_sim.scheduler.cache import SchedulerCache
 from tests.support import objects

@@ -18,7 +18,7 @@ from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunSched
 from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel.filters import evaluate_node, find_static_rejection_reason
-from kube32_sim.kubelet.node.types import detect_node_type, load_board_types, load_machine_types
+from kube32_sim.kubelet.node_types import detect_node_type, load_board_types, load_machine_types
 from kube32_sim.kubelet.platforms import select_platform
 from kube32_sim.kubelet.state.grant import ResourceGrant
 from kube32_sim.scheduler.cache import ZONE_LABEL

@@ -10,8 +10,8 @@ from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.core.node_state import get_node_type_name, get_simulated_node_type, is_node_ready
 from kube32_sim.apis.sim.annotations import RUNS_AS, get_node_fault
 from kube32_sim.kubelet.node.objects import LEASE_NAMESPACE
-from kube32_sim.kubelet.node.types import NodeType, detect_node_type
-from kube32_sim.kubelet.restore.imported_nodes import format_runs_as_annotation, parse_runs_as_annotation
+from kube32_sim.kubelet.node_types import NodeType, detect_node_type
+from kube32_sim.kubelet.takeover.imported_nodes import format_runs_as_annotation, parse_runs_as_annotation
 from kube32_sim.options import BOARDS, NODE_PREFIX, ServeOptions
 from kube32_sim.storage.interface import Store
 
