@@ -32,7 +32,7 @@ class IdleWaiter:
             return True
         if self._abandoned_period == counter.times_idle:
             return False
-        requested = parse_timeout(context.query) if "timeout" in context.query else 0.0
+        requested = parse_timeout(context.query)
         timeout = min(requested or self._request_timeout, self._request_timeout)
         try:
             async with asyncio.timeout(timeout / QUEUE_TIMEOUT_DIVISOR):

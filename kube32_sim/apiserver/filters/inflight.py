@@ -248,7 +248,7 @@ class InflightLimiter:
         return response
 
     def _start_deadline(self, context: RequestContext) -> Deadline:
-        seconds = parse_timeout(context.query) if "timeout" in context.query else 0.0
+        seconds = parse_timeout(context.query)
         if 0 < seconds < MIN_TIMEOUT:
             raise errors.timeout()
         return self.deadlines.start(context.request, seconds)
@@ -256,7 +256,7 @@ class InflightLimiter:
 
 def parse_timeout(query: Query) -> float:
     """Return the `timeout` parameter in seconds, or 0 for the default. Raise a 400 ApiError if it is invalid."""
-    text = query["timeout"][0]
+    text = query["timeout"][0] if "timeout" in query else ""
     if not text or text == "0" or text.startswith("-"):
         return 0.0
     if not text.replace(".", "").isdecimal():

@@ -50,7 +50,7 @@ from kube32_sim.apiserver.endpoints.responses import (
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS, ResourceHandler
 from kube32_sim.apiserver.endpoints.watch import StreamTracker
 from kube32_sim.apiserver.filters.idle import BUSY_WARNING, IdleWaiter
-from kube32_sim.apiserver.filters.inflight import InflightLimiter
+from kube32_sim.apiserver.filters.inflight import InflightLimiter, parse_timeout
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.metrics.requests import RequestMetrics
 from kube32_sim.apiserver.registry.registry import Registry
@@ -302,6 +302,7 @@ class ApiHandler:
     async def _handle_non_resource(
         self, request: web.BaseRequest, info: RequestInfo, query: Query, accept: str
     ) -> web.Response:
+        parse_timeout(query)  # These requests need no deadline, but upstream rejects a malformed one on any path.
         address = self._non_resource_handler.discovery.address
         document = openid.serve_document(info.path, request.method, address, self._registry.signing_key)
         if document is not None:

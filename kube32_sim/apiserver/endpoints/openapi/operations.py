@@ -280,7 +280,7 @@ class OperationBuilder:
         shared = find_common_parameters([route.query_parameters for route in operations])
         entry: JsonObject = {route.method: self._build_operation(route, shared) for route in operations}
         parameters = sorted((*path_parameters, *shared), key=lambda param: param.name)
-        return {**entry, "parameters": [self._build_parameter(param) for param in parameters]}
+        return _omit_empty_parameters({**entry, "parameters": [self._build_parameter(param) for param in parameters]})
 
     def _build_parameter(self, parameter: Parameter) -> JsonObject:
         fields: JsonObject = {
@@ -308,7 +308,7 @@ class OperationBuilder:
             "x-kubernetes-group-version-kind": _to_gvk(route.resource_type, route.sub),
         }
         self._add_body(operation, route)
-        return operation
+        return _omit_empty_parameters(operation)
 
     def _add_body(self, operation: JsonObject, route: _Route) -> None:
         """Add the request body to an operation, and for v2 also its media types."""
@@ -457,3 +457,7 @@ def _get_schema_key(resource_type: ResourceType, sub: Subresource | None) -> str
         return get_definition_key(resource_type)
     kind = _to_gvk(resource_type, sub)
     return find_definition_key(kind["group"], kind["version"], kind["kind"]) or get_definition_key(resource_type)
+
+
+def _omit_empty_parameters(fields: JsonObject) -> JsonObject:
+    return {name: value for name, value in fields.items() if value or name != "parameters"}

@@ -117,6 +117,9 @@ async def test_timeout_parameter_shortens_request_deadline() -> None:
             assert_error_status(await wire("GET", MAPS + query), 504, "Timeout", "within the allotted timeout")
         for query in ("?timeout=", "?timeout=0", "?timeout=-1s", "?timeout=9000h"):
             assert (await wire("GET", MAPS + query)).status == 200
+        for path in ("/version", "/apis", "/healthz"):
+            assert (await wire("GET", f"{path}?timeout=32s")).status == 200
+            assert (await wire("GET", f"{path}?timeout=soon")).status == 400
 
 
 @pytest.mark.parametrize(

@@ -80,6 +80,10 @@ def test_operation_ids_are_unique() -> None:
     } <= set(ids)
 
 
+def test_empty_parameter_lists_are_omitted() -> None:
+    assert "'parameters': []" not in str(document("/openapi/v3/apis/apps/v1")["paths"])
+
+
 def test_patch_operation_has_fields_that_kubectl_needs() -> None:
     patch = document("/openapi/v3/apis/apps/v1")["paths"]["/apis/apps/v1/namespaces/{namespace}/deployments/{name}"][
         "patch"
