@@ -24,6 +24,11 @@ DEFAULT_PLUGINS = (
     "CertificateSubjectRestriction",
     "DefaultIngressClass",
     "PodTopologyLabels",
+    # These three have nothing to check, because their feature gates are off by default.
+    "PodGroupProtection",
+    "PodGroupWorkloadExists",
+    "JobValidation",
+    "PodResizeValidator",
     "MutatingAdmissionPolicy",
     "MutatingAdmissionWebhook",
     "ValidatingAdmissionPolicy",
@@ -50,6 +55,7 @@ UNSIMULATED_PLUGINS = (
     "LimitPodHardAntiAffinityTopology",
     "NamespaceAutoProvision",
     "NamespaceExists",
+    "NodeDeclaredFeatureValidator",  # Upstream enables this by default, but simulated nodes declare no features.
     "NodeRestriction",
 )
 """kube-apiserver's other plugins. Enabling one logs a warning."""

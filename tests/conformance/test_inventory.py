@@ -27,6 +27,14 @@ def test_every_controller_is_listed() -> None:
 
 
 def test_every_admission_plugin_is_listed() -> None:
-    assert read_names_from_help(KUBE_APISERVER, r"default enabled ones \((.*?)\)") == set(DEFAULT_PLUGINS)
+    # 1.36 has these plugins too (AllOrderedPlugins).
+    newer = {
+        "JobValidation",
+        "NodeDeclaredFeatureValidator",
+        "PodGroupProtection",
+        "PodGroupWorkloadExists",
+        "PodResizeValidator",
+    }
+    assert read_names_from_help(KUBE_APISERVER, r"default enabled ones \((.*?)\)") == set(DEFAULT_PLUGINS) - newer
     real = read_names_from_help(KUBE_APISERVER, r"disabled although .*? list of admission plugins: (.*?)\.")
-    assert real == {*DEFAULT_PLUGINS, *OPTIONAL_PLUGINS, *UNSIMULATED_PLUGINS}
+    assert real == {*DEFAULT_PLUGINS, *OPTIONAL_PLUGINS, *UNSIMULATED_PLUGINS} - newer

@@ -45,7 +45,8 @@ def resize_pod(worker: PodWorker, state: PodState, context: NodeContext, now: fl
     state = state._replace(pending_resize=pending)
     if pending is not None:
         return AdvanceResult(state)
-    context.pods.set_grant(worker, context.pods.ledger.restore(pod))
+    # The status still has the old amounts. A ledger would count the larger ones, and a shrunk pod would free nothing.
+    context.pods.set_grant(worker, context.pods.ledger.restore({**pod, "status": {}}))
     return pod_lifecycle.restart_containers(pod, state, worker.runtime, list_containers_to_restart(pod), now)
 
 

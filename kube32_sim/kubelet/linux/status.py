@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.resources import compute_pod_total
 from kube32_sim.kubelet.linux.images import build_image_status
 from kube32_sim.kubelet.pods.status import build_addresses, build_base_status, build_conditions, build_container_lists
 from kube32_sim.kubelet.runtime.allocated_resources import get_allocated_resources, get_resizable_resources
@@ -45,6 +46,8 @@ def _add_resources(status: JsonObject, pod: JsonObject, state: PodState) -> None
         resources |= get_allocated_resources(pod)
     elif "resources" in spec:
         status["resources"] = get_resizable_resources(spec)
+    if state.pending_resize is None and (total := compute_pod_total(spec, "requests")):
+        status["allocatedResources"] = {name: amount.text for name, amount in total.items()}
     init_statuses = status["initContainerStatuses"] if state.init_containers else ()
     for entry in (*init_statuses, *status["containerStatuses"]):
         entry["resources"] = resources[entry["name"]]

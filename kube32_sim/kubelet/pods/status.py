@@ -244,6 +244,8 @@ def _merge_conditions(pod: JsonObject, desired: Iterator[Condition], now: float)
     # A pod that was created with `nodeName` has no PodScheduled condition until its kubelet adds one.
     if "PodScheduled" not in before:
         merged.append(_build_condition(None, Condition("PodScheduled", True), generation, now))
+    elif generation:
+        before["PodScheduled"] = {**before["PodScheduled"], "observedGeneration": generation}
     return merged + list(before.values())
 
 

@@ -114,7 +114,8 @@ def running_simulator(directory: Path) -> Iterator[Connection]:
     tokens = directory / "tokens.csv"
     tokens.write_text(f"{ADMIN_TOKEN},admin,admin,system:masters\n")
     options = ("--profile=kubernetes", "--controllers=none", "--nodes=0", f"--token-file={tokens}")
-    with running_server(directory, *options) as server:
+    # The real server is 1.34, which does not have this plugin yet.
+    with running_server(directory, *options, "--disable-admission-plugins=PodResizeValidator") as server:
         tls = ssl._create_unverified_context() if server.url.startswith("https") else None
         with closing(Connection(server.url, ADMIN_TOKEN, tls)) as connection:
             yield connection

@@ -18,11 +18,14 @@ from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
 CONFIG_MAPS = Resource("", "v1", "configmaps")
 HTTP = {"httpGet": {"port": 80}}
 KEEP = {"finalizers": ["example.com/keep"]}
+without_resize_admission = pytest.mark.parametrize(
+    "pods", [{"disable_admission_plugins": "PodResizeValidator"}], indirect=True
+)
 
 
 @pytest.fixture
-async def pods() -> AsyncIterator[PodCluster]:
-    async with running_pod_cluster() as cluster:
+async def pods(request: pytest.FixtureRequest) -> AsyncIterator[PodCluster]:
+    async with running_pod_cluster(**getattr(request, "param", {})) as cluster:
         yield cluster
 
 
@@ -310,6 +313,42 @@ async def test_status_shows_a_resize_that_is_followed_by_a_new_image(pods: PodCl
     assert status["restartCount"] == 1
 
 
+async def test_shrinking_a_pod_makes_room_for_another(pods: PodCluster) -> None:
+    whole_node = (await pods.client.get(NODES, "", "linux-0"))["status"]["allocatable"]["cpu"]
+    await pods.create(with_cpu(whole_node))
+    await pods.create(with_cpu("1"), name="next")
+    await pods.patch({"containers": [with_cpu("100m")]}, "resize")
+    await pods.advance(10)
+    assert (await pods.get_status("next"))["phase"] == "Running"
+
+
+async def test_pod_status_has_the_total_requests_and_the_generation(pods: PodCluster) -> None:
+    await pods.create(with_cpu("100m"), with_cpu("1") | {"name": "other"})
+    await pods.patch({"containers": [with_cpu("200m")]}, "resize")
+    assert (await pods.get_status())["allocatedResources"] == {"cpu": "1200m"}
+    assert (await pods.get_condition("PodScheduled"))["observedGeneration"] == 2
+
+
+@pytest.mark.parametrize(
+    ("node", "system", "message", "causes"),
+    [
+        ("linux-0", "linux", "enough allocatable resources: cpu, requested: 1000000, allocatable: ", ["NodeCapacity"]),
+        ("linux-0", "windows", 'only supported on linux nodes, node "linux-0" is "windows"', ["UnsupportedPlatform"]),
+        ("gone", "linux", 'node "gone" not found', []),
+    ],
+)
+async def test_admission_refuses_a_resize_that_the_node_can_never_grant(
+    pods: PodCluster, node: str, system: str, message: str, causes: list[str]
+) -> None:
+    await pods.create(with_cpu("100m"), nodeName=node)
+    await pods.client.patch(NODES, "", "linux-0", {"metadata": {"labels": {"kubernetes.io/os": system}}})
+    with pytest.raises(ApiError, match=message) as caught:
+        await pods.patch({"containers": [with_cpu("1000")]}, "resize")
+    assert caught.value.code == 403
+    assert [cause["reason"] for cause in (caught.value.details or {}).get("causes", ())] == causes
+
+
+@without_resize_admission
 async def test_resize_that_does_not_fit_is_infeasible_or_deferred(pods: PodCluster) -> None:
     whole_node = (await pods.client.get(NODES, "", "linux-0"))["status"]["allocatable"]["cpu"]
     await pods.create(with_cpu("100m"))
@@ -504,6 +543,7 @@ async def test_statuses_are_sorted_by_name_and_report_a_pinned_digest(pods: PodC
     assert [init["name"] for init in status["initContainerStatuses"]] == ["z", "a"]
 
 
+@without_resize_admission
 async def test_pod_level_resize_takes_effect_only_if_it_fits(pods: PodCluster) -> None:
     def build(cpu: str) -> JsonObject:
         return {"limits": {"cpu": cpu}, "requests": {"cpu": cpu}}
@@ -514,6 +554,7 @@ async def test_pod_level_resize_takes_effect_only_if_it_fits(pods: PodCluster) -
     await pods.patch({"resources": build("2")}, "resize")
     await pods.patch({"resources": build("1000")}, "resize")
     assert (await pods.get_status())["resources"] == build("2")
+    assert (await pods.get_status())["allocatedResources"] == {"cpu": "2"}
     assert (await pods.get_condition("PodResizePending"))["reason"] == "Infeasible"
     await pods.advance(6)
     assert (await pods.get_container())["ready"]

@@ -62,7 +62,7 @@ def test_running_pod_has_complete_status() -> None:
             {"type": "Initialized", "status": "True", **moment},
             {"type": "Ready", "status": "True", **moment},
             {"type": "ContainersReady", "status": "True", **moment},
-            scheduled,
+            scheduled | {"observedGeneration": 1},
         ],
     }
 

@@ -14,10 +14,11 @@ _POD_LEVEL = ("cpu", "memory")  # Pod-level values of these and of huge pages ov
 
 def compute_pod_requests_and_limits(spec: JsonObject) -> tuple[ResourceList, ResourceList]:
     """Return the total `(requests, limits)` of a pod, including init containers, sidecars and overhead."""
-    return _compute_total(spec, "requests"), _compute_total(spec, "limits")
+    return compute_pod_total(spec, "requests"), compute_pod_total(spec, "limits")
 
 
-def _compute_total(spec: JsonObject, kind: str) -> ResourceList:
+def compute_pod_total(spec: JsonObject, kind: str) -> ResourceList:
+    """Return a pod's total "requests" or "limits", as selected by `kind`."""
     total = aggregate_resources(spec, kind)
     for name, text in ((spec.get("resources") or {}).get(kind) or {}).items():
         if name in _POD_LEVEL or name.startswith("hugepages-"):

@@ -34,6 +34,7 @@ from kube32_sim.apiserver.admission.plugins import (
     nodes,
     optional,
     placement,
+    pod_resize,
     pod_security,
     pod_topology,
     priority,
@@ -168,6 +169,8 @@ def _find_validators(
         validators["AlwaysPullImages"] = optional.check_pull_policy
     if group_resource == PODS and subresource in ("", "ephemeralcontainers"):
         validators["PodSecurity"] = _check_pod_security
+    if group_resource == PODS and subresource == "resize":
+        validators["PodResizeValidator"] = pod_resize.validate
     if group_resource == SIGNING_REQUESTS and subresource == "approval":
         validators["CertificateApproval"] = certificates.check_approval
     if group_resource == SIGNING_REQUESTS and subresource == "status":
