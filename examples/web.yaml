@@ -8,6 +8,7 @@ spec:
   template:
     metadata:
       labels: {app: web}
+      annotations: {sim.kube32.io/cpu-usage: 500m}
     spec:
       containers:
         - name: web

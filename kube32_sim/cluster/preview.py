@@ -249,5 +249,7 @@ def _create_autoscaler(context: ControllerContext) -> Controller:
     # Import this controller late, because most previews do not need it and start faster without it.
     from kube32_controllers.upstream.autoscaler.controller import AutoscalerController
 
-    # Without metrics, an autoscaler only enforces its bounds. The default usage would make it scale up to its maximum.
-    return AutoscalerController(context.table, partial(create_usage_reader, only_declared=True), lambda node: True)
+    # Without metrics, an autoscaler only enforces its bounds. The default usage would make it scale to its minimum.
+    # It must react at once, because a preview can end before the autoscaler's next period.
+    create_reader = partial(create_usage_reader, only_declared=True)
+    return AutoscalerController(context.table, create_reader, lambda node: True, reacts_at_once=True)

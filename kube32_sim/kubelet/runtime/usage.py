@@ -12,6 +12,7 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE, is_non_negative_quantity
 from kube32_sim.apis.sim.container_behaviors import ContainerBehavior, parse_container_behavior
+from kube32_sim.kubelet.runtime.container_ids import WASM_ID_PREFIX
 from kube32_sim.kubelet.runtime.interface import is_wasm_container
 from kube32_sim.storage.interface import Store
 
@@ -19,6 +20,7 @@ _ANNOTATIONS = {"cpu": CPU_USAGE, "memory": MEMORY_USAGE}
 # A container's default usage is capped at this percentage of its limit, because some programs that launch pods kill a
 # pod whose usage reaches its limit.
 _MAX_PERCENT_OF_LIMIT = 90
+_IDLE_NANOCORES = 10**6
 
 PodUsage = dict[str, dict[str, int]]
 """Amounts by container and resource. CPU is in nanocores, and memory and PSRAM are in bytes."""
@@ -70,13 +72,14 @@ def simulate_pod_usage(pod: JsonObject, behaviors: Iterable[ContainerBehavior]) 
     spec = pod["spec"]
     status = pod.get("status") or {}
     statuses = (*status.get("containerStatuses", ()), *status.get("initContainerStatuses", ()))
-    running = {item["name"] for item in statuses if "running" in item.get("state", ())}
+    running = {item["name"]: item for item in statuses if "running" in item.get("state", ())}
     containers = {}
     overrides = _parse_overrides(pod)
     for container in (*spec["containers"], *spec.get("initContainers", ())):
         if container["name"] in running:
             described = _find_described_usage(pod, container, behaviors)
-            containers[container["name"]] = _compute_default_usage(pod, container) | described | overrides
+            default = _compute_default_usage(pod, container, running[container["name"]])
+            containers[container["name"]] = default | described | overrides
             overrides = dict.fromkeys(overrides, 0)  # The annotation is the pod's total, so count it only once.
     return containers
 
@@ -97,14 +100,21 @@ def _find_described_usage(
     return {name: _parse_amount(name, text) for name, text in usage.items()}
 
 
-def _compute_default_usage(pod: JsonObject, container: JsonObject) -> dict[str, int]:
-    """Return a container's requests, or its limits where it has none, reduced so that they stay below the limits."""
+def _compute_default_usage(pod: JsonObject, container: JsonObject, status: JsonObject) -> dict[str, int]:
+    """Return the usage of a running container, whose status is given, if no test has set it.
+
+    On a Linux node it is idle, so that no autoscaler scales it up. On a board, it uses what it requests.
+    """
     resources = container.get("resources", {})
     amounts = resources.get("limits", {}) | resources.get("requests", {})
     usage = {name: _parse_amount(name, amounts.get(name, "0")) for name in _ANNOTATIONS}
     if psram := amounts.get("esp32.io/psram") or amounts.get("esp.io/psram"):
         usage["esp32.io/psram"] = quantity.parse_value(psram)
-    if is_wasm_container(pod, container):  # A board reserves a module's memory in full, so that much is in use.
+    # Usage is cached with the pod, so it cannot depend on the Node. The container's ID shows which runtime started it,
+    # and only a board may omit that.
+    if not status.get("containerID", WASM_ID_PREFIX).startswith(WASM_ID_PREFIX):
+        usage |= {"cpu": _IDLE_NANOCORES, "memory": usage["memory"] // 2}
+    elif is_wasm_container(pod, container):  # A board reserves a module's memory in full, so that much is in use.
         return usage
     limits = pod["spec"].get("resources", {}).get("limits", {}) | resources.get("limits", {})
     for name in _ANNOTATIONS.keys() & limits.keys():

@@ -221,7 +221,7 @@ def autoscaler(**spec):
 
 @scenario
 async def autoscaler_without_metrics(both: Lockstep) -> None:
-    await both.create(HPA, autoscaler(minReplicas=2, maxReplicas=3))
+    await both.create(HPA, autoscaler(minReplicas=2, maxReplicas=3), wait=30)
     await both.create("ReplicaSet", replica_set("web", 0), wait=30)
     for replicas in (1, 4):
         await both.patch("ReplicaSet", "web", wait=30, spec={"replicas": replicas})

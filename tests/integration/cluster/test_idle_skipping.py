@@ -40,6 +40,7 @@ REVISION = re.compile(r'"resourceVersion":"\d*",?')
 def build_web(replicas: int) -> JsonObject:
     web = deployment("web", replicas)
     web["spec"]["template"]["spec"]["containers"] = [container(resources={"requests": {"cpu": "100m"}})]
+    web["spec"]["template"]["metadata"]["annotations"] = {CPU_USAGE: "100m"}
     return web
 
 

@@ -106,7 +106,7 @@ def test_metrics_api_reports_nodes_and_pods(cluster: BlockingCluster) -> None:
     apply_case(cluster, 12)
     assert len(cluster.list("nodes.metrics.k8s.io")) == 2
     (metrics,) = cluster.list("pods.metrics.k8s.io")
-    assert metrics["containers"] == [{"name": "main", "usage": {"cpu": "100000000n", "memory": "65536Ki"}}]
+    assert metrics["containers"] == [{"name": "main", "usage": {"cpu": "1000000n", "memory": "32768Ki"}}]
 
 
 def test_cron_job_starts_job_at_next_full_minute(cluster: BlockingCluster) -> None:

@@ -33,13 +33,13 @@ async def read_usage(pods: PodCluster) -> dict[str, JsonObject]:
 @pytest.mark.parametrize(
     ("resources", "spec", "expected"),
     [
-        ({"requests": SMALL}, {}, {"cpu": "100000000n", "memory": "10240Ki"}),
-        ({"requests": SMALL, "limits": {"cpu": "1", "memory": "1Gi"}}, {}, {"cpu": "100000000n", "memory": "10240Ki"}),
-        ({"requests": SMALL, "limits": SMALL}, {}, {"cpu": "90000000n", "memory": "9216Ki"}),
-        ({"requests": SMALL}, {"resources": {"limits": SMALL}}, {"cpu": "90000000n", "memory": "9216Ki"}),
+        ({}, {}, {"cpu": "1000000n", "memory": "0"}),
+        ({"requests": SMALL}, {}, {"cpu": "1000000n", "memory": "5120Ki"}),
+        ({"limits": SMALL | {"cpu": "1m"}}, {}, {"cpu": "900000n", "memory": "5120Ki"}),
+        ({}, {"resources": {"limits": {"cpu": "1m"}}}, {"cpu": "900000n", "memory": "0"}),
     ],
 )
-async def test_default_usage_is_the_request_but_less_than_the_limit(
+async def test_container_is_idle_and_below_its_limit_by_default(
     pods: PodCluster, resources: JsonObject, spec: JsonObject, expected: JsonObject
 ) -> None:
     await pods.create(container(resources=resources), **spec)
@@ -50,10 +50,10 @@ async def test_behavior_sets_the_usage_of_a_running_container(pods: PodCluster) 
     await pods.create(container(resources={"requests": SMALL}), container("other"))
     await pods.set_behavior(match={"container": "main"}, usage={"cpu": 2})
     assert await read_usage(pods) == {
-        "main": {"cpu": "2000000000n", "memory": "10240Ki"},
-        "other": {"cpu": "0n", "memory": "0"},
+        "main": {"cpu": "2000000000n", "memory": "5120Ki"},
+        "other": {"cpu": "1000000n", "memory": "0"},
     }
-    assert (await pods.client.get(NODE_METRICS, "", NODE))["usage"]["cpu"] == "2000000000n"
+    assert (await pods.client.get(NODE_METRICS, "", NODE))["usage"]["cpu"] == "2001000000n"
 
 
 async def test_annotation_takes_precedence_over_a_behavior(pods: PodCluster) -> None:
@@ -86,8 +86,7 @@ async def test_memory_pressure_first_evicts_the_pod_that_a_behavior_makes_greedy
     assert "Container greedy was using 1Gi, request is 10Mi" in (await pods.get_status("b"))["message"]
 
 
-async def test_idle_autoscaler_follows_a_changed_behavior(pods: PodCluster) -> None:
-    await pods.set_behavior(usage={"cpu": "80m"})
+async def test_autoscaler_scales_up_only_once_a_behavior_sets_the_usage(pods: PodCluster) -> None:
     template = pod_template("web", containers=[container(resources={"requests": SMALL})])
     await pods.client.create(DEPLOYMENTS, "default", deployment("web", 1, template=template))
     spec = {"scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}, "maxReplicas": 2}

@@ -10,6 +10,7 @@ from tests.integration.rules.environment import condition, pods_of
 from tests.support.objects import container, deployment, pod_template
 
 pytestmark = pytest.mark.upstream
+PERIOD = 15
 TARGET = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}
 AVERAGE = {"type": "AverageValue", "averageValue": "50m"}
 EXTERNAL = {"type": "External", "external": {"metric": {"name": "queue"}, "target": AVERAGE}}
@@ -18,14 +19,19 @@ NO_WINDOW = {"scaleDown": {"stabilizationWindowSeconds": 0}}
 
 
 async def create(env, count, usage, requested="cpu", age=20, **spec):
-    """Autoscale pods that request 100m, by default to 80% utilization."""
+    """Autoscale pods that request 100m, by default to 80% utilization.
+
+    Return after the first evaluation, at which the pods are `age` seconds old.
+    """
     template = pod_template("web", containers=[container(resources={"requests": {requested: "100m"}})])
     template["metadata"]["annotations"] = {CPU_USAGE: usage}
-    await env.client.create(DEPLOYMENTS, "default", deployment("web", count, template=template))
-    await env.wait(age)
-    spec = {"scaleTargetRef": TARGET, "maxReplicas": 5, **spec}
-    await env.client.create(AUTOSCALERS, "default", {"metadata": {"name": "web"}, "spec": spec})
-    await env.wait(0)
+    autoscaler = {"metadata": {"name": "web"}, "spec": {"scaleTargetRef": TARGET, "maxReplicas": 5, **spec}}
+    objects = [(DEPLOYMENTS, deployment("web", count, template=template)), (AUTOSCALERS, autoscaler)]
+    older, newer = objects if age > PERIOD else reversed(objects)
+    await env.client.create(older[0], "default", older[1])
+    await env.wait(abs(age - PERIOD))
+    await env.client.create(newer[0], "default", newer[1])
+    await env.wait(min(age, PERIOD))
     return await env.client.get(AUTOSCALERS, "default", "web")
 
 
@@ -91,6 +97,15 @@ async def test_starting_pods_count_as_idle_when_scaling_up(env):
 async def test_autoscalers_that_share_pods_are_inactive(env):
     first = await create(env, 1, "80m")
     await env.client.create(AUTOSCALERS, "default", {"metadata": {"name": "twin"}, "spec": first["spec"]})
-    await env.wait(15)
+    await env.wait(2 * PERIOD)
     autoscalers = (await env.client.list(AUTOSCALERS)).items
     assert {condition(item, "ScalingActive")["reason"] for item in autoscalers} == {"AmbiguousSelector"}
+
+
+async def test_new_or_changed_autoscaler_waits_for_its_period(env):
+    await env.client.create(DEPLOYMENTS, "default", deployment("web", 1))
+    spec = {"scaleTargetRef": TARGET, "minReplicas": 2, "maxReplicas": 5}
+    await env.client.create(AUTOSCALERS, "default", {"metadata": {"name": "web"}, "spec": spec})
+    assert [await replicas_after(env, seconds) for seconds in (PERIOD - 1, 1)] == [1, 2]
+    await env.client.patch(AUTOSCALERS, "default", "web", {"spec": {"minReplicas": 3}})
+    assert [await replicas_after(env, seconds) for seconds in (PERIOD - 1, 1)] == [2, 3]

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 
 from kube32_controllers.common.util.pod_conditions import with_condition
+from kube32_controllers.common.util.pod_control import get_creation_time
 from kube32_controllers.common.util.source import to_resource
 from kube32_controllers.common.util.status import build_status_patch
 from kube32_controllers.upstream.autoscaler.behavior import ScalingHistory
@@ -73,10 +74,7 @@ _MESSAGES = {
     "ScaleUpLimit": "the desired replica count is increasing faster than the maximum scale rate",
     "ScaleDownLimit": "the desired replica count is decreasing faster than the maximum scale rate",
 }
-_USAGE_HINT = (
-    "; simulated pods use 100% of their requests, and at most 90% of their limits, unless "
-    f"{CPU_USAGE}, {MEMORY_USAGE} or the usage in a ContainerBehavior is set"
-)
+_USAGE_HINT = f"; the usage is simulated, and {CPU_USAGE}, {MEMORY_USAGE} or a ContainerBehavior can set it"
 _COMPUTATION_FAILED = "FailedComputeMetricsReplicas"
 _METRIC_ERROR_MSG = "the HPA was unable to compute the replica count: {}"
 
@@ -132,7 +130,7 @@ class AutoscalerEvaluation:
 
 
 class AutoscalerController(Controller):
-    """Evaluates each HorizontalPodAutoscaler when its spec changes, and every `SYNC_PERIOD` seconds.
+    """Evaluates each HorizontalPodAutoscaler every `SYNC_PERIOD` seconds, starting one period after its creation.
 
     So that idle time can be skipped, an autoscaler whose result cannot change is paused until a watched object changes.
     """
@@ -144,17 +142,21 @@ class AutoscalerController(Controller):
         table: ResourceTable,
         create_usage_reader: Callable[[Sequence[JsonObject]], Callable[[JsonObject], PodUsage]],
         is_reporting: Callable[[JsonObject], bool],
+        *,
+        reacts_at_once: bool = False,
     ) -> None:
         """Create the controller.
 
         `create_usage_reader` takes the ContainerBehaviors, and returns a pure function that gives a pod's usage. That
-        usage counts only if `is_reporting` is true for the pod's node.
+        usage counts only if `is_reporting` is true for the pod's node. With `reacts_at_once`, a new or changed
+        autoscaler does not wait for its next period.
         """
         self._table = table
         self._create_usage_reader = create_usage_reader
         self._behaviors: Sequence[JsonObject] = []
         self._read_usage = create_usage_reader(self._behaviors)
         self._is_reporting = is_reporting
+        self._reacts_at_once = reacts_at_once
         self._latest: dict[str, AutoscalerEvaluation] = {}
         self._paused: dict[str, None] = {}
         self._has_seen_change = True
@@ -195,14 +197,17 @@ class AutoscalerController(Controller):
         if autoscaler is None:
             self._latest.pop(key, None)
             return ReconcileResult()
+        created = get_creation_time(autoscaler)
+        if not self._reacts_at_once and created <= now < created + SYNC_PERIOD:
+            return ReconcileResult((), created + SYNC_PERIOD)
         last = self._latest.get(key)
         history = ScalingHistory()
         status = autoscaler.get("status", {})
         if last is not None and last.autoscaler["metadata"]["uid"] == autoscaler["metadata"]["uid"]:
             if last.is_paused:
                 last.resume(now)
-            # The controller's own status write must not cause another evaluation.
-            if last.autoscaler["spec"] == autoscaler["spec"] and last.now <= now < last.now + SYNC_PERIOD:
+            is_urgent = self._reacts_at_once and last.autoscaler["spec"] != autoscaler["spec"]
+            if not is_urgent and last.now <= now < last.now + SYNC_PERIOD:
                 return ReconcileResult((), last.now + SYNC_PERIOD)
             history = last.history
             if last.status.get("lastScaleTime") != status.get("lastScaleTime"):

@@ -75,8 +75,8 @@ async def test_malformed_sample_names_the_field_and_stores_nothing(send):
     assert await list_names(send, "nodes") == await list_names(send, "pods") == []
 
 
-@pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
-async def test_simulated_usage_is_the_requests_unless_annotated(profile):
+@pytest.mark.parametrize(("profile", "kib"), [("kube32", 16), ("kubernetes", 8)])
+async def test_simulated_usage_follows_the_requests_unless_annotated(profile, kib):
     async def read(plural):
         items = (await cluster.client.list(Resource("metrics.k8s.io", "v1beta1", plural))).items
         return [tuple(part["usage"].values()) for item in items for part in item.get("containers", [item])]
@@ -92,10 +92,10 @@ async def test_simulated_usage_is_the_requests_unless_annotated(profile):
         await cluster.client.create(PODS, "default", pod("b", requests=requests, annotations=annotations))
         await cluster.client.create(PODS, "default", pod("pending", requests={"memory": "900Gi"}))
         await cluster.advance("5s")
-        assert await read("pods") == [("1000000n", "16Ki"), ("1000000n", "5Ki")]
-        assert await read("nodes") == [("2000000n", "21Ki")]
+        assert await read("pods") == [("1000000n", f"{kib}Ki"), ("1000000n", "5Ki")]
+        assert await read("nodes") == [("2000000n", f"{kib + 5}Ki")]
         await annotate_node("sim.kube32.io/cpu-usage", "7m")
-        assert await read("nodes") == [("7000000n", "21Ki")]
+        assert await read("nodes") == [("7000000n", f"{kib + 5}Ki")]
         await annotate_node("sim.kube32.io/fault", "stopped")
         await cluster.advance("70s")
         assert await read("nodes") == await read("pods") == []
