@@ -61,10 +61,11 @@ def build_handlers(
         broadcaster: Feeds the watches of HTTP clients.
         is_leader: Returns None if leader election is disabled.
     """
-    request_metrics = RequestMetrics()
+    request_metrics = RequestMetrics(registry.table)
     inflight = InflightLimiter(options.limits)
     metrics = MetricsCollector(
         store=deps.store,
+        table=registry.table,
         broadcaster=broadcaster,
         clock=deps.clock,
         request_metrics=request_metrics,

@@ -11,6 +11,7 @@ from itertools import accumulate, chain
 from types import MappingProxyType
 from typing import TYPE_CHECKING
 
+from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.util.clock import Clock, RealClock
 from kube32_sim.apimachinery.util.metrics import ClusterMetrics, Histogram
 from kube32_sim.apiserver.metrics.requests import RequestMetrics
@@ -39,6 +40,7 @@ class MetricsCollector:
     def __init__(
         self,
         store: Store,
+        table: ResourceTable,
         broadcaster: WatchBroadcaster,
         clock: Clock,
         request_metrics: RequestMetrics,
@@ -48,6 +50,7 @@ class MetricsCollector:
         inflight: InflightCounter = dict,
     ) -> None:
         self._store = store
+        self._table = table
         self._broadcaster = broadcaster
         self._clock = clock
         self._request_metrics = request_metrics
@@ -71,7 +74,11 @@ class MetricsCollector:
         return registry
 
     def collect(self) -> Iterator[Metric]:
-        """Yield the metric families that have samples."""
+        """Yield the metric families that have samples. Those of deleted CRDs are dropped first."""
+        self._request_metrics.prune()
+        events_sent = self._broadcaster.events_sent
+        for group_resource in events_sent.keys() - self._table.list_group_resources():
+            del events_sent[group_resource]
         families = chain(
             self._collect_server(),
             self._collect_requests(),
@@ -132,6 +139,7 @@ class MetricsCollector:
             [
                 ({"resource": f"{plural}.{group}" if group else plural}, store.count((group, plural)))
                 for group, plural in sorted(store.list_group_resources())
+                if self._table.serves((group, plural))
             ],
         )
         help_text = "Newest resourceVersion."

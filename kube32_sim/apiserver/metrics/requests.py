@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 
 from kube32_sim.apimachinery.paths import RequestInfo
+from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.util.metrics import REQUEST_BUCKETS, Histogram
 
 _LabelPairs = tuple[tuple[str, str], ...]
@@ -27,7 +28,9 @@ class _Series:
 class RequestMetrics:
     """Cumulative request metrics. Unknown paths share their labels, so clients cannot create unbounded series."""
 
-    def __init__(self) -> None:
+    def __init__(self, table: ResourceTable) -> None:
+        self._table = table
+        self._pruned_generation = table.generation
         self._series: dict[object, _Series] = {}
         self._durations: dict[_LabelPairs, Histogram] = {}
 
@@ -41,10 +44,23 @@ class RequestMetrics:
             key = (code, info.endpoint)
         series = self._series.get(key)
         if series is None:
+            if self._pruned_generation != self._table.generation:
+                self.prune()
             series = self._series[key] = self._create_series(info, method, code)
         series.count += 1
         if series.duration is not None:
             series.duration.observe(seconds)
+
+    def prune(self) -> None:
+        """Drop the series of resources that are no longer served, so that deleted CRDs do not accumulate."""
+        self._pruned_generation = self._table.generation
+        self._series = {key: series for key, series in self._series.items() if self._is_served(series.labels)}
+        self._durations = {labels: each for labels, each in self._durations.items() if self._is_served(labels)}
+
+    def _is_served(self, pairs: _LabelPairs) -> bool:
+        labels = dict(pairs)
+        resource = labels["resource"]
+        return not resource or self._table.get_by_path(labels["group"], labels["version"], resource) is not None
 
     def _create_series(self, info: RequestInfo | None, method: str, code: int) -> _Series:
         labels = _build_labels(info, method)

@@ -11,6 +11,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from kube32_sim.apimachinery import errors, paths
 from kube32_sim.apimachinery.paths import parse
 from kube32_sim.apimachinery.util.metrics import Histogram
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.metrics.collector import build_histograms
 from kube32_sim.apiserver.metrics.requests import RequestMetrics
 from kube32_sim.apiserver.registry import binding
@@ -183,8 +184,8 @@ async def test_pending_pods_metric_is_absent_without_scheduler(wire: RawConnecti
 
 async def test_label_values_are_escaped(bare: Cluster, wire: RawConnection) -> None:
     hostile = 'a"b\\c\nd'
-    bare.broadcaster.events_sent["", hostile] = 1
-    assert (await scrape(wire)).sum("apiserver_watch_events_total", resource=hostile) == 1
+    bare._components.backend.metrics.scheduling.attempts[hostile] = 1
+    assert (await scrape(wire)).sum("scheduler_schedule_attempts_total", result=hostile) == 1
 
 
 async def test_families_without_samples_are_omitted(wire: RawConnection) -> None:
@@ -211,14 +212,14 @@ def test_histogram_buckets_are_cumulative_and_inclusive() -> None:
 
 @pytest.mark.parametrize("method", ["BREW", "X" * 5000, "G'T"])
 def test_malformed_methods_are_labeled_other(method: str) -> None:
-    metrics = RequestMetrics()
+    metrics = RequestMetrics(build_builtin_table())
     metrics.record(None, method, 405, 0.1)
     ((labels, _),) = metrics.list_counts()
     assert labels["verb"] == ("BREW" if method == "BREW" else "other")
 
 
 def test_long_running_requests_have_no_duration() -> None:
-    metrics = RequestMetrics()
+    metrics = RequestMetrics(build_builtin_table())
     metrics.record(parse("GET", f"{PODS}/one/log", {}), "GET", 200, 1000.0)
     assert metrics.list_durations() == []
 
@@ -259,7 +260,23 @@ async def test_metrics_reference_lists_all_metrics(virtual_cluster: Cluster) -> 
 
 
 def test_discovery_of_unknown_groups_does_not_add_series() -> None:
-    metrics = RequestMetrics()
+    metrics = RequestMetrics(build_builtin_table())
     for number in range(10):
         metrics.record(paths.parse("GET", f"/apis/group-{number}/v1", {}), "GET", 404, 0.0)
     assert len(metrics._series) == 1
+
+
+async def test_deleted_crds_leave_no_series(virtual_cluster: Cluster) -> None:
+    crds = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
+    version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}
+    spec = {"scope": "Cluster", "names": {"plural": "lamps", "kind": "Lamp"}, "versions": [version]}
+    metrics = virtual_cluster._components.handler._request_metrics
+    async with connected(virtual_cluster.port) as wire:
+        for group in ("a.example.com", "b.example.com"):
+            await wire("POST", crds, {"metadata": {"name": f"lamps.{group}"}, "spec": {**spec, "group": group}})
+            lamp = {"apiVersion": f"{group}/v1", "kind": "Lamp", "metadata": {"name": "hall"}}
+            await wire("POST", f"/apis/{group}/v1/lamps", lamp)
+            # The series must go even if nobody scrapes the server.
+            assert [labels["group"] for labels, _ in metrics.list_counts() if labels["resource"] == "lamps"] == [group]
+            await wire("DELETE", f"{crds}/lamps.{group}")
+        assert b"lamps" not in (await wire("GET", "/metrics")).body
