@@ -75,38 +75,57 @@ class IPAddressManager:
         self._clock = clock
 
     async def reserve(self, service: JsonObject, before: JsonObject | None, now: str) -> None:
-        """Create IPAddress objects for a Service's new cluster IPs."""
+        """Create IPAddress objects for a Service's new cluster IPs.
+
+        Raises:
+            TransactionConflictError: Another replica wrote first, so addresses and node ports must be allocated again.
+        """
         for name in sorted(get_cluster_ips(service) - get_cluster_ips(before)):
             await self._reserve(name, service, now, is_new=True)
 
     async def _reserve(self, name: str, service: JsonObject, now: str, *, is_new: bool) -> None:
-        """Create an IPAddress, or take over the one left by the address's previous Service."""
+        """Create an IPAddress, or take over the one left by the address's previous Service.
+
+        This never retries. After a conflict, the store renews the guard, so a retry would let the caller go on to store
+        node ports that it chose before another replica's write.
+        """
         spec = _build_spec(service)
+        is_first_try = True
 
         def reassign(current: StoredObject) -> JsonObject | None:
+            nonlocal is_first_try
+            if not is_first_try:
+                raise TransactionConflictError
+            is_first_try = False
             if not is_allocator_managed(current.get_object()):
                 return None
             if is_new and current.get_object()["spec"] != spec and self._is_in_use(current):
                 raise TransactionConflictError  # Another replica has since given the address to a Service.
             return {**current.copy(), "spec": spec}
 
-        while True:
-            if self._store.get(IP_ADDRESSES, name) is None:
-                with suppress(KeyExistsError):  # created concurrently
-                    await self._store.create(
-                        IP_ADDRESSES, name, build_ip_address(name, service, self._ids.generate_uid(), now)
-                    )
-                    return
-            else:
-                with suppress(KeyNotFoundError):
-                    await self._store.update(IP_ADDRESSES, name, reassign)
-                    return
+        existing = self._store.get(IP_ADDRESSES, name)
+        try:
+            if existing is None:
+                address = build_ip_address(name, service, self._ids.generate_uid(), now)
+                await self._store.create(IP_ADDRESSES, name, address)
+            elif is_new or existing.get_object()["spec"] != spec:
+                await self._store.update(IP_ADDRESSES, name, reassign)
+        except (KeyExistsError, KeyNotFoundError):
+            raise TransactionConflictError from None
 
-    async def repair(self, services: Iterable[JsonObject], now: str) -> None:
+    async def _repair_service(self, key: str, now: str) -> None:
+        """Give a Service its IPAddress objects. Other replicas may change or delete it meanwhile."""
+        while (stored := self._store.get(SERVICES, key)) is not None:
+            service = stored.get_object()
+            with suppress(TransactionConflictError):
+                for name in sorted(get_cluster_ips(service)):
+                    await self._reserve(name, service, now, is_new=False)
+                return
+
+    async def repair(self, now: str) -> None:
         """Create missing IPAddress objects and delete orphaned ones, in case a process exited between writes."""
-        for service in services:
-            for name in sorted(get_cluster_ips(service)):
-                await self._reserve(name, service, now, is_new=False)
+        for key in [service.key for service in self._store.list(SERVICES)]:
+            await self._repair_service(key, now)
         await self._delete_orphans([stored.name for stored in self._store.list(IP_ADDRESSES)])
 
     def release(self, names: Iterable[str]) -> None:

@@ -75,7 +75,7 @@ class ServiceAllocationHook(KindHook):
     async def repair(self, now: str) -> None:
         """Repair IPAddress objects that an earlier run left inconsistent with the Services."""
         async with self._store.guard(self.guard_key):  # wait for Service writes, which store the IPAddress first
-            await self.addresses.repair([service.get_object() for service in self._store.list(SERVICES)], now)
+            await self.addresses.repair(now)
 
     def _on_service_changed(self, event: Event) -> None:
         new = None if event.type == "DELETED" else event.stored.get_object()
