@@ -141,7 +141,7 @@ async def measure_lag(bench: Bench) -> list[Measurement]:
 
 
 async def measure_reads(bench: Bench) -> list[Measurement]:
-    """Compare the GET throughput of three replicas with that of one."""
+    """Compare the GET throughput of three replicas with that of one, and consistent reads with cached ones."""
     count, get_request = bench.scale_count(6000), encode_request("GET", f"{CONFIG_MAPS}/one")
     options = ("--controllers", "none", *NO_KUBELET_OPTIONS)
     async with _run_etcd() as etcd:
@@ -163,14 +163,28 @@ async def measure_reads(bench: Bench) -> list[Measurement]:
                 await send_request(port, encode_request("GET", f"{CONFIG_MAPS}?resourceVersion={revision}"))
             baseline = await _measure_combined_rate([first.port], get_request, count)
             combined = await _measure_combined_rate(ports, get_request, count)
+            consistency = [await _measure_consistency_cost(first.port, count, each) for each in (1, CONCURRENCY)]
     cores = len(os.sched_getaffinity(0))
     goal = 2.4 if cores >= MIN_CORES else None
     note = f"{combined:,.0f}/s vs. {baseline:,.0f}/s; {cores} cores for servers, load and etcd"
     return [
         Measurement(
             "etcd-reads", f"etcd: reads of {REPLICAS} replicas", combined / baseline, "x one", goal, True, note=note
-        )
+        ),
+        *consistency,
     ]
+
+
+async def _measure_consistency_cost(port: int, count: int, clients: int) -> Measurement:
+    """Compare the wall time of a GET that asks etcd with that of one that `resourceVersion=0` takes from the cache."""
+    times = []
+    for query in ("", "?resourceVersion=0"):
+        start = time.perf_counter()
+        await drive(port, [encode_request("GET", f"{CONFIG_MAPS}/one{query}")] * count, clients)
+        times.append(1000 * (time.perf_counter() - start) / count)
+    consistent, cached = times
+    title = f"etcd: consistent GET, {clients} at a time"
+    return Measurement(f"etcd-consistent-{clients}", title, consistent, "ms", None, note=f"cached: {cached:.3f} ms")
 
 
 async def _measure_combined_rate(ports: Sequence[int], get_request: bytes, count: int) -> float:

@@ -90,7 +90,10 @@ def create_recorder(client: LocalClient, clock: Clock, history: EventHistory | N
 
 
 def build_node_timeouts(
-    options: ServeOptions, find_local_lease: Callable[[str], LocalLease | None], external: ExternalHeartbeats | None
+    options: ServeOptions,
+    store: Store,
+    find_local_lease: Callable[[str], LocalLease | None],
+    external: ExternalHeartbeats | None,
 ) -> NodeTimeouts:
     not_ready, eviction = options.node_timeouts
     return NodeTimeouts(
@@ -99,6 +102,7 @@ def build_node_timeouts(
         interval=options.lease_check_interval,
         find_local_lease=find_local_lease,
         external=external,
+        get_last_outage_time=store.get_last_outage_time,
     )
 
 
@@ -176,7 +180,7 @@ class ControllerManager:
             clock=clock,
             enabled=profile.controllers,
             scheduler=scheduler,
-            node_timeouts=build_node_timeouts(options, find_local_lease, external_heartbeats),
+            node_timeouts=build_node_timeouts(options, store, find_local_lease, external_heartbeats),
             computed_resources=ComputedEndpoints.group_resources if profile.api.computed_endpoints else (),
             ca=ca,
             signing_key=key,

@@ -163,6 +163,16 @@ class Store(Protocol):
     async def wait_for_revision(self, revision: int) -> bool:
         """Wait briefly until the store reaches `revision`. Return false on timeout."""
 
+    async def catch_up(self) -> None:
+        """Wait until reads reflect every write that any replica has acknowledged. Only an optimistic store can lag.
+
+        Raises:
+            StoreUnavailableError: That cannot be confirmed.
+        """
+
+    def get_last_outage_time(self) -> float:
+        """Return the cluster's latest Unix time at which writes failed: now during an outage, or -inf if none has."""
+
     async def get_or_create_private(self, name: str, factory: Callable[[], bytes]) -> bytes:
         """Return a named internal value, such as a signing key, creating it with `factory` on first use.
 

@@ -184,6 +184,7 @@ class MemoryStore:
         self._compressor = Compressor()
         self._private: dict[str, bytes] = {}
         self._bulk: _BulkWrite | None = None
+        self._recovered_at = -inf
 
     @property
     def durable_revision(self) -> int:
@@ -205,6 +206,17 @@ class MemoryStore:
 
     async def wait_for_revision(self, revision: int) -> bool:
         return revision <= self.revision
+
+    async def catch_up(self) -> None:
+        return
+
+    def get_last_outage_time(self) -> float:
+        now = self._clock.now()
+        return now if self.health_error else min(now, self._recovered_at)
+
+    def record_recovery(self) -> None:
+        """Record that the backend accepts writes again."""
+        self._recovered_at = self._clock.now()
 
     async def get_or_create_private(self, name: str, factory: Callable[[], bytes]) -> bytes:
         value = self._private.get(name)

@@ -82,6 +82,7 @@ class NodeTimeouts:
         interval: Time between controller passes.
         find_local_lease: Maps a node name to its Lease renewals, or to None if its kubelet is not in this process.
         external: Can keep the node of an external kubelet alive although its timeout has passed on the cluster's clock.
+        get_last_outage_time: Returns the latest Unix time at which the store could not record renewals.
     """
 
     not_ready: float = 15.0
@@ -89,6 +90,7 @@ class NodeTimeouts:
     interval: float = 0.5
     find_local_lease: Callable[[str], LocalLease | None] = find_no_lease
     external: ExternalHeartbeats | None = None
+    get_last_outage_time: Callable[[], float] = lambda: -inf
 
 
 class LeaseRenewal(NamedTuple):
@@ -388,9 +390,9 @@ class NodeMonitorBase(Controller):
     def _get_last_heartbeat(self, health: NodeHealth, node: JsonObject, unknown: bool, now: float) -> float:
         """Return the Unix time from which the node's lease duration is counted, usually its last Lease renewal.
 
-        After the controller starts or stalls, or the clock is set back, a node gets a full lease duration because
-        renewals may have been missed. A stall does not extend the lease of an in-process node that has failed. A node
-        that is already Unknown recovers only through a fresh renewal.
+        After the controller starts or stalls, the store recovers, or the clock is set back, a node gets a full lease
+        duration because renewals may have been missed. A stall does not extend the lease of an in-process node that has
+        failed. A node that is already Unknown recovers only through a fresh renewal.
         """
         name = node["metadata"]["name"]
         created = parse_optional_time(node["metadata"].get("creationTimestamp"))
@@ -400,6 +402,7 @@ class NodeMonitorBase(Controller):
             if renewal is not None and renewal.at > now:  # The clock was set back.
                 renewal = renewal._replace(at=now)
                 self._renewals[name] = renewal
+            times.append(self._timeouts.get_last_outage_time())
             stalled = now > health.deadline + STALL_THRESHOLD + 2 * self._timeouts.interval
             if health.grace_start > now or (stalled and self._get_next_renewal_time(name) != inf):
                 health.grace_start = now

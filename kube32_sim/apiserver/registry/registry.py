@@ -14,7 +14,7 @@ import orjson
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, Authorizer
-from kube32_sim.apimachinery.group_resources import BLOBS
+from kube32_sim.apimachinery.group_resources import BLOBS, NAMESPACES
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.strategy import WriteContext
@@ -337,9 +337,13 @@ class Registry:
             write.may_suspend = write.may_suspend or write.plan.may_suspend
 
     async def _was_rejected_by_stale_cache(self, write: Write, error: errors.ApiError) -> bool:
-        """Return whether another replica has changed the object since the revision that caused `error`."""
-        if not self.store.is_optimistic or write.current is None:
+        """Return whether another replica has changed the object, or created the namespace, that caused `error`."""
+        if not self.store.is_optimistic:
             return False
+        if write.current is None:
+            namespace = write.request.namespace
+            lacks_namespace = error.code == 404 and (error.details or {}).get("kind") == "namespaces"
+            return lacks_namespace and await read_latest(self.store, NAMESPACES, namespace) is not None
         if isinstance(error, StoreUnavailableError):  # The write may have been stored.
             return False
         if write.plan.calls_webhooks:  # The object is likely to change during every call to a failing webhook.

@@ -7,6 +7,7 @@ import logging
 import sys
 import traceback
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from math import inf
@@ -131,6 +132,14 @@ def build_body_too_large_error(maximum: int, path: str) -> ApiError:
     return errors.request_entity_too_large(f"Request entity too large: limit is {maximum}{suffix}", option)
 
 
+def _needs_latest_state(context: RequestContext) -> bool:
+    """Return whether a request reads stored objects and, by naming no resourceVersion, asks for the most recent."""
+    if context.info.verb == "deletecollection":
+        return True
+    has_version = any(context.query.get("resourceVersion") or ())
+    return context.info.verb in READ_VERBS and context.resource_type.is_stored and not has_version
+
+
 class ApiHandler:
     """The top-level handler for all requests to the API server."""
 
@@ -162,7 +171,7 @@ class ApiHandler:
         self.streams = StreamTracker(limits, self.rejections)
         self._resource_handler = ResourceHandler(registry, broadcaster, self.streams, commands, authenticator.tokens)
         self.inflight = inflight or InflightLimiter(limits)
-        self._request_metrics = request_metrics or RequestMetrics()
+        self._request_metrics = request_metrics or RequestMetrics(registry.table)
         self._idle_waiter = IdleWaiter(registry.clock, limits.request_timeout)
         self.observer: RequestObserver | None = None
         self.last_request_time = -inf  # on the monotonic real clock
@@ -253,6 +262,9 @@ class ApiHandler:
             return build_response(b"", 405)
         route = self._router.find(info)
         if route is None:
+            await self._registry.store.catch_up()  # Another replica may just have established a CRD.
+            route = self._router.find(info)
+        if route is None:
             reject_aggregated(self._registry.store, info)
             return build_plain_not_found_response()
         context = RequestContext(request, info, query, user, route.target)
@@ -285,6 +297,8 @@ class ApiHandler:
         A read is retried if it saw a write that was later rolled back.
         """
         store = self._registry.store
+        if store.is_optimistic and _needs_latest_state(context):
+            await store.catch_up()
         while True:
             try:
                 if context.info.verb not in READ_VERBS:
@@ -307,6 +321,10 @@ class ApiHandler:
         document = openid.serve_document(info.path, request.method, address, self._registry.signing_key)
         if document is not None:
             return document
+        if info.kind == "discovery" and not self._registry.store.health_error:
+            # kubectl looks up a CRD right after creating it. As upstream, discovery still works while etcd is down.
+            with suppress(StoreUnavailableError):
+                await self._registry.store.catch_up()
         if info.kind == "other" or (
             info.kind == "discovery" and paths.uses_plain_text_not_found(self._registry.table, info)
         ):

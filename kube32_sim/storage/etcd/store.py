@@ -4,7 +4,8 @@ The cache applies changes in etcd's order and with etcd's revisions, so all proc
 computed from the cached object and committed only if that object is still current. On a conflict, the store waits for
 the cache to catch up and retries. A write returns once the cache contains it, so clients read their own writes.
 
-Rejections and no-op updates return only after etcd has confirmed that the cached object is current.
+Rejections and no-op updates return only after etcd has confirmed that the cached object is current. For a
+consistent read, `catch_up` confirms the whole cache.
 """
 
 from __future__ import annotations
@@ -27,6 +28,7 @@ from kube32_sim.storage.etcd.connection import EtcdConnection, TlsConfig, sleep
 from kube32_sim.storage.etcd.guards import GuardScope, get_current_scope
 from kube32_sim.storage.etcd.keys import FORMAT_VERSION, ORIGIN, KeyLayout
 from kube32_sim.storage.etcd.requests import Message, Transaction
+from kube32_sim.storage.etcd.shared_query import SharedQuery
 from kube32_sim.storage.etcd.watcher import EtcdWatcher
 from kube32_sim.storage.fencing import ACQUIRING_TERM, CURRENT_TERM, LeadershipLostError
 from kube32_sim.storage.interface import (
@@ -60,7 +62,10 @@ class EtcdStore(WatchCache):
     ) -> None:
         super().__init__(table, clock, KeyLayout(prefix), **history)
         self._etcd = connection
-        self._if_same_history = b""  # encoded condition for every object write: the cluster ID is unchanged
+        # Every write of an object includes this encoded transaction. It requires an unchanged cluster ID, and rewrites
+        # the head key.
+        self._common_txn = b""
+        self._head = SharedQuery(self._read_head)
         self._watcher = EtcdWatcher(connection, self.keys, lambda: self.revision, self.handle_response, self._relist)
         self._commit_error = ""  # set by a failed probe or object write, and cleared by a successful probe
         self._tasks: list[asyncio.Task[None]] = []
@@ -96,7 +101,9 @@ class EtcdStore(WatchCache):
             origin = store._watcher.origin = await store.get_or_create_private(
                 ORIGIN, lambda: IdGenerator().generate_uid().encode()
             )
-            store._if_same_history = Transaction().require_value(store.keys.origin, origin).encode()
+            store._common_txn = (
+                Transaction().require_value(store.keys.origin, origin).put(store.keys.head, b"").encode()
+            )
             kvs, revision = await store._read_snapshot()
             store.load(kvs, revision)
         except StoreUnavailableError as error:
@@ -189,6 +196,8 @@ class EtcdStore(WatchCache):
             except StoreUnavailableError as error:
                 self._record_commit_error(error)
             else:
+                if self.health_error:
+                    self.record_recovery()
                 self._commit_error = ""
 
     def _record_commit_error(self, error: StoreUnavailableError) -> None:
@@ -198,6 +207,24 @@ class EtcdStore(WatchCache):
 
     async def wait_for_revision(self, revision: int) -> bool:
         return await self.wait_until_synced(revision, REVISION_WAIT_TIMEOUT)
+
+    async def catch_up(self) -> None:
+        if not await self.wait_until_synced(await self._head.get(), self._etcd.timeout):
+            raise self._build_stale_cache_error()
+
+    async def _read_head(self) -> int:
+        """Return the revision of the latest write of an object by any replica. The read is linearizable.
+
+        etcd's own revision would not do, because it also counts writes under other prefixes, which the cache never
+        sees. kube-apiserver covers those with progress notifications, which are unreliable before etcd 3.4.31.
+        """
+        before = self.revision
+        txn = Transaction().get(self.keys.origin, with_value=True).get(self.keys.head)
+        response = await self._etcd.run_retryable_txn(txn.message)
+        origin = requests.get_key_value(response, 0)
+        if response.header.revision < before or origin is None or origin.value != self._watcher.origin:
+            raise StoreUnavailableError(self._format_data_loss_message("nothing was read"))
+        return requests.get_mod_revision(response, 1)
 
     async def get_or_create_private(self, name: str, factory: Callable[[], bytes]) -> bytes:
         key = self.keys.build_private_key(name)
@@ -340,7 +367,7 @@ class EtcdStore(WatchCache):
         if term:
             txn.require_value(self.keys.leader, term.encode())
         try:
-            response = await self._etcd.run_txn(txn.merge(self._if_same_history).message)
+            response = await self._etcd.run_txn(txn.merge(self._common_txn).message)
         except StoreUnavailableError as error:
             self._record_commit_error(error)
             raise

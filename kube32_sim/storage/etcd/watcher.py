@@ -104,7 +104,7 @@ class EtcdWatcher:
 
     def _mark_unhealthy(self, reason: str) -> None:
         if not self.health_error:
-            log.warning("%s; serving reads from the cache", reason)
+            log.warning("%s; serving only watches and reads with a resourceVersion, from the cache", reason)
         self.health_error = reason
 
     async def _watch(self) -> None:

@@ -48,6 +48,9 @@ class JournaledStore(Protocol):
     def on_durable(self, events: Sequence[Event]) -> None:
         """Handle events that have been committed."""
 
+    def record_recovery(self) -> None:
+        """Record that the file accepts writes again."""
+
     def roll_back(self, events: Sequence[Event], private: Iterable[str]) -> None:
         """Revert `events`, which are the store's latest, and discard the named private values after a failed commit."""
 
@@ -280,6 +283,7 @@ class Journal:
     def _mark_healthy(self) -> None:
         if self.health_error:
             self.health_error = ""
+            self._store.record_recovery()
             log.warning("the store can be written again (%s)", self._file.path)
 
     async def close(self) -> None:

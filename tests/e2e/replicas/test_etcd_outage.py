@@ -43,7 +43,7 @@ def is_listening(etcd: Etcd) -> bool:
     [("stopped", 1.0), ("stopped", 30.0), ("silent", 30.0)],
 )
 @pytest.mark.slow
-def test_replicas_serve_reads_during_outage_and_recover_without_restart(
+def test_replicas_serve_cached_reads_during_outage_and_recover_without_restart(
     tmp_path: Path, mode: str, seconds: float
 ) -> None:
     options = (*STABLE, "--leader-elect-renew-deadline", "1500ms", "--nodes", "1")  # An early expiry is harmless.
@@ -61,7 +61,8 @@ def test_replicas_serve_reads_during_outage_and_recover_without_restart(
         outage = Stopwatch()
         for number, client in enumerate(clients):
             until(lambda c=client, n=number: write_is_rejected(c, f"lost-{n}"), "a write is rejected")
-            assert client.get(PODS)["items"], "reads still succeed"
+            assert client.get(f"{PODS}?resourceVersion=0")["items"], "reads from the cache still succeed"
+            assert client.request("GET", PODS)[0] == 503, "a consistent read needs etcd"
         until(lambda: first.has_logged("stopped leading"), "the leader steps down")
         until(lambda: outage.reached(seconds), "the outage has lasted long enough", seconds + WAIT_TIMEOUT)
         assert all(write_is_rejected(client, "still-lost") for client in clients)

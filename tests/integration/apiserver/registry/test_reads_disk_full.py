@@ -1,4 +1,4 @@
-"""Test HTTP reads while the SQLite store cannot be written."""
+"""Test HTTP reads and node health while the SQLite store cannot be written."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import pytest
 import pytest_asyncio
 
 from kube32_sim import Cluster
-from kube32_sim.client import SERVICES
+from kube32_sim.client import NODES, SERVICES
 from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.integration.apiserver.registry.helpers import ENDPOINTS, SERVICE, Disk
@@ -81,3 +81,32 @@ async def test_read_does_not_observe_rolled_back_delete(cluster: Cluster, disk: 
     disk.responsive.set()
     assert (await deleted)[0] == 503
     assert (await read)[0] == 200
+
+
+@pytest.mark.parametrize(("profile", "timeout"), [("kube32", 15), ("kubernetes", 50)])
+async def test_nodes_get_a_full_timeout_after_an_outage(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, profile: str, timeout: int
+) -> None:
+    monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
+    async with Cluster(profile=profile, clock="virtual", store=f"sqlite:{tmp_path / 'store'}") as cluster:
+        failed: set[str] = set()
+
+        def record_failure(event) -> None:
+            if any(each["status"] == "Unknown" for each in event.stored.get_object()["status"]["conditions"]):
+                failed.add(event.stored.name)
+
+        status = {"conditions": [{"type": "Ready", "status": "True"}]}
+        await cluster.client.create(NODES, "", {"metadata": {"name": "silent"}, "status": status})
+        await cluster.clock.advance(1)
+        await cluster.store.wait_until_durable(cluster.store.revision)
+        cluster.store.subscribe(record_failure, [NODES.group_resource])
+        disk = Disk(cluster.store)
+        disk.full = True
+        await cluster.client.create(SERVICES, "default", SERVICE)
+        await disk.wait_for_failure()
+        await cluster.clock.advance(2 * timeout + 3)
+        await disk.free_space()
+        await cluster.clock.advance(timeout - 1)
+        assert failed == set()
+        await cluster.clock.advance(7)
+        assert failed == {"silent"}

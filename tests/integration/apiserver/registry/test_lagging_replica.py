@@ -1,0 +1,123 @@
+"""Test a replica whose watch of etcd has not yet delivered another replica's writes."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+
+import aiohttp
+import pytest
+import pytest_asyncio
+
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.group_resources import IP_ADDRESSES
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apiserver.registry.service_addresses import build_ip_address
+from kube32_sim.client import NAMESPACES, SERVICES, Resource
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.storage.interface import StoreUnavailableError
+from tests.support.etcd import Etcd, fresh_prefix, stores_on
+from tests.support.objects import MAPS, config_map
+from tests.support.waiting import WAIT_TIMEOUT
+from tests.unit.storage.etcd.helpers import PausedWatch, await_after_resume
+
+MAPS_PATH = "/api/v1/namespaces/default/configmaps"
+NOW = "2026-01-01T00:00:00Z"
+OPTIONS = {"profile": "kubernetes", "nodes": 0, "controllers": "none"}
+
+
+@pytest_asyncio.fixture
+async def writer(etcd: Etcd) -> AsyncIterator[Cluster]:
+    async with Cluster(store=f"{etcd.url}{fresh_prefix()}", **OPTIONS) as cluster:
+        yield cluster
+
+
+@pytest_asyncio.fixture
+async def replica(writer: Cluster) -> AsyncIterator[Cluster]:
+    async with Cluster(store=writer.options.store, **OPTIONS) as cluster:
+        cluster.store._etcd.timeout = WAIT_TIMEOUT
+        yield cluster
+
+
+async def send(cluster: Cluster, path: str, method: str = "GET") -> tuple[int, str]:
+    """Return the status and the first line of a response."""
+    async with aiohttp.ClientSession(cluster.url) as session, session.request(method, path) as response:
+        return response.status, (await response.content.readline()).decode()
+
+
+def build_service(name: str, address: str, node_port: int | None = None) -> JsonObject:
+    spec = {"type": "NodePort", "clusterIP": address, "ports": [{"port": 80, "nodePort": node_port}]}
+    return {"metadata": {"name": name, "namespace": "default"}, "spec": spec}
+
+
+@pytest.mark.sample(2)
+@pytest.mark.parametrize(("method", "suffix"), [("GET", "/new"), ("GET", ""), ("GET", "?watch=1"), ("DELETE", "")])
+async def test_read_reflects_another_replicas_write(
+    writer: Cluster, replica: Cluster, method: str, suffix: str
+) -> None:
+    paused = PausedWatch(replica.store)
+    await writer.client.create(MAPS, "default", config_map("new"))
+    assert (await send(replica, f"{MAPS_PATH}/new?resourceVersion=0"))[0] == 404
+    status, text = await await_after_resume(paused, send(replica, MAPS_PATH + suffix, method))
+    assert (status, '"name":"new"' in text) == (200, True)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("path", ["/apis/example.com/v1/lamps", "/apis/example.com/v1"])
+async def test_crd_of_another_replica_is_served(writer: Cluster, replica: Cluster, path: str) -> None:
+    paused = PausedWatch(replica.store)
+    version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}
+    spec = {"group": "example.com", "scope": "Cluster", "names": {"plural": "lamps", "kind": "Lamp"}}
+    crd = {"metadata": {"name": "lamps.example.com"}, "spec": {**spec, "versions": [version]}}
+    await writer.client.create(Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions"), "", crd)
+    assert (await await_after_resume(paused, send(replica, path)))[0] == 200
+
+
+@pytest.mark.slow
+async def test_namespace_of_another_replica_accepts_objects(writer: Cluster, replica: Cluster) -> None:
+    with pytest.raises(ApiError, match='namespaces "new" not found'):
+        await replica.client.create(MAPS, "new", config_map("a"))
+    paused = PausedWatch(replica.store)
+    await writer.client.create(NAMESPACES, "", {"metadata": {"name": "new"}})
+    await await_after_resume(paused, replica.client.create(MAPS, "new", config_map("a")))
+
+
+async def test_catch_up_waits_only_for_the_clusters_own_prefix(etcd: Etcd) -> None:
+    obj = {"metadata": {"name": "a", "namespace": "a", "uid": "a"}}
+    async with stores_on(etcd) as own, stores_on(etcd) as others:
+        store = await own.open()
+        PausedWatch(store)
+        await (await others.open()).create(MAPS.group_resource, "a/a", obj)
+        await store.catch_up()
+        await (await own.open()).create(MAPS.group_resource, "a/a", obj)
+        store._etcd.timeout = 0.05
+        with pytest.raises(StoreUnavailableError):
+            await store.catch_up()
+
+
+async def test_concurrent_reads_share_a_request_but_never_join_one_in_flight(etcd: Etcd) -> None:
+    async with stores_on(etcd) as stores:
+        store = await stores.open()
+        await asyncio.gather(*(store.catch_up() for _ in range(20)))
+        assert store._head._last_started == 2
+
+
+async def test_node_port_is_unique_when_leftover_addresses_are_taken_over(writer: Cluster, replica: Cluster) -> None:
+    first, second = (str(writer.options.service_network[number]) for number in (50, 51))
+    for address in (first, second):
+        leftover = build_ip_address(address, build_service("deleted", address), address, NOW)
+        await replica.store.create(IP_ADDRESSES, address, leftover)
+    paused = PausedWatch(replica.store)
+    await writer.client.create(SERVICES, "default", build_service("a", first, 30080))
+    with pytest.raises(ApiError, match="port is already allocated"):
+        await await_after_resume(paused, replica.client.create(SERVICES, "default", build_service("b", second, 30080)))
+
+
+async def test_repair_of_addresses_survives_another_replicas_write(writer: Cluster, replica: Cluster) -> None:
+    first, second = (str(writer.options.service_network[number]) for number in (50, 51))
+    await replica.client.create(SERVICES, "default", build_service("a", first))
+    await replica.store.delete(IP_ADDRESSES, first, lambda stored: None)
+    paused = PausedWatch(replica.store)
+    await writer.client.create(SERVICES, "default", build_service("b", second))
+    await await_after_resume(paused, replica.registry.service_allocation.repair(NOW))
+    assert {first, second} <= {stored.name for stored in replica.store.list(IP_ADDRESSES)}
