@@ -10,7 +10,7 @@ import orjson
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.meta import get_conditions, get_name, get_nested
+from kube32_sim.apimachinery.meta import get_conditions, get_controller_of, get_name, get_nested
 from kube32_sim.apimachinery.meta import get_object_key as get_store_key
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
@@ -75,7 +75,7 @@ def is_indexed_pod(pod: JsonObject) -> bool:
     """Return whether a controller may index a pod: to adopt it, or to know who uses a volume or device."""
     spec = pod["spec"]
     has_claims = any("persistentVolumeClaim" in item or "ephemeral" in item for item in spec.get("volumes") or ())
-    return has_claims or "resourceClaims" in spec or not pod["metadata"].get("ownerReferences")
+    return has_claims or "resourceClaims" in spec or get_controller_of(pod) is None
 
 
 def assume_ready(node: JsonObject) -> JsonObject:
