@@ -1,7 +1,7 @@
 """Define the scheduling policies.
 
-`KESTREL` schedules by CPU and memory, and supports taints, affinity and preemption. `KUBE32` matches kube32's
-scheduler, which schedules by memory and peripherals and does not support taints, affinity or preemption.
+`KESTREL` schedules by CPU and memory, and supports taints, affinity and preemption. A caller can pass its own policy to
+schedule by other resources, as the simulator does for kube32's boards.
 """
 
 from __future__ import annotations
@@ -40,20 +40,3 @@ class SchedulingPolicy:
 
 
 KESTREL = SchedulingPolicy("kestrel", ("cpu", "mem"), ("cpu", "mem"), taints=True, affinity=True, preemption=True)
-
-KUBE32 = SchedulingPolicy(
-    "kube32",
-    (
-        "memory",
-        "esp32.io/psram",
-        "esp32.io/gpio",
-        "esp32.io/i2c",
-        "esp32.io/uart",
-        "esp32.io/adc",
-        "esp32.io/rmt-tx",
-        "esp32.io/rmt-rx",
-    ),
-    ("memory", "esp32.io/gpio"),
-    defaults=MappingProxyType({"memory": 16 * 1024}),
-    scores_by_allocatable=True,
-)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 import tomllib
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from pathlib import Path
@@ -20,20 +20,11 @@ from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import validate_label_value, validate_qualified_name
 from kube32_sim.apis.core.node_state import BOARD_LABEL, CONTROL_PLANE_LABEL, WORKER_LABEL, get_node_type_name
+from kube32_sim.apis.kube32.peripherals import ADC, GPIO, PERIPHERALS, PSRAM, ROUTED_PERIPHERALS, Peripheral
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.options import LINUX, OptionError, format_choices, read_board_file
 
 KIB = 1024
-COUNTED_RESOURCES = (
-    "esp32.io/gpio",
-    "esp32.io/i2c",
-    "esp32.io/uart",
-    "esp32.io/adc",
-    "esp32.io/rmt-tx",
-    "esp32.io/rmt-rx",
-)
-"""Resource names of the board peripherals that a pod can request by count."""
-PSRAM = "esp32.io/psram"
 HARDWARE_PREFIX = "hardware.kube32.io/"
 SD = HARDWARE_PREFIX + "sd"
 MAX_PIN = 63  # kube32 tracks pins in a 64-bit mask
@@ -51,12 +42,8 @@ class Chip:
         pins: GPIOs that pods can claim.
         input_pins: Reserved GPIOs that pods can claim as inputs, such as the boot button.
         adc: The pin of each ADC1 channel that pods can claim.
-        i2c: The default (SDA, SCL) pins of each bus, or () if it has none.
-        uart: The default (TX, RX) pins of each port, or () if it has none.
-        rmt_tx: Number of RMT transmit channels.
-        rmt_rx: Number of RMT receive channels.
-        rmt_tx_pin: The default transmit pin, which need not be in `pins`.
-        rmt_rx_pin: The default receive pin, which need not be in `pins`.
+        default_pins: The pins of each bus and channel, by resource name and number, or () if it has no default.
+            A channel's pin need not be in `pins`.
     """
 
     psram: int
@@ -65,25 +52,17 @@ class Chip:
     pins: frozenset[int]
     input_pins: tuple[int, ...]
     adc: Mapping[int, int]
-    i2c: Mapping[int, tuple[int, ...]]
-    uart: Mapping[int, tuple[int, ...]]
-    rmt_tx: int
-    rmt_rx: int
-    rmt_tx_pin: int | None
-    rmt_rx_pin: int | None
+    default_pins: Mapping[str, Mapping[int, tuple[int, ...]]]
+
+    @property
+    def units(self) -> Mapping[str, Collection[int]]:
+        """The numbers of the pins, channels and buses that pods can claim, by resource name."""
+        return {GPIO: self.pins, ADC: self.adc, **self.default_pins}
 
     def get_extended_resources(self) -> dict[str, int]:
         """Return the amounts of the extended resources that the board has."""
-        amounts = {
-            "esp32.io/gpio": len(self.pins),
-            "esp32.io/i2c": len(self.i2c),
-            "esp32.io/uart": len(self.uart),
-            "esp32.io/adc": len(self.adc),
-            "esp32.io/rmt-tx": self.rmt_tx,
-            "esp32.io/rmt-rx": self.rmt_rx,
-            PSRAM: self.psram,
-            SD: self.sd,
-        }
+        units = self.units
+        amounts = {name: len(units[name]) for name in PERIPHERALS} | {PSRAM: self.psram, SD: self.sd}
         return {name: amount for name, amount in amounts.items() if amount}
 
 
@@ -225,7 +204,9 @@ class _BoardParser:
 
     _FIELDS = (
         *("arch", "cores", "memory", "reserved", "control-plane-reserved", "psram", "sd", "labels"),
-        *("pins", "input-pins", "adc", "i2c", "uart", "rmt-tx", "rmt-rx", "rmt-tx-pin", "rmt-rx-pin"),
+        *("pins", "input-pins", "adc"),
+        *(peripheral.name for peripheral in ROUTED_PERIPHERALS.values()),
+        *(f"{peripheral.name}-pin" for peripheral in PERIPHERALS.values() if peripheral.layout == "channel"),
     )
 
     def __init__(self, name: str, table: Any) -> None:
@@ -268,12 +249,7 @@ class _BoardParser:
             pins=pins,
             input_pins=self._parse_pins("input-pins", self._table.get("input-pins", [0])),
             adc={channel: pin for channel, pin in enumerate(adc_pins) if pin in pins},
-            i2c=self._parse_buses("i2c", pins),
-            uart=self._parse_buses("uart", pins),
-            rmt_tx=self._parse_integer("rmt-tx") or 0,
-            rmt_rx=self._parse_integer("rmt-rx") or 0,
-            rmt_tx_pin=self._parse_integer("rmt-tx-pin"),
-            rmt_rx_pin=self._parse_integer("rmt-rx-pin"),
+            default_pins={name: self._parse_default_pins(item, pins) for name, item in ROUTED_PERIPHERALS.items()},
         )
 
     def _fail(self, key: str, reason: str) -> NoReturn:
@@ -315,14 +291,19 @@ class _BoardParser:
             self._fail(key, f"must be a table such as {example}")
         return table
 
-    def _parse_buses(self, key: str, offered: frozenset[int]) -> dict[int, tuple[int, ...]]:
+    def _parse_default_pins(self, peripheral: Peripheral, offered: frozenset[int]) -> dict[int, tuple[int, ...]]:
+        key = peripheral.name
+        if peripheral.layout == "channel":
+            count, pin = self._parse_integer(key) or 0, self._parse_integer(f"{key}-pin")
+            return dict.fromkeys(range(count), () if pin is None else (pin,))
         buses = {}
         for number, items in sorted(self._get_subtable(key, "{ 1 = [8, 9] }").items()):
             if not re.fullmatch("[0-7]", number):
                 self._fail(f"{key}.{number}", "must be a bus number from 0 to 7")
             pins = buses[int(number)] = self._parse_pins(f"{key}.{number}", items)
-            if len(pins) not in (0, 2) or not offered.issuperset(pins):
-                self._fail(f"{key}.{number}", "must be two of the board's pins, or [] for no default pins")
+            if len(pins) not in (0, len(peripheral.pins)) or not offered.issuperset(pins):
+                amount = "two" if len(peripheral.pins) == 2 else len(peripheral.pins)
+                self._fail(f"{key}.{number}", f"must be {amount} of the board's pins, or [] for no default pins")
         return buses
 
     def _parse_labels(self) -> dict[str, str]:

@@ -11,11 +11,11 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import has_simulated_kubelet, reports_free_resources
 from kube32_sim.apis.kube32 import WASM_SHA256, modules, node_files
+from kube32_sim.apis.kube32.peripherals import PSRAM
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 from kube32_sim.apiserver.registry.kinds.inline_images import BlobStore
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.features.boards.hints import explain_oversized_pod
-from kube32_sim.kubelet.node_types import PSRAM
 from kube32_sim.storage.interface import Store
 
 WORKLOAD_APIS = ("apps/v1", "batch/v1")

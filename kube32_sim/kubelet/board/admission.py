@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import Amounts
+from kube32_sim.apis.kube32.peripherals import PIN_RESOURCES, PSRAM
 from kube32_sim.kubelet.board.firewall import FirewallError, HardwareClaims, UnitAllocator, read_claims
 from kube32_sim.kubelet.board.lifecycle import (
     check_image_pull,
@@ -19,7 +20,7 @@ from kube32_sim.kubelet.board.lifecycle import (
     wait_for_image,
 )
 from kube32_sim.kubelet.interface import NodeContext, StartProblems
-from kube32_sim.kubelet.node_types import KIB, PSRAM, SD, NodeType, parse_amount
+from kube32_sim.kubelet.node_types import KIB, SD, NodeType, parse_amount
 from kube32_sim.kubelet.pods.ledger import ResourceLedger, build_out_of_resource_rejection
 from kube32_sim.kubelet.pods.transitions import reject_pod
 from kube32_sim.kubelet.pods.worker import PodWorker
@@ -149,7 +150,7 @@ def get_grant_restore_sort_key(pod: JsonObject) -> tuple[bool, str]:
     pod requests by name.
     """
     counted = read_claims(pod["spec"]).counts
-    return "esp32.io/gpio" in counted or "esp32.io/adc" in counted, (pod.get("status") or {}).get("startTime") or ""
+    return any(name in counted for name in PIN_RESOURCES), (pod.get("status") or {}).get("startTime") or ""
 
 
 def compute_board_usage(pods: Iterable[JsonObject], node_type: NodeType | None = None) -> Amounts:

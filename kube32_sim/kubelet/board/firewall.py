@@ -11,27 +11,15 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.pin_annotations import describe_syntax, parse_number, parse_pins
-from kube32_sim.kubelet.node_types import COUNTED_RESOURCES, SD, Chip, parse_amount
+from kube32_sim.apis.kube32.peripherals import GPIO, PERIPHERALS, PIN_RESOURCES, ROUTED_PERIPHERALS, UNIT_PREFIXES
+from kube32_sim.apis.kube32.pin_annotations import describe_syntax, parse_number, parse_pins
+from kube32_sim.kubelet.node_types import SD, Chip, parse_amount
 from kube32_sim.kubelet.state.grant import Unit
 
-GPIO = "esp32.io/gpio"
-ADC = "esp32.io/adc"
-I2C = "esp32.io/i2c"
-UART = "esp32.io/uart"
-RMT_TX = "esp32.io/rmt-tx"
-RMT_RX = "esp32.io/rmt-rx"
 SD_VOLUME = "kube32.io/sd"
 
 _INPUT_PREFIX = "esp32.io/gpio-input-"
-_NAMED_PREFIXES = {
-    _INPUT_PREFIX: GPIO,
-    "esp32.io/gpio-": GPIO,
-    "esp32.io/adc1-channel-": ADC,
-    "esp32.io/i2c-bus-": I2C,
-    "esp32.io/uart-": UART,
-}
-_LABELS = {GPIO: "GPIO", ADC: "ADC1 channel", I2C: "I2C bus", UART: "UART", RMT_TX: "RMT TX", RMT_RX: "RMT RX"}
+_NAMED_PREFIXES = {_INPUT_PREFIX: GPIO, **UNIT_PREFIXES}
 
 
 class FirewallError(Exception):
@@ -80,12 +68,12 @@ def read_claims(spec: JsonObject) -> HardwareClaims:
 
 
 def _add_request(claims: HardwareClaims, name: str, amount: int) -> None:
-    if name in (RMT_TX, RMT_RX):
+    if name in PERIPHERALS and PERIPHERALS[name].layout == "channel":
         if amount > 1:
             claims.problem = f"{amount} channels of {name} were requested, but a pod can claim only one channel"
         elif amount:
             claims.counts[name] = 1
-    elif name in COUNTED_RESOURCES:
+    elif name in PERIPHERALS:
         claims.counts[name] = claims.counts.get(name, 0) + amount
     elif prefix := next((prefix for prefix in _NAMED_PREFIXES if name.startswith(prefix)), ""):
         number = parse_number(name.removeprefix(prefix))
@@ -132,14 +120,7 @@ class UnitAllocator:
         self._chip = chip
         self._owners = owners
         self._running = running
-        self._offered: dict[str, Collection[int]] = {
-            GPIO: chip.pins,
-            ADC: chip.adc,
-            I2C: chip.i2c,
-            UART: chip.uart,
-            RMT_TX: range(chip.rmt_tx),
-            RMT_RX: range(chip.rmt_rx),
-        }
+        self._offered = chip.units
         self.units: list[Unit] = []
 
     def allocate(self, claims: HardwareClaims, annotations: Mapping[str, str]) -> Counter[str]:
@@ -154,24 +135,19 @@ class UnitAllocator:
         chip = self._chip
         for unit, input_only in claims.named.items():
             self._claim(unit, must_be_offered=not (input_only and unit[1] in chip.input_pins))
-        for resource in (I2C, UART, RMT_TX, RMT_RX):
+        for resource in ROUTED_PERIPHERALS:
             self._claim_lowest(resource, claims.counts.get(resource, 0))
         for resource, number in tuple(self.units):
-            if resource == I2C:
-                self._claim_pins(f"kube32.io/i2c-bus-{number}", chip.i2c[number], annotations)
-            elif resource == UART:
-                self._claim_pins(f"kube32.io/uart-{number}", chip.uart[number], annotations)
-            elif resource in (RMT_TX, RMT_RX):
-                pin = chip.rmt_tx_pin if resource == RMT_TX else chip.rmt_rx_pin
-                self._claim_pins(resource.replace("esp32", "kube32"), () if pin is None else (pin,), annotations)
+            if peripheral := ROUTED_PERIPHERALS.get(resource):
+                self._claim_pins(peripheral.format_annotation(number), chip.default_pins[resource][number], annotations)
         # Pins that are requested by count come last, so that they cannot take the pins of the pod's own buses.
-        for resource in (GPIO, ADC):
+        for resource in PIN_RESOURCES:
             self._claim_lowest(resource, claims.counts.get(resource, 0))
         return Counter(resource for resource, number in self.units if number in self._offered[resource])
 
     def _claim(self, unit: Unit, purpose: str = "", *, must_be_offered: bool) -> None:
         resource, number = unit
-        label = f"{_LABELS[resource]} {number}{purpose}"
+        label = f"{PERIPHERALS[resource].label} {number}{purpose}"
         if must_be_offered and number not in self._offered[resource]:
             self._reject_unless_running(f"Security Violation: {label} is reserved or absent on the {self._board} board")
         elif unit in self.units:

@@ -17,9 +17,10 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import get_simulated_node_type, list_constant_resources, reports_free_resources
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.core.pod.state import is_finished, is_pending_or_waiting
+from kube32_sim.apis.kube32.peripherals import PSRAM
 from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.kubelet.board.admission import compute_board_usage
-from kube32_sim.kubelet.node_types import PSRAM, NodeType, detect_node_type, get_builtin_node_types
+from kube32_sim.kubelet.node_types import NodeType, detect_node_type, get_builtin_node_types
 from kube32_sim.kubelet.pods.ledger import IGNORED_RESOURCES
 
 

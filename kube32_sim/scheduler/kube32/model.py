@@ -11,17 +11,26 @@ import orjson
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests, get_container_requests_or_limits
+from kube32_sim.apis.kube32.peripherals import GPIO, PERIPHERALS, PSRAM, UNIT_PREFIXES
 from kube32_sim.kestrel.models import Amounts, Node, PodSpec, Request, ResourceCheck
-from kube32_sim.kestrel.policies import KUBE32
+from kube32_sim.kestrel.policies import SchedulingPolicy
 from kube32_sim.scheduler.cache import PodInfo, PodRequirements, ResourceModel
 
-PSRAM = "esp32.io/psram"
 _PREFIX = "esp32.io/"
 _ALIAS_PREFIX = "esp.io/"
 UNSCHEDULABLE = "node(s) were unschedulable"
 NOT_READY = "node(s) were not ready"
-NAMED_BUSES = {"esp32.io/i2c-bus-": "esp32.io/i2c", "esp32.io/uart-": "esp32.io/uart"}
+NAMED_BUSES = {prefix: name for prefix, name in UNIT_PREFIXES.items() if PERIPHERALS[name].layout == "bus"}
 """Map from the resource name prefix of a specific bus to the resource that counts buses of that kind."""
+
+KUBE32 = SchedulingPolicy(
+    "kube32",
+    fitted=("memory", PSRAM, *PERIPHERALS),
+    scored=("memory", GPIO),
+    defaults={"memory": 16 * 1024},
+    scores_by_allocatable=True,
+)
+"""kube32's scheduler, which schedules by memory and peripherals and does not support taints, affinity or preemption."""
 
 _ALIAS_NAME_PAIRS = [(name.replace(_PREFIX, _ALIAS_PREFIX), name) for name in KUBE32.fitted]
 

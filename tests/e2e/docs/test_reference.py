@@ -7,6 +7,7 @@ from collections.abc import Iterable
 
 import pytest
 
+from kube32_sim.apis.kube32.peripherals import PERIPHERALS, ROUTED_PERIPHERALS
 from kube32_sim.apis.sim.annotations import KNOWN_ANNOTATIONS
 from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
 from kube32_sim.cluster.controller_table import CONTROLLERS, UNSIMULATED_CONTROLLERS
@@ -57,7 +58,7 @@ def test_compatibility_page_is_up_to_date() -> None:
 
 
 def test_board_tables_are_up_to_date() -> None:
-    peripherals = ("psram", "gpio", "i2c", "uart", "adc", "rmt-tx", "rmt-rx")
+    peripherals = ("psram", *(peripheral.name for peripheral in PERIPHERALS.values()))
     resources, hardware = [], []
     for name, board in load_board_types().items():
         assert board.chip is not None
@@ -66,9 +67,11 @@ def test_board_tables_are_up_to_date() -> None:
         amounts = [capacity["cpu"], capacity["memory"], allocatable["memory"], capacity.get(SD, "0")]
         resources.append([f"`{name}`", *amounts, *(capacity.get(f"esp32.io/{key}", "0") for key in peripherals)])
         chip = board.chip
-        defaults = {f"I2C {bus}": pins for bus, pins in chip.i2c.items()}
-        defaults |= {f"UART {bus}": pins for bus, pins in chip.uart.items()}
-        defaults["RMT TX"] = () if chip.rmt_tx_pin is None else (chip.rmt_tx_pin,)
+        defaults = {
+            f"{item.name.upper()} {number}" if item.layout == "bus" else item.label: pins
+            for resource, item in ROUTED_PERIPHERALS.items()
+            for number, pins in chip.default_pins[resource].items()
+        }
         text = "; ".join(f"{bus}: {', '.join(map(str, pins))}" for bus, pins in defaults.items() if pins)
         hardware.append([f"`{name}`", format_ranges(chip.pins), text])
     NODES_PAGE.check_table(["Board", "CPU", "Memory", "Allocatable", "SD", *map(str.upper, peripherals)], resources)

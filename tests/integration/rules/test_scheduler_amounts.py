@@ -12,8 +12,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES, PODS
 from kube32_sim.kestrel.filters import evaluate_node
-from kube32_sim.kestrel.policies import KUBE32
-from kube32_sim.scheduler.kube32.model import compute_pod_request, read_node
+from kube32_sim.scheduler.kube32.model import KUBE32, compute_pod_request, read_node
 from tests.integration.rules.environment import ClusterEnv, MakeEnv, condition, events_of, is_ready
 from tests.integration.rules.scheduling import (
     NODE_RESOURCES,

@@ -10,8 +10,7 @@ import pytest_asyncio
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES
 from kube32_sim.kestrel.filters import evaluate_node
-from kube32_sim.kestrel.policies import KUBE32
-from kube32_sim.scheduler.kube32.model import compute_pod_request, read_node
+from kube32_sim.scheduler.kube32.model import KUBE32, compute_pod_request, read_node
 from tests.integration.rules.environment import ClusterEnv, MakeEnv
 from tests.integration.rules.scheduling import (
     add_node,

@@ -9,9 +9,10 @@ from kube32_sim.kestrel import columns, ranking, selection
 from kube32_sim.kestrel.filters import evaluate_node
 from kube32_sim.kestrel.models import Node, Request, ResourceCheck, Taint, Toleration
 from kube32_sim.kestrel.nodes import NodeTable
-from kube32_sim.kestrel.policies import KESTREL, KUBE32
+from kube32_sim.kestrel.policies import KESTREL
 from kube32_sim.kestrel.score import build_rank_key
 from kube32_sim.kestrel.selection import NodePicker
+from kube32_sim.scheduler.kube32.model import KUBE32
 from tests.support.seeds import seeds
 
 SCAN, RANKED, VECTORIZED = (10**9, 10**9), (0, 10**9), (0, 0)

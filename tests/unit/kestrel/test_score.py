@@ -2,8 +2,9 @@
 
 import pytest
 
-from kube32_sim.kestrel.policies import KESTREL, KUBE32
+from kube32_sim.kestrel.policies import KESTREL
 from kube32_sim.kestrel.score import build_rank_key, compute_mean, compute_percent_or_zero
+from kube32_sim.scheduler.kube32.model import KUBE32
 
 
 @pytest.mark.parametrize(

@@ -6,8 +6,9 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.kube32.peripherals import PSRAM
 from kube32_sim.kubelet.board.admission import BoardLedger, compute_board_usage, get_grant_restore_sort_key
-from kube32_sim.kubelet.node_types import KIB, PSRAM, SD, get_builtin_node_types
+from kube32_sim.kubelet.node_types import KIB, SD, get_builtin_node_types
 from kube32_sim.kubelet.platforms import select_platform
 from kube32_sim.kubelet.pods.ledger import ResourceLedger
 from kube32_sim.kubelet.state.grant import ResourceGrant

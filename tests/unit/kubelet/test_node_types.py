@@ -22,7 +22,8 @@ def chip(name: str) -> Chip:
 
 def test_boards_offer_the_documented_peripherals() -> None:
     chips = {name: chip(name) for name in NAMES}
-    assert {name: tuple(map(len, (item.pins, item.adc, item.i2c, item.uart))) for name, item in chips.items()} == {
+    resources = [f"esp32.io/{name}" for name in ("gpio", "adc", "i2c", "uart")]
+    assert {name: tuple(len(item.units[key]) for key in resources) for name, item in chips.items()} == {
         "generic": (33, 10, 2, 2),
         "cardputer": (11, 3, 1, 1),
         "atoms3-lite": (9, 6, 1, 1),

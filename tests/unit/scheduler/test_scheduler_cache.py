@@ -8,12 +8,11 @@ import pytest
 from kube32_sim.kestrel import ranking, selection
 from kube32_sim.kestrel.filters import evaluate_node, format_fit_error
 from kube32_sim.kestrel.models import PodSpec
-from kube32_sim.kestrel.policies import KUBE32
 from kube32_sim.kestrel.score import build_rank_key
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.interface import Decision
 from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
-from kube32_sim.scheduler.kube32.model import compute_pod_request, read_node
+from kube32_sim.scheduler.kube32.model import KUBE32, compute_pod_request, read_node
 from tests.support.scheduling_objects import container, node, pod
 from tests.support.seeds import seeds
 

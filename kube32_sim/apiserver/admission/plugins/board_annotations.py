@@ -10,8 +10,8 @@ from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apis.core.pod.pin_annotations import is_pin_annotation, parse_pins
 from kube32_sim.apis.kube32 import WASM_BASE64
+from kube32_sim.apis.kube32.pin_annotations import is_pin_annotation, parse_pins
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 
 _OWN_PATH = "metadata.annotations"

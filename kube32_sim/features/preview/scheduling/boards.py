@@ -15,9 +15,9 @@ from kube32_sim.apis.core.node_state import (
     reports_free_resources,
 )
 from kube32_sim.apis.core.pod.state import is_finished, is_pending_or_waiting
+from kube32_sim.apis.kube32.peripherals import PSRAM
 from kube32_sim.features.preview.source.state import ClusterState
-from kube32_sim.kestrel.policies import KUBE32
-from kube32_sim.scheduler.kube32.model import read_node
+from kube32_sim.scheduler.kube32.model import KUBE32, read_node
 
 if TYPE_CHECKING:
     from kube32_sim.kubelet.node_types import NodeType
@@ -87,7 +87,7 @@ def find_node_type(node: JsonObject) -> NodeType | None:
     """
     if not get_node_type_name(node):
         return None
-    from kube32_sim.kubelet.node_types import PSRAM, SD, detect_node_type, parse_amount
+    from kube32_sim.kubelet.node_types import SD, detect_node_type, parse_amount
 
     node_type = detect_node_type(node)
     status = node.get("status") or {}

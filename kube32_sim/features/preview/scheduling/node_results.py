@@ -7,6 +7,7 @@ from functools import lru_cache
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.kube32.peripherals import PSRAM
 from kube32_sim.features.preview.results import NodeResult, limit_results, select_best_nodes
 from kube32_sim.kestrel.filters import (
     REASON_NODE_SELECTOR,
@@ -18,7 +19,6 @@ from kube32_sim.kestrel.models import Node, PodSpec, Request
 from kube32_sim.scheduler.cache import ResourceModel, needs_scheduling
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.scheduler.kestrel.translation.resources import NANOS_PER_UNIT
-from kube32_sim.scheduler.kube32.model import PSRAM
 from kube32_sim.scheduler.policy_algorithm import PolicyAlgorithm
 
 

@@ -2,23 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import NamedTuple
+from kube32_sim.apis.kube32.peripherals import ROUTED_PERIPHERALS
 
-
-class _AnnotationSyntax(NamedTuple):
-    """The required pin settings of an annotation, and the valid words or ranges of its optional settings."""
-
-    pins: tuple[str, ...]
-    options: Mapping[str, tuple[str | tuple[int, int], ...]]
-
-
-_SYNTAX = {
-    "kube32.io/i2c-bus-": _AnnotationSyntax(("sda", "scl"), {"hz": ((1000, 1_000_000),)}),
-    "kube32.io/uart-": _AnnotationSyntax(("tx", "rx"), {"baud": ((300, 5_000_000),)}),
-    "kube32.io/rmt-tx": _AnnotationSyntax(("pin",), {"carrier": ("0", (10_000, 500_000)), "duty": ((1, 99),)}),
-    "kube32.io/rmt-rx": _AnnotationSyntax(("pin",), {"active": ("low", "high"), "idle_us": ((1000, 32_767),)}),
-}
+_SYNTAX = {peripheral.format_annotation(): peripheral for peripheral in ROUTED_PERIPHERALS.values()}
 _DIGITS = "0123456789"
 _BLANKS = " \t"  # A board does not ignore other whitespace, such as the newline that ends a YAML block scalar.
 
