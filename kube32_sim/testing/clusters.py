@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from kube32_sim.options import OptionError
+from kube32_sim.testing.isolation import ensure_isolation
 from kube32_sim.testing.options import FIXTURE, RUN_PLUGIN, SETTINGS, build_options
 
 if TYPE_CHECKING:
@@ -50,6 +51,7 @@ def start_cluster(
         cluster: BlockingCluster = run.start_cluster(options) if run and is_explored else Cluster(options).__enter__()
     except (OptionError, StoreError) as error:
         raise pytest.UsageError(replace_flags(str(error), fixture)) from None
+    ensure_isolation(config).allow(cluster)
     cluster.operations.reword_hints = partial(reword_hints, fixture=fixture)
     config.stash.setdefault(CLUSTERS, []).append(FixtureCluster(fixture, cluster))
     return cluster

@@ -17,6 +17,7 @@ from kube32_sim.options.values import Group
 FIXTURE = "kube32"
 SESSION_FIXTURE = "kube32_session"
 ACCEPT_MARKER = "kube32_accept"
+ISOLATE_SETTING = "kube32_isolate"
 RUN_PLUGIN = "kube32-run"  # registered only in the process of an exploration's run
 SUITE_PLUGIN = "kube32-suite"  # registered only with --kube32-cluster
 RESERVED_OPTIONS = {
@@ -66,6 +67,12 @@ def _parse_setting(name: str, text: str) -> Any:
 
 
 def add_options(parser: pytest.Parser) -> None:
+    parser.addini(
+        ISOLATE_SETTING,
+        "kube32-sim: Keep tests that use a simulated cluster away from the clusters in your own kubeconfig.",
+        type="bool",
+        default=True,
+    )
     group = parser.getgroup("kube32-sim", "simulated Kubernetes clusters (kube32-sim)")
     group.addoption(
         "--kube32-cluster",

@@ -22,8 +22,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from kube32_sim.testing import ApiWarning
-from kube32_sim.testing.clients import use_kubeconfig
 from kube32_sim.testing.clusters import CLUSTERS, raise_background_errors, start_cluster
+from kube32_sim.testing.isolation import ensure_isolation
 from kube32_sim.testing.options import (
     ACCEPT_MARKER,
     FIXTURE,
@@ -79,6 +79,7 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
     importer = _PlainImporter()
     sys.meta_path.insert(0, importer)
     early_config.add_cleanup(partial(sys.meta_path.remove, importer))
+    ensure_isolation(early_config)
     if early_config.known_args_namespace.kube32_cluster:
         early_config.pluginmanager.register(SuiteCluster(early_config), SUITE_PLUGIN)
 
@@ -98,6 +99,7 @@ def pytest_configure(config: pytest.Config) -> None:
     )
     config.addinivalue_line("markers", text)
     config.stash.setdefault(CLUSTERS, [])
+    ensure_isolation(config)  # If a conftest.py loads the plugin, the earlier hook is not called.
     if config.option.kube32_cluster and not config.pluginmanager.has_plugin(SUITE_PLUGIN):
         raise pytest.UsageError(
             "--kube32-cluster must set KUBECONFIG before any conftest.py is imported, but the plugin was loaded later; "
@@ -225,8 +227,8 @@ def kube32(
     """
     cluster = _start_cluster(request, _read_marker_options(request), tmp_path / "kubeconfig")
     try:
-        use_kubeconfig(cluster.kubeconfig, monkeypatch)
-        yield cluster
+        with ensure_isolation(request.config).use_cluster(cluster, monkeypatch):
+            yield cluster
     finally:
         _close_cluster(cluster)
 
@@ -237,16 +239,15 @@ def kube32_session(
 ) -> Iterator[BlockingCluster]:
     """Start one cluster for the whole session, configured by the pytest settings.
 
-    $KUBECONFIG points at this cluster, except in tests that also use the `kube32` fixture. With `--kube32-cluster`,
-    this is the cluster that the option has started.
+    $KUBECONFIG points at this cluster in the tests that use it, unless they also use the `kube32` fixture. With
+    `--kube32-cluster`, this is the cluster that the option has started.
     """
     if (suite := request.config.pluginmanager.get_plugin(SUITE_PLUGIN)) is not None:
         yield suite.cluster
         return
     cluster = _start_cluster(request, [], tmp_path_factory.mktemp(NAME) / "kubeconfig")
     try:
-        with pytest.MonkeyPatch.context() as monkeypatch:
-            use_kubeconfig(cluster.kubeconfig, monkeypatch)
+        with pytest.MonkeyPatch.context() as patch, ensure_isolation(request.config).use_cluster(cluster, patch):
             yield cluster
     finally:
         _close_cluster(cluster)
@@ -256,7 +257,7 @@ def kube32_session(
 def kube32_factory(
     request: pytest.FixtureRequest, tmp_path: Path, _kube32_loop: None
 ) -> Iterator[Callable[..., BlockingCluster]]:
-    """Return a function that starts extra clusters, such as `kube32_factory(nodes=1)`. $KUBECONFIG is unchanged."""
+    """Return a function that starts extra clusters, such as `kube32_factory(nodes=1)`. None becomes the default."""
     clusters: list[BlockingCluster] = []
     cleanup = ExitStack()
 

@@ -13,8 +13,9 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.testing.clients import use_kubeconfig
 from kube32_sim.testing.clusters import CLUSTERS, raise_background_errors, start_cluster
+from kube32_sim.testing.isolation import ensure_isolation
+from kube32_sim.testing.isolation.defaults import Target
 from kube32_sim.testing.options import SESSION_FIXTURE
 
 # This attribute of a test's report says whether the cluster has received requests. It is stored there because reports
@@ -43,9 +44,7 @@ class SuiteCluster:
         except (pytest.UsageError, OSError) as error:
             raise pytest.UsageError(f"--kube32-cluster: {error}") from None
         config.add_cleanup(self.cluster.close)
-        # This is never undone. Otherwise, a suite that cleans up in an `atexit` handler would delete objects from the
-        # cluster in the user's own kubeconfig.
-        use_kubeconfig(self.cluster.kubeconfig, pytest.MonkeyPatch())
+        ensure_isolation(config).isolate_process(Target(self.cluster.kubeconfig, self.cluster.cluster.access))
         self.environment = dict(os.environ)
         self.import_path = list(sys.path)
         self._has_run_tests = False

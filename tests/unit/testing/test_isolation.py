@@ -1,0 +1,113 @@
+"""Test which addresses the isolation of tests refuses, and its private home directory."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import socket
+from argparse import Namespace
+from collections.abc import Iterator
+from pathlib import Path
+from unittest.mock import Mock
+
+import pytest
+import uvloop
+
+from kube32_sim.testing.isolation.connections import ConnectionGuard, IsolationError
+from kube32_sim.testing.isolation.defaults import Defaults, read_variables
+
+
+@pytest.fixture
+def guard(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[ConnectionGuard]:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("KUBECONFIG", os.pathsep.join(["missing", "other", "config"]))
+    monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "::1")
+    monkeypatch.setenv("KUBERNETES_SERVICE_PORT", "6")
+    guard = ConnectionGuard()
+    yield guard
+    guard.uninstall()
+
+
+@pytest.fixture
+def port() -> Iterator[int]:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        yield listener.getsockname()[1]
+
+
+def protect(guard: ConnectionGuard, url: str, field: str = "server") -> None:
+    clusters = [None, {"cluster": {"server": "https://[:bad"}}, {"cluster": {field: url}}]
+    users = [{"name": "user", "user": {"exec": {"command": "touch", "args": ["logged-in"]}}}]
+    Path("config").write_text(json.dumps({"clusters": clusters, "users": users}, indent="\t"))
+    guard.install()
+    assert not Path("logged-in").exists()
+
+
+@pytest.mark.parametrize("listed", ["https://localhost", "127.0.0.1", "https://0.0.0.0"])
+@pytest.mark.parametrize("host", ["localhost", "127.0.0.1"])
+def test_server_is_refused_under_each_of_its_names(guard: ConnectionGuard, port: int, listed: str, host: str) -> None:
+    with socket.create_connection((host, port)) as earlier:
+        protect(guard, f"{listed}:{port}")
+        with pytest.raises(IsolationError):
+            earlier.sendall(b"request")
+    with pytest.raises(IsolationError):
+        socket.socket().connect_ex((host, port))
+
+
+@pytest.mark.parametrize(
+    ("field", "url", "port"),
+    [("server", "https://Prod.invalid/k8s", 443), ("proxy-url", "socks5://me:hunter2@prod.invalid", 1080)],
+)
+def test_name_is_refused_before_it_is_resolved(guard: ConnectionGuard, field: str, url: str, port: int) -> None:
+    protect(guard, url, field)
+    with pytest.raises(IsolationError):
+        socket.getaddrinfo(b"prod.invalid", port)
+    assert "hunter2" not in guard.pop_refusals()
+
+
+def test_address_of_the_surrounding_cluster_is_refused(guard: ConnectionGuard) -> None:
+    guard.install()
+    with pytest.raises(IsolationError, match="KUBERNETES_SERVICE_HOST"):
+        socket.create_connection(("::1", 6))
+
+
+def test_uvloop_cannot_connect(guard: ConnectionGuard, port: int) -> None:
+    protect(guard, f"https://localhost:{port}")
+    with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner, pytest.raises(IsolationError):
+        runner.run(asyncio.open_connection("127.0.0.1", port))
+
+
+@pytest.mark.parametrize("line", [b"CONNECT prod.invalid:80 HTTP/1.1", b"GET http://prod.invalid/api HTTP/1.1"])
+def test_request_through_a_general_proxy_is_refused(guard: ConnectionGuard, port: int, line: bytes) -> None:
+    protect(guard, "http://prod.invalid")
+    with socket.create_connection(("127.0.0.1", port)) as proxy, pytest.raises(IsolationError):
+        proxy.sendall(line)
+
+
+def test_own_cluster_is_allowed_on_a_listed_port(guard: ConnectionGuard, port: int) -> None:
+    protect(guard, f"https://127.0.0.1:{port}")
+    guard.own_ports.add(port)
+    with socket.create_connection(("localhost", port)) as connection:
+        connection.sendall(b"request")
+
+
+@pytest.mark.parametrize("content", [b"", b"\xff\x00", b"{", b"[]", b"clusters: 3", b"a: 2020-99-99"])
+def test_malformed_file_does_not_hide_the_next_one(guard: ConnectionGuard, content: bytes) -> None:
+    Path("other").write_bytes(content)
+    protect(guard, "https://prod.invalid")
+    with pytest.raises(IsolationError):
+        socket.getaddrinfo("prod.invalid", 443)
+
+
+def test_home_is_unchanged_without_links(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "notes").touch()
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setattr(Path, "symlink_to", Mock(side_effect=PermissionError))
+    defaults = Defaults(Namespace(), [])
+    defaults.outer_variables.update(read_variables())
+    defaults.enter()
+    variables = read_variables()
+    defaults.restore()
+    assert variables["HOME"] == str(tmp_path)
+    assert "no-simulated-cluster" in Path(variables["KUBECONFIG"]).read_text()
