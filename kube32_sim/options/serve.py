@@ -141,8 +141,10 @@ class ServeOptions(OptionSet):
     ).field()
     board: str | None = Option(
         Text(),
-        help=f"Node type: {', '.join(name for name in BOARDS if name != LINUX)}, or {LINUX} for an ordinary node.",
-        default_text=f"{DEFAULT_BOARD}, or {LINUX} with --profile kubernetes",
+        help=f"Type of all nodes: {', '.join(name for name in BOARDS if name != LINUX)}, or {LINUX} for ordinary "
+        "nodes.",
+        default_text=f"{DEFAULT_BOARD} for the first node and cardputer for the others, or {LINUX} for all with "
+        "--profile kubernetes",
         section=Section.NODES,
         common=True,
         inherited=False,
