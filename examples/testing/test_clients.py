@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 import subprocess
 from typing import Any
 
@@ -30,6 +31,7 @@ def test_official_client_runs_pod(kube32: Kube32) -> None:
 
 @pytest.mark.asyncio
 async def test_kubernetes_asyncio_runs_pod(kube32: Kube32) -> None:
+    pytest.importorskip("kubernetes_asyncio")
     from kubernetes_asyncio import client, config
 
     await config.load_kube_config()
@@ -41,6 +43,7 @@ async def test_kubernetes_asyncio_runs_pod(kube32: Kube32) -> None:
 
 
 def test_lightkube_runs_pod(kube32: Kube32) -> None:
+    pytest.importorskip("lightkube")
     from lightkube import Client
     from lightkube.resources.core_v1 import Pod
 
@@ -51,6 +54,7 @@ def test_lightkube_runs_pod(kube32: Kube32) -> None:
 
 
 def test_kr8s_runs_pod(kube32: Kube32) -> None:
+    pytest.importorskip("kr8s")
     from kr8s.objects import Pod
 
     pod = Pod(POD)
@@ -62,6 +66,7 @@ def test_kr8s_runs_pod(kube32: Kube32) -> None:
 
 @pytest.mark.asyncio
 async def test_kr8s_asyncio_runs_pod(kube32: Kube32) -> None:
+    pytest.importorskip("kr8s")
     from kr8s.asyncio.objects import Pod
 
     pod = await Pod(POD)
@@ -71,6 +76,7 @@ async def test_kr8s_asyncio_runs_pod(kube32: Kube32) -> None:
     assert pod.raw.to_dict() == RUNNING_POD
 
 
+@pytest.mark.skipif(not shutil.which("kubectl"), reason="needs kubectl on PATH")
 def test_kubectl_runs_pod(kube32: Kube32) -> None:
     subprocess.run(["kubectl", "run", "led", "--image=blinky:1.4"], check=True)
     kube32.wait_for("pod/led", "condition=Ready")

@@ -11,9 +11,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from kopf.testing import KopfRunner
 
 from kube32_sim.testing import Kube32
+
+KopfRunner = pytest.importorskip("kopf.testing", reason="needs `pip install kopf`").KopfRunner
 
 BLINKY = Path(__file__).resolve().parents[1] / "operators" / "blinky"
 

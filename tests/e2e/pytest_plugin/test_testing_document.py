@@ -36,6 +36,14 @@ def test_example_suites_pass(suite: Suite) -> None:
     result.assert_outcomes(passed=16)
 
 
+def test_examples_skip_what_is_not_installed(suite: Suite) -> None:
+    missing = ("kopf", "kr8s", "lightkube", "kubernetes_asyncio", "pytest_asyncio")
+    suite.write(uninstall=f"import sys; sys.modules.update(dict.fromkeys({missing}))")
+    result = suite.run("-p", "uninstall", "-p", "no:asyncio", "-k", "test_clients", str(EXAMPLES))
+    result.assert_outcomes(passed=2, skipped=5)
+    result.stdout.fnmatch_lines(["SKIPPED*pip install kopf*"])
+
+
 def test_exception_in_exec_function_fails_the_test_at_teardown(suite: Suite) -> None:
     source = (EXAMPLES / "test_pod_launcher.py").read_text(encoding="utf-8")
     ignoring_the_failure = source.replace('ExecResult(stdout="3 rows\\n")', "1 / 0").replace(
