@@ -61,10 +61,11 @@ def run_tests(options: list[str]) -> NoReturn:
     install_programs = [PYTHON, "-m", "tests.support.programs"]
     if "--all" in options:
         install_programs.append("--all")
+        os.environ["KUBE32_SIM_REQUIRE_PROGRAMS"] = "1"  # The full suite skips nothing; see tests/support/programs.py.
         # The last -m wins, so this overrides the one in pyproject.toml but not the user's.
         options = ["-m", "", *(option for option in options if option != "--all")]
     if subprocess.call(install_programs) != 0:
-        log("some test tools could not be installed; the tests that need them will fail")
+        log("some test tools could not be installed; the tests that need them will be skipped or fail")
     execute([PYTHON, "-m", "pytest", *PARALLEL, *options])
 
 

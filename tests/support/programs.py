@@ -2,12 +2,18 @@
 
 The programs are conda-forge builds at pinned versions. py-rattler installs them into `.tools/`, so neither conda nor
 root is needed. `run.py test` installs them in advance; under plain pytest, each is installed on first use.
+
+Without conda-forge, a recent kubectl on `PATH` is used instead, and the tests that need another program are skipped.
+`run.py test --all`, and therefore CI, allows neither.
 """
 
 from __future__ import annotations
 
 import argparse
 import asyncio
+import os
+import re
+import shutil
 import subprocess
 import sys
 from dataclasses import dataclass
@@ -21,6 +27,9 @@ CLONE = Path(__file__).resolve().parents[2]
 TOOLS = CLONE / ".tools"
 SINGLE_THREADED = {"GOMAXPROCS": "1"}
 """Environment for Go clients. Their idle threads spin, which adds half to the CPU time of `kubectl get`."""
+REQUIRE_PROGRAMS = "KUBE32_SIM_REQUIRE_PROGRAMS"
+"""If this variable is set, a test fails unless the pinned version of its program can be installed."""
+OLDEST_SUITABLE_KUBECTL = 32
 NODE_PROJECT = CLONE / "tests" / "e2e" / "clients" / "node"
 
 
@@ -47,9 +56,13 @@ class Program:
         return self.prefix / ".installed"
 
     def path(self) -> str:
-        """Return the executable's path, installing it if needed. Fail the calling test if that is not possible."""
+        """Return the executable's path, installing it if needed. Otherwise, fail or skip the calling test."""
         if not self.stamp.exists() and (error := _install_in_subprocess(self)):
-            pytest.fail(error, pytrace=False)
+            if self == DEFAULT_KUBECTL and (link := link_own_kubectl()):
+                return str(link)
+            if self == DEFAULT_KUBECTL or os.environ.get(REQUIRE_PROGRAMS):
+                pytest.fail(error, pytrace=False)
+            pytest.skip(f"{self.executable} {self.version} could not be installed from conda-forge")
         return str(self.prefix / ("" if self.platform == "win-64" else "bin") / self.executable)
 
 
@@ -84,6 +97,38 @@ def node() -> str:
             subprocess.run(npm, cwd=NODE_PROJECT, stdin=subprocess.DEVNULL, check=True)
             stamp.write_bytes(lock_file)
     return executable
+
+
+@cache
+def link_own_kubectl() -> Path | None:
+    """Return a link to the kubectl on `PATH`, or None if there is no suitable one.
+
+    Tests put its directory first on `PATH`. The link keeps them from also preferring its neighbors, such as a Python.
+    """
+    found = shutil.which("kubectl")
+    if found is None or os.environ.get(REQUIRE_PROGRAMS):
+        return None
+    result = subprocess.run([found, "version", "--client"], capture_output=True, text=True, check=False)
+    version = re.search(r"v1\.(\d+)\.", result.stdout)
+    if version is None or int(version[1]) < OLDEST_SUITABLE_KUBECTL:
+        return None
+    link = TOOLS / "from-path" / "kubectl"
+    link.parent.mkdir(parents=True, exist_ok=True)
+    target = Path(found).resolve()
+    with FileLock(link.with_name("lock")):
+        if link.resolve() != target:
+            link.unlink(missing_ok=True)
+            link.symlink_to(target)
+    return link
+
+
+def _describe_remedy(program: Program) -> str:
+    remedy = "Check the network connection, and that conda-forge has this version for your platform."
+    if program != DEFAULT_KUBECTL or os.environ.get(REQUIRE_PROGRAMS):
+        return remedy
+    if link := link_own_kubectl():
+        return f"Using the kubectl on PATH instead: {link.resolve()}"
+    return f"{remedy} Or put kubectl 1.{OLDEST_SUITABLE_KUBECTL} or newer on PATH."
 
 
 @cache
@@ -123,8 +168,7 @@ def main(arguments: list[str]) -> None:
                 asyncio.run(_install(program))
             except Exception as error:  # py-rattler's exceptions have no common base class.
                 sys.exit(
-                    f"cannot install {program.spec} from conda-forge: {str(error).strip()}\n"
-                    "Check the network connection, and that conda-forge has this version for your platform."
+                    f"cannot install {program.spec} from conda-forge: {str(error).strip()}\n{_describe_remedy(program)}"
                 )
             program.stamp.touch()
 

@@ -15,6 +15,7 @@ from packaging.utils import canonicalize_name
 import run
 from kube32_sim.cli.arguments import COMMANDS, PROGRAM_ENV_VAR
 from kube32_sim.options import KUBECONFIG
+from tests.support.programs import REQUIRE_PROGRAMS
 
 CLONE = Path(run.__file__).parent
 PYPROJECT = tomllib.loads((CLONE / "pyproject.toml").read_text())
@@ -232,6 +233,7 @@ def test_main_forwards_arguments_to_command(
 
     monkeypatch.setenv(run.PROGRAM, "")
     monkeypatch.setenv("PYTHONDONTWRITEBYTECODE", "1")
+    monkeypatch.setenv(REQUIRE_PROGRAMS, "")
     monkeypatch.setattr(run, "ensure_dependencies", prepared.append)
     monkeypatch.setattr(run, "execute", stop)
     monkeypatch.setattr("subprocess.call", lambda command: prepared.append("programs") or 0)
@@ -240,6 +242,7 @@ def test_main_forwards_arguments_to_command(
         run.main(arguments)
     assert (prepared, executed) == ([group, "programs"] if group == "dev" else [group], [command])
     assert "PYTHONDONTWRITEBYTECODE" not in os.environ
+    assert bool(os.environ[REQUIRE_PROGRAMS]) == ("--all" in arguments)
     assert os.environ[run.PROGRAM] == ("" if group == "dev" else "python3 run.py")
 
 

@@ -1,6 +1,7 @@
 """Installation of the external programs that tests run."""
 
 import json
+from pathlib import Path
 
 import pytest
 
@@ -34,7 +35,32 @@ def test_failed_installation_is_reported_and_retried(monkeypatch, tmp_path):
 
 
 def test_missing_program_fails_the_test_that_needs_it(monkeypatch, tmp_path):
+    monkeypatch.setenv(programs.REQUIRE_PROGRAMS, "1")
     monkeypatch.setattr(programs, "TOOLS", tmp_path)
     monkeypatch.setattr(programs, "_install_in_subprocess", lambda program: "cannot install etcd")
     with pytest.raises(pytest.fail.Exception, match="cannot install etcd"):
+        programs.ETCD.path()
+
+
+def test_recent_kubectl_on_path_is_used_without_conda_forge(monkeypatch, tmp_path):
+    async def install(program):
+        raise OSError("no network")
+
+    monkeypatch.delenv(programs.REQUIRE_PROGRAMS, raising=False)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr(programs, "TOOLS", tmp_path)
+    monkeypatch.setattr(programs, "_install", install)
+    monkeypatch.setattr(programs, "_install_in_subprocess", lambda program: "no network")
+    monkeypatch.setattr(programs, "link_own_kubectl", programs.link_own_kubectl.__wrapped__)
+    kubectl = tmp_path / "kubectl"
+    kubectl.touch(0o755)
+    kubectl.write_text("#!/bin/sh\necho Client Version: v1.25.0")
+    with pytest.raises(pytest.fail.Exception):
+        programs.DEFAULT_KUBECTL.path()
+
+    kubectl.write_text("#!/bin/sh\necho Client Version: v1.35.1")
+    assert Path(programs.DEFAULT_KUBECTL.path()).samefile(kubectl)
+    with pytest.raises(SystemExit, match="Using the kubectl on PATH instead"):
+        programs.main([])
+    with pytest.raises(pytest.skip.Exception, match="etcd"):
         programs.ETCD.path()
