@@ -78,7 +78,7 @@ def test_python_blocks_are_run_or_quote_an_example() -> None:
     examples = strip_indentation("".join(path.read_text(encoding="utf-8") for path in CLONE.glob("examples/**/*.py")))
     others = [page for page, block in list_blocks("python") if strip_indentation(block) not in examples]
     assert [page for page in others if page not in PAGES_WHOSE_PYTHON_RUNS] == []
-    assert others.count("README") == 2, "only the test and the kubelet script are run"
+    assert others.count("README") == 3, "only the two tests and the kubelet script are run"
 
 
 def strip_indentation(code: str) -> str:
@@ -124,7 +124,7 @@ def test_python_example_prints_documented_output(path: str, tmp_path: Path) -> N
 
 @pytest.mark.slow
 def test_readme_pytest_example_passes(tmp_path: Path) -> None:
-    source = blocks(Page("README.md").text, "python")[0]
+    source = "".join(blocks(Page("README.md").text, "python")[:2])
     (tmp_path / "test_example.py").write_text(source, encoding="utf-8")
     environment = user_environment(tmp_path, tmp_path / "none")
     assert "2 passed" in run("cd && python -m pytest -q --basetemp=temp test_example.py", environment)

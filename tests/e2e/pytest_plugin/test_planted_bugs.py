@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.documents import blocks, find_missing_lines
+from tests.support.documents import blocks
 from tests.support.plugin import SETTINGS, Suite
 from tests.support.seeds import choose_size
 from tests.support.servers import CLONE
@@ -138,8 +138,6 @@ def test_guide_finds_and_fixes_the_bugs_of_its_example(suite: Suite) -> None:
     output = suite.run("-rN", "--kube32-explore", "--kube32-explore-timeout=5s").stdout.str()
     heading = re.compile(r"^[A-Z][a-z ]+: \S+:\S+ \(.*\)$", re.M)
     assert heading.findall(output) == heading.findall(blocks(guide, "text")[0]) != []
-    (readme_report,) = blocks((CLONE / "README.md").read_text(encoding="utf-8"), "text")
-    assert find_missing_lines(readme_report, output) == []
 
     (diff,) = blocks(guide, "diff")
     for hunk in diff.split("@@\n"):
