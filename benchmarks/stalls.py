@@ -250,7 +250,6 @@ def _iter_cluster_cases(bench: Bench) -> Iterator[Case]:
         if "namespace" in obj["metadata"]:
             obj["metadata"]["namespace"] = "ns-0"
     yield "snapshot load of 21,000 objects", _build_load_requests(objects)
-    yield "fork", [Request("POST", f"{SIM}/forks", {"metadata": {"name": "copy"}})]
     yield "deletecollection of 6,000 objects", [Request("DELETE", "/api/v1/namespaces/ns-0/secrets")]
     deleted = Request("GET", "/api/v1/namespaces?fieldSelector=metadata.name=ns-0", until=b'"items":[]')
     yield "deleting a namespace of 15,000 objects", [Request("DELETE", "/api/v1/namespaces/ns-0"), deleted]

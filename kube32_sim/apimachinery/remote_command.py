@@ -55,9 +55,6 @@ class RemoteCommands(Protocol):
     `forward_stdin`, but only ends the input of `exec`.
     """
 
-    async def prepare(self) -> None:
-        """Start the kubelets if that was deferred, as it is in a fork."""
-
     def find_attempt(self, pod: JsonObject, container: str) -> tuple[int, float] | None:
         """Return the restart count and Unix start time of a container that is running, whatever its status says."""
 

@@ -244,7 +244,6 @@ _SIM = (
         columns=container_behaviors.COLUMNS,
     ),
     _KindDefinition("Explanation", namespaced=False, verbs=CREATE, is_stored=False),
-    _KindDefinition("Fork", namespaced=False, verbs=("create", "delete", "get", "list"), is_stored=False),
     _KindDefinition("FaultScenario", namespaced=False, verbs=_NO_WATCH_VERBS, is_stored=False),
     _KindDefinition("Snapshot", namespaced=False, verbs=CREATE, is_stored=False),
     _KindDefinition("SchedulingPreview", namespaced=False, verbs=CREATE, is_stored=False),

@@ -352,12 +352,6 @@ async def ensure_storage_class(client: LocalClient, store: Store) -> None:
         await Bootstrapper(client, store).ensure(STORAGE_CLASSES, "", obj)
 
 
-async def update_server_address(client: LocalClient, store: Store, network: ipaddress.IPv4Network, port: int) -> None:
-    """Point the `kubernetes` Service at `port`, unless the Service has been deleted."""
-    if store.get(SERVICES.group_resource, "default/kubernetes") is not None:
-        await _ensure_kubernetes_service(Bootstrapper(client, store), network, port)
-
-
 async def ensure_default_roles(registry: Registry) -> None:
     """Create any missing default RBAC roles and bindings."""
     now = registry.clock.now_rfc3339()

@@ -46,7 +46,6 @@ __all__ = [
     "FAULT_SCENARIOS",
     "FIRMWARE_ROLLOUTS",
     "FLOW_SCHEMAS",
-    "FORKS",
     "INGRESSES",
     "IP_ADDRESSES",
     "JOBS",
@@ -154,7 +153,6 @@ CLOCKS = Resource(GROUP, VERSION, "clocks")
 CONTAINER_BEHAVIORS = Resource(GROUP, VERSION, "containerbehaviors")
 EXPLANATIONS = Resource(GROUP, VERSION, "explanations")
 FAULT_SCENARIOS = Resource(GROUP, VERSION, "faultscenarios")
-FORKS = Resource(GROUP, VERSION, "forks")
 
 
 @dataclass(frozen=True, slots=True)

@@ -82,7 +82,7 @@ def build_backend(
         instead_of_webhooks=instead_of_webhooks,
     )
     client = LocalClient(registry, broadcaster)
-    recorder = create_recorder(client, deps.clock, deps.events)
+    recorder = create_recorder(client, deps.clock)
     return ApiBackend(
         registry=registry,
         broadcaster=broadcaster,

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
@@ -23,20 +22,19 @@ from kube32_sim.apiserver.bootstrap import (
     ensure_default_roles,
     ensure_endpoints,
     ensure_storage_class,
-    update_server_address,
 )
 from kube32_sim.apiserver.registry.policies import sync_policy_statuses
 from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.apiserver.server.exposure import check_exposure
-from kube32_sim.apiserver.server.handler import ApiHandler
 from kube32_sim.client.kubeconfig import Access, write_kubeconfig
 from kube32_sim.client.references import DEFAULT_NAMESPACE
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.cluster.behavior_file import apply_behaviors, read_behavior_file
 from kube32_sim.cluster.components import ClusterCallbacks, Components, build_components
 from kube32_sim.cluster.controller_manager import ControllerManager
-from kube32_sim.cluster.dependencies import ClusterDependencies, build_dependencies, build_fork_dependencies
-from kube32_sim.cluster.leadership import LazyComponents, LeaderCandidate, LocalKubelets
+from kube32_sim.cluster.copy_options import derive_copy_options
+from kube32_sim.cluster.dependencies import ClusterDependencies, build_dependencies, copy_dependencies
+from kube32_sim.cluster.leadership import LeaderCandidate, LocalKubelets
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.cluster.quiet import DEFAULT_TIMEOUT, wait_until_quiet
 from kube32_sim.cluster.store_factory import to_startup_error
@@ -47,7 +45,6 @@ from kube32_sim.storage.interface import StoreUnavailableError
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.sync import BlockingCluster
-    from kube32_sim.features.fork.fork import Fork, ForkState
     from kube32_sim.features.request_log import RequestLog
     from kube32_sim.features.why.upcoming import Forecast
     from kube32_sim.kubelet.runtime.local.rules import LocalRule
@@ -83,6 +80,7 @@ class Cluster:
             self.profile.load_node_types()  # Reject an invalid file before the store is opened.
         self.port = 0
         self.candidate: LeaderCandidate | None = None
+        self._template: Cluster | None = None
         self._ready = False
         self._request_log: RequestLog | None = None
         self._latest_controllers: tuple[ControllerManager, LocalKubelets] | None = None
@@ -110,25 +108,30 @@ class Cluster:
         # Read the files first, so that an invalid one leaves the store unchanged.
         behaviors = read_behavior_file(self.options.container_behaviors)
         local_rules = _read_local_rules(self.options.local_programs)
-        deps = await self._open_dependencies()
+        template = self._template
+        if template is None:
+            deps = await build_dependencies(self.options)
+        else:
+            deps = await copy_dependencies(self.options, template.store, template.clock, template.logs)
         self._stop_stack += deps.closers
         if self.options.profile is None:  # An existing store remembers its profile.
             self.options = replace(self.options, profile=deps.profile)
             self.profile = resolve_profile(self.options)
         callbacks = ClusterCallbacks(
-            create_fork=self._create_fork,
             run_exclusive=self._run_exclusive,
             is_ready=lambda: self._ready,
             is_leader=self._is_leader,
             create_forecast=self.create_forecast,
         )
-        self._expose(deps, await build_components(self.options, self.profile, deps, callbacks))
+        self._expose(deps, build_components(self.options, self.profile, deps, callbacks))
 
         # The default objects contain the server's port, which is not known until the server listens.
         server = await self._start_server()
         if local_rules:
             await self.add_local_rules(local_rules)
-        await self._bootstrap()
+        await self._ensure_default_objects()
+        if "RBAC" in self.options.authorization_modes:
+            await ensure_default_roles(self.registry)
         await apply_behaviors(self.client, behaviors)
         await self._start_background_work()
         await self._finish_startup(server)
@@ -145,21 +148,11 @@ class Cluster:
         self.recorder = components.backend.recorder
         self.logs = components.backend.registry.logs
         self.runtime = components.runtime
-        self._kubelet_states = deps.kubelets
-        self._inherited_controllers = deps.controllers
         self.executor = components.executor
         self.external_kubelets = components.external_kubelets
         self.faults = components.faults
         self._credentials = deps.credentials
         self._components = components
-
-    async def _open_dependencies(self) -> ClusterDependencies:
-        return await build_dependencies(self.options)
-
-    async def _bootstrap(self) -> None:
-        await self._ensure_default_objects()
-        if "RBAC" in self.options.authorization_modes:
-            await ensure_default_roles(self.registry)
 
     async def _ensure_default_objects(self) -> None:
         client = self.client.with_identity(API_SERVER_MANAGER)
@@ -184,7 +177,9 @@ class Cluster:
         self._stop_stack += [self.runtime, self.registry.dynamic_admission, crd_controller.recovery]
         # Register the stored CRDs first, so that no request for a custom resource gets a 404 after a restart.
         await crd_controller.start()
-        server = await self._listen(self._components.handler)
+        server = ApiServer(self._components.handler, self.clock, self.options.limits)
+        self._stop_stack.append(server)  # A failed start also needs cleaning up.
+        await server.start(self.options.host, self.options.port, self._credentials.context)
         check_exposure(self.options, server.addresses)
 
         self.port = server.port
@@ -194,12 +189,6 @@ class Cluster:
         self._components.non_resource_handler.discovery.address = address
         client_url = f"{scheme}://{get_client_host(self.options.host)}:{self.port}"
         self.access = Access(client_url, self._credentials.token, self._credentials.ca)
-        return server
-
-    async def _listen(self, handler: ApiHandler) -> ApiServer:
-        server = ApiServer(handler, self.clock, self.options.limits)
-        self._stop_stack.append(server)  # A failed start also needs cleaning up.
-        await server.start(self.options.host, self.options.port, self._credentials.context)
         return server
 
     async def _start_background_work(self) -> None:
@@ -244,7 +233,6 @@ class Cluster:
             clock=self.clock,
             ids=self.ids,
             runtime=self.runtime,
-            states=self._kubelet_states,
         )
         manager = ControllerManager(
             options=self.options,
@@ -261,7 +249,6 @@ class Cluster:
             cluster_metrics=self._components.backend.metrics,
             find_local_lease=kubelets.find_lease,
             external_heartbeats=self.external_kubelets,
-            inherited=self._inherited_controllers,
         )
         self.external_kubelets.follow(manager.find_controller(NodeMonitorBase))  # type: ignore[type-abstract]
         self._latest_controllers = manager, kubelets
@@ -270,7 +257,7 @@ class Cluster:
     async def _finish_startup(self, server: ApiServer) -> None:
         # The server is already on the stack in case startup fails. Push it again, so that a normal shutdown
         # disconnects the clients before it stops the controllers and kubelets.
-        self._stop_stack += [server, self.external_kubelets, *self._components.virtual_resources]
+        self._stop_stack += [server, self.external_kubelets, self._components.clock_resource]
         # This also makes all earlier writes durable, which they must be before a client is told to connect.
         await self.store.persist_time(self.clock.now())
         if self.options.kubeconfig is not None:
@@ -308,49 +295,25 @@ class Cluster:
         if not self.profile.api.strict:
             await ensure_endpoints(self.store, self.ids, now, self.options.host, self.port)
 
-    async def _create_fork(self, port: int) -> Fork[Cluster]:
-        """Copy this cluster's state into a fork that listens on `port`. The fork's components start on first use."""
-        from kube32_sim.features.fork.fork import create_fork  # Most clusters are never forked.
+    def copy(self, **fields: Unpack[OptionKeywords]) -> Cluster:
+        """Return a cluster that starts as a copy of this one, its template. `fields` override the template's options.
 
-        scheduler = self._components.backend.scheduler
-        return await create_fork(
-            options=self.options,
-            store=self.store,
-            clock=self.clock,
-            ids=self.ids,
-            journal=self.journal,
-            runtime=self.runtime,
-            kubelets=self._kubelet_states,
-            copy_controllers=lambda: self._latest_controllers[0].copy_states() if self._latest_controllers else {},
-            events=self.recorder.history,
-            scheduler_pods={} if scheduler is None else scheduler.cache.pods,
-            credentials=self._credentials,
-            quota=self._components.forks.quota,
-            port=port,
-            cluster_factory=_ForkedCluster,
-        )
-
-    @asynccontextmanager
-    async def fork(self, name: str = "", port: int = 0) -> AsyncIterator[Cluster]:
-        """Copy the cluster into an independent fork with its own virtual clock, and delete the fork on exit.
-
-        Args:
-            name: Name of the Fork object. Generated if empty.
-            port: Port to listen on. 0 selects a free port.
+        The copy gets the objects, logs, time and rules for local programs that the template has when the copy starts.
+        It has its own port and credentials, and keeps its objects in memory. In all else, it is the template after a
+        restart of the server. Start both in the same way: with `with`, or with `async with` on one event loop.
 
         Raises:
-            ApiError: The name or port is invalid or in use, or the fork limit is reached.
+            OptionError: An option is invalid, or a restart could not change it.
         """
-        async with self._components.forks.open_temporary_fork(name, port) as handle:
-            fork = await handle.ensure_started()
-            yield fork
-            fork.clock.crashes.raise_if_crashed()
+        copy = Cluster(derive_copy_options(self.options, fields))
+        copy._template = self
+        return copy
 
     async def add_local_rules(self, rules: Sequence[LocalRule]) -> None:
         """Run matching containers on the host from now on. This implements `run_locally` and `local_programs`.
 
         Raises:
-            OptionError: The cluster requires no authentication, is strict, is stored in etcd, or is a fork, or
+            OptionError: The cluster requires no authentication, is strict or is stored in etcd, or
                 the platform is Windows or lacks the namespaces that a rule needs.
         """
         require_posix("local programs")
@@ -375,7 +338,7 @@ class Cluster:
             )
         check_rules(rules)
         # Even read access could reveal a token with which to create a pod.
-        self._credentials.restrictions.anonymous_denial = "a cluster with local programs serves no anonymous requests"
+        self._components.handler.anonymous_denial = "a cluster with local programs serves no anonymous requests"
         if self.runtime.local_programs is None:
             self.runtime.local_programs = LocalPrograms(
                 self.clock,
@@ -510,36 +473,3 @@ def _read_local_rules(path: Path | None) -> list[LocalRule]:
     rules = read_rule_file(path)
     check_rules(rules)
     return rules
-
-
-class _ForkedCluster(Cluster):
-    """The cluster of a fork. It overrides the phases of startup whose results it inherits from its parent."""
-
-    def __init__(self, options: ServeOptions, state: ForkState) -> None:
-        super().__init__(options)
-        self._state = state
-
-    async def add_local_rules(self, rules: Sequence[LocalRule]) -> None:
-        raise OptionError("a fork cannot run local programs; use the cluster that it was forked from")
-
-    async def _open_dependencies(self) -> ClusterDependencies:
-        return build_fork_dependencies(self._state)
-
-    async def _listen(self, handler: ApiHandler) -> ApiServer:
-        server = self._state.server  # has been listening since the fork was created
-        self._stop_stack.append(server)
-        self._state.handler.set_handler(handler)
-        return server
-
-    async def _bootstrap(self) -> None:
-        # Default objects that were deleted in the parent must stay deleted.
-        client = self.client.with_identity(API_SERVER_MANAGER)
-        await update_server_address(client, self.store, network=self.options.service_network, port=self.port)
-
-    async def _start_controllers(self) -> None:
-        self.controller_manager, kubelets = self._create_controllers(self.recorder)
-        kubelets.resumes_ready_nodes = self._state.is_parent_ticking
-        components = LazyComponents(self.controller_manager, kubelets, self.store, self.clock)
-        self._stop_stack.append(components)
-        components.start()
-        self.executor.start_kubelets = self.clock.settle  # Like an advance, this starts the components.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
@@ -24,8 +24,6 @@ from kube32_sim.cluster.handler_factory import build_handlers
 from kube32_sim.cluster.profile import Profile
 from kube32_sim.cluster.wiring import (
     ExclusiveRunner,
-    ForkFactory,
-    LazyForkResource,
     SimApiDependencies,
     Stoppable,
     load_faults,
@@ -47,7 +45,6 @@ if TYPE_CHECKING:
 class ClusterCallbacks:
     """What the components ask of the running cluster. `is_leader` returns None without leader election."""
 
-    create_fork: ForkFactory
     run_exclusive: ExclusiveRunner
     is_ready: Callable[[], bool]
     is_leader: Callable[[], bool | None]
@@ -63,15 +60,14 @@ class Components:
     executor: ContainerExecutor
     external_kubelets: ExternalKubelets
     faults: FaultScenarioResource
-    forks: LazyForkResource
-    virtual_resources: Sequence[Stoppable]
+    clock_resource: Stoppable
     handler: ApiHandler
     non_resource_handler: NonResourceHandler
     crd_controller: CRDController
     role_aggregator: ClusterRoleAggregator
 
 
-async def build_components(
+def build_components(
     options: ServeOptions, profile: Profile, deps: ClusterDependencies, callbacks: ClusterCallbacks
 ) -> Components:
     """Build a cluster's components. This starts no task and writes nothing to the store.
@@ -84,7 +80,7 @@ async def build_components(
         # The runtime writes to the registry's logs, so it is created after this hook.
         return runtime.find_local_rule(pod, container, "container") is not None
 
-    scheduler = await create_scheduler(options, profile, deps.store, inherited=deps.scheduler_pods)
+    scheduler = create_scheduler(options, profile, deps.store)
     external_kubelets = ExternalKubelets(deps.store, deps.clock)
     backend = build_backend(
         options, profile, deps, scheduler, extra_hooks=[external_kubelets], runs_locally=runs_locally
@@ -93,21 +89,18 @@ async def build_components(
     faults = load_faults(options, registry)
     runtime = _build_runtime(options, profile, deps, registry)
     executor = ContainerExecutor(runtime)
-    forks = LazyForkResource(factory=callbacks.create_fork, registry=registry, quota=deps.fork_quota)
-    virtual_resources = register_virtual_resources(
+    clock_resource = register_virtual_resources(
         SimApiDependencies(
             control_plane_factory=partial(_create_preview_control_plane, options),
             options=options,
             registry=registry,
             scheduler=backend.scheduler,
             run_exclusive=callbacks.run_exclusive,
-            forks=forks,
             faults=faults,
             journal=deps.journal,
             runtime=runtime,
             external_kubelets=external_kubelets,
             create_forecast=callbacks.create_forecast,
-            start_deferred_components=executor.prepare,
         )
     )
     handler, non_resource_handler = build_handlers(
@@ -130,8 +123,7 @@ async def build_components(
         executor=executor,
         external_kubelets=external_kubelets,
         faults=faults,
-        forks=forks,
-        virtual_resources=virtual_resources,
+        clock_resource=clock_resource,
         handler=handler,
         non_resource_handler=non_resource_handler,
         crd_controller=_build_crd_controller(registry, handler),
@@ -149,7 +141,6 @@ def _build_runtime(
         registry.logs,
         strict=profile.api.strict,
         fails_unsimulated=options.on_unsimulated == "fail",
-        state=deps.runtime,
     )
     runtime.follow_store(deps.store)
     return runtime

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, Authorizer
 from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.users import User, build_service_account_user
-from kube32_sim.apimachinery.util.clock import Clock, RealClock, yield_to_loop
+from kube32_sim.apimachinery.util.clock import Clock, RealClock
 from kube32_sim.apimachinery.util.metrics import ClusterMetrics, ControllerMetrics, SchedulingMetrics, stopwatch
 from kube32_sim.apis.core.service_account_tokens import SigningKey
 from kube32_sim.apiserver.loopback import LocalClient
@@ -23,14 +23,13 @@ from kube32_sim.apiserver.registry.computed_endpoints import ComputedEndpoints
 from kube32_sim.client.runtime.apply import EventSink
 from kube32_sim.client.runtime.controller import Controller, Create, Emit
 from kube32_sim.client.runtime.lister import StoreLister
-from kube32_sim.client.runtime.recorder import EventHistory, EventRecorder
-from kube32_sim.client.runtime.runner import ControllerRunner, RunnerState
+from kube32_sim.client.runtime.recorder import EventRecorder
+from kube32_sim.client.runtime.runner import ControllerRunner
 from kube32_sim.cluster.controller_descriptor import ControllerContext, ControllerDescriptor
 from kube32_sim.cluster.on_demand_controllers import OnDemandController
 from kube32_sim.cluster.profile import Profile, resolve_profile
 from kube32_sim.options import ServeOptions
 from kube32_sim.scheduler.algorithms import create_algorithm
-from kube32_sim.scheduler.cache import PodInfo
 from kube32_sim.storage.interface import Store
 
 if TYPE_CHECKING:
@@ -40,7 +39,6 @@ log = logging.getLogger(__name__)
 
 C = TypeVar("C", bound=Controller)
 
-LOAD_BATCH_SIZE = 128  # pods loaded into the scheduler cache between yields to the event loop
 # Field manager names.
 CONTROLLER_MANAGER = "kube-controller-manager"
 SCHEDULER = "kube-scheduler"
@@ -50,26 +48,12 @@ def _build_system_user(component: str) -> User:
     return User(f"system:{component}", "", ("system:authenticated",))
 
 
-async def create_scheduler(
-    options: ServeOptions, profile: Profile, store: Store, *, inherited: dict[str, PodInfo] | None = None
-) -> Scheduler | None:
-    """Create the scheduler and subscribe it to the store. Return None if the scheduler is disabled.
-
-    A fork passes the pods of its parent's cache as `inherited`. Its store has no writers yet, so the initial load then
-    yields to the event loop, on which the parent serves requests.
-    """
+def create_scheduler(options: ServeOptions, profile: Profile, store: Store) -> Scheduler | None:
+    """Create the scheduler and subscribe it to the store. Return None if the scheduler is disabled."""
     if "scheduler" not in profile.controllers:
         return None
     scheduler = Scheduler(create_algorithm(profile.scheduler, options.scheduler_config), options.reconcile_interval)
-    scheduler.cache.inherit(inherited or {})
-    if inherited is not None and scheduler.cache.model.load_order is None:  # Sorted pods cannot be loaded in batches.
-        scheduler.cache.load(store.list(NODES), ())
-        pods = store.list(PODS)
-        for start in range(0, len(pods), LOAD_BATCH_SIZE):
-            scheduler.cache.load((), pods[start : start + LOAD_BATCH_SIZE])
-            await yield_to_loop()
-    else:
-        scheduler.load(store)
+    scheduler.load(store)
     related = scheduler.cache.model.related_kinds
     for group_resource, kind in related.items():
         for stored in store.list(group_resource):
@@ -78,14 +62,14 @@ async def create_scheduler(
     return scheduler
 
 
-def create_recorder(client: LocalClient, clock: Clock, history: EventHistory | None = None) -> EventRecorder:
+def create_recorder(client: LocalClient, clock: Clock) -> EventRecorder:
     """Create the shared event recorder, which writes as kube-controller-manager or kube-scheduler."""
     clients = {
         component: client.with_identity(component, _build_system_user(component), shared_results=True)
         for component in (CONTROLLER_MANAGER, SCHEDULER)
     }
     return EventRecorder(
-        clients[CONTROLLER_MANAGER], clock, component_clients={SCHEDULER_COMPONENT: clients[SCHEDULER]}, history=history
+        clients[CONTROLLER_MANAGER], clock, component_clients={SCHEDULER_COMPONENT: clients[SCHEDULER]}
     )
 
 
@@ -166,12 +150,8 @@ class ControllerManager:
         cluster_metrics: ClusterMetrics | None = None,
         find_local_lease: Callable[[str], LocalLease | None] = find_no_lease,
         external_heartbeats: ExternalHeartbeats | None = None,
-        inherited: Mapping[str, RunnerState] | None = None,
     ) -> None:
-        """Create the runners. `ca` (PEM, or empty) and `key` are used to populate ServiceAccount token Secrets.
-
-        In a fork, `inherited` is the result of the parent's `copy_states`.
-        """
+        """Create the runners. `ca` (PEM, or empty) and `key` are used to populate ServiceAccount token Secrets."""
         profile = resolve_profile(options)
         self._context = ControllerContext(
             options=options,
@@ -201,15 +181,7 @@ class ControllerManager:
 
         self._controllers: list[Controller] = []
         self._runners: list[ControllerRunner | OnDemandController] = []
-        self._created: dict[str, ControllerRunner] = {}  # by controller name
         factories = set()
-        # The order of creation decides which controller reacts to a change first, so a fork keeps its parent's.
-        for name, state in (inherited or {}).items():
-            row = profile.controllers[name]
-            factories.add(row.create)
-            runner = self._create_runner(row)
-            runner.inherit(state)
-            self._runners.append(runner)
         for row in self._select_rows(profile):
             if row.create is None or row.create in factories:
                 continue
@@ -248,12 +220,7 @@ class ControllerManager:
         )
         if is_scheduler:
             runner.skip_first_pass()
-        self._created[row.name] = runner
         return runner
-
-    def copy_states(self) -> dict[str, RunnerState]:
-        """Return what a fork needs to continue each controller, by name. This is empty after `stop`."""
-        return {name: runner.copy_state() for name, runner in self._created.items()}
 
     def find_controller(self, kind: type[C]) -> C | None:
         """Return the controller of a class, or None if it is disabled or has not been needed yet."""
@@ -264,6 +231,5 @@ class ControllerManager:
             runner.start()
 
     async def stop(self) -> None:
-        self._created.clear()
         for runner in reversed(self._runners):
             await runner.stop()

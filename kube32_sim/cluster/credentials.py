@@ -10,10 +10,18 @@ from itertools import count
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from kube32_sim.apis.core.service_account_tokens import SigningKey, generate_key_pem
+from kube32_sim.apimachinery.group_resources import SECRETS
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.service_account_tokens import (
+    TOKEN_SECRET_TYPE,
+    SigningKey,
+    generate_key_pem,
+    reissue_stored_token,
+)
 from kube32_sim.apiserver.authentication.key_files import read_signing_key, read_verification_keys
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.interface import Store
+from kube32_sim.storage.objects import StoredObject
 
 if TYPE_CHECKING:
     from kube32_sim.apiserver.server.certificate_authority import CertificateAuthority
@@ -53,6 +61,19 @@ async def ensure_ca(store: Store, now: float) -> CertificateAuthority:
 
 async def ensure_admin_token(store: Store) -> str:
     return (await store.get_or_create_private("administrator", lambda: secrets.token_urlsafe(32).encode())).decode()
+
+
+async def reissue_stored_tokens(store: Store, key: SigningKey) -> None:
+    """Replace the ServiceAccount tokens in a cloned store's Secrets, which another cluster's key has signed."""
+
+    def reissue(stored: StoredObject) -> JsonObject:
+        secret = stored.copy()
+        reissue_stored_token(secret, key)
+        return secret
+
+    for stored in store.list(SECRETS):
+        if stored.get_field_value("type") == TOKEN_SECRET_TYPE:
+            await store.update(SECRETS, stored.key, reissue)
 
 
 def get_last_revision(store: Store) -> int:

@@ -7,7 +7,6 @@ import ssl
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.users import ADMIN, User
@@ -19,46 +18,37 @@ from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.authentication.authenticator import read_tokens, select_kubeconfig_token
 from kube32_sim.apiserver.authentication.client_certificates import configure_tls, trust_client_ca
 from kube32_sim.apiserver.authentication.credentials import Credentials
-from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.server import tls
 from kube32_sim.apiserver.server.exposure import warn_if_world_readable
-from kube32_sim.client.runtime.recorder import EventHistory
-from kube32_sim.client.runtime.runner import RunnerState
-from kube32_sim.cluster.credentials import ensure_admin_token, ensure_ca, ensure_signing_key, get_last_revision
+from kube32_sim.cluster.credentials import (
+    ensure_admin_token,
+    ensure_ca,
+    ensure_signing_key,
+    get_last_revision,
+    reissue_stored_tokens,
+)
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.cluster.store_factory import ensure_profile, open_store, resolve_stored_profile
 from kube32_sim.cluster.wiring import Stoppable
 from kube32_sim.features.why.journal import Journal
-from kube32_sim.kubelet.runtime.manager import RuntimeState
-from kube32_sim.kubelet.state.kubelet import KubeletState
 from kube32_sim.options import ServeOptions
-from kube32_sim.scheduler.cache import PodInfo
+from kube32_sim.storage.clone import clone_store
 from kube32_sim.storage.interface import Store, StoreUnavailableError
-from kube32_sim.storage.logs import LogsByPod
-
-if TYPE_CHECKING:
-    from kube32_sim.features.fork.fork import ForkState
-    from kube32_sim.features.fork.resource import ForkQuota
+from kube32_sim.storage.logs import LogsByPod, LogStore
+from kube32_sim.storage.memory import MemoryStore
 
 log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClusterDependencies:
-    """The state that a cluster is built on. A new cluster creates it, and a fork inherits it.
+    """The state that a cluster is built on.
 
     Attributes:
         journal: The recent writes, for `why`.
-        logs: The initial container logs.
-        runtime: The containers' initial files and scripts.
-        kubelets: The state of each in-process kubelet, by node name. The kubelets add their own when they start.
-        controllers: The states from which a fork's controllers continue, by name.
-        events: The controllers' recent Events.
-        scheduler_pods: In a fork, the pods of the parent's scheduler cache.
-        rejections: Counts rejected requests. A fork's server counts them even before its cluster has started.
-        fork_quota: The quota that a fork shares with its parent, or None for a new cluster.
+        logs: The container logs that a copy starts with.
         closers: Resources to stop after all other components.
-        profile: Name of the store's profile, or None for a fork, whose options already name it.
+        profile: Name of the store's profile, if the options may not name it.
     """
 
     clock: Clock
@@ -68,19 +58,8 @@ class ClusterDependencies:
     credentials: Credentials
     journal: Journal
     logs: LogsByPod = field(default_factory=dict)
-    runtime: RuntimeState = field(default_factory=RuntimeState)
-    kubelets: dict[str, KubeletState] = field(default_factory=dict)
-    controllers: dict[str, RunnerState] = field(default_factory=dict)
-    events: EventHistory = field(default_factory=EventHistory)
-    scheduler_pods: dict[str, PodInfo] | None = None
-    rejections: RejectionCounter = field(default_factory=RejectionCounter)
-    fork_quota: ForkQuota | None = None
     closers: Sequence[Stoppable] = ()
     profile: str | None = None
-
-    @property
-    def is_fork(self) -> bool:
-        return self.fork_quota is not None
 
 
 class _StoreCloser:
@@ -125,12 +104,10 @@ async def build_dependencies(options: ServeOptions) -> ClusterDependencies:
         profile = await ensure_profile(store, options)
         if options.store_config.kind == "sqlite":
             warn_if_world_readable("--store", options.store_config.path)
-        seed = 0 if options.clock != "real" and options.seed is None else options.seed
         return ClusterDependencies(
             clock=clock,
             store=store,
-            # The revision keeps a restarted cluster from generating the same names and UIDs again.
-            ids=IdGenerator(seed, get_last_revision(store)),
+            ids=_build_id_generator(options, store),
             table=table,
             credentials=await _load_credentials(replace(options, profile=profile), store),
             journal=Journal(clock, was_rolled_back=store.was_rolled_back),
@@ -142,24 +119,39 @@ async def build_dependencies(options: ServeOptions) -> ClusterDependencies:
         raise
 
 
-def build_fork_dependencies(state: ForkState) -> ClusterDependencies:
-    """Return the dependencies of a fork, which were copied from its parent cluster."""
+async def copy_dependencies(
+    options: ServeOptions, template_store: Store, template_clock: Clock, template_logs: LogStore
+) -> ClusterDependencies:
+    """Return what a restart would find in a template's store, with the template's logs and new credentials."""
+    # Let the template finish the work that is due, so that the copy does not start halfway through it.
+    await template_clock.wait_until_idle()
+    await template_store.wait_until_durable(template_store.revision)
+    await template_store.wait_until_writable()
+
+    clock = _build_clock(options)
+    if isinstance(clock, VirtualClock):
+        clock.jump_forward(template_clock.now())
+    table = build_builtin_table()
+    assert isinstance(template_store, MemoryStore)  # Every backend subclasses MemoryStore.
+    store = clone_store(template_store, table, clock)
+    logs = template_logs.export()
+    credentials = await _load_credentials(options, store)
+    await reissue_stored_tokens(store, credentials.key)
     return ClusterDependencies(
-        clock=state.clock,
-        store=state.store,
-        ids=state.ids,
-        table=state.table,
-        credentials=state.credentials,
-        journal=state.journal,
-        logs=state.logs,
-        runtime=state.runtime,
-        kubelets=state.kubelets,
-        controllers=state.controllers,
-        events=state.events,
-        scheduler_pods=state.scheduler_pods,
-        rejections=state.handler.rejections,
-        fork_quota=state.quota,
+        clock=clock,
+        store=store,
+        ids=_build_id_generator(options, store),
+        table=table,
+        credentials=credentials,
+        journal=Journal(clock),
+        logs=logs,
     )
+
+
+def _build_id_generator(options: ServeOptions, store: Store) -> IdGenerator:
+    seed = 0 if options.clock != "real" and options.seed is None else options.seed
+    # The revision keeps a restarted cluster from generating the same names and UIDs again.
+    return IdGenerator(seed, get_last_revision(store))
 
 
 async def _load_credentials(options: ServeOptions, store: Store) -> Credentials:

@@ -18,6 +18,7 @@ from kube32_sim.apiserver.bootstrap import API_SERVER_MANAGER
 from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler, get_crd_loaders
 from kube32_sim.apiserver.filters.inflight import InflightLimiter
 from kube32_sim.apiserver.filters.origins import build_origin_filter
+from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.metrics.collector import MetricsCollector
 from kube32_sim.apiserver.metrics.requests import RequestMetrics
@@ -63,6 +64,7 @@ def build_handlers(
     """
     request_metrics = RequestMetrics(registry.table)
     inflight = InflightLimiter(options.limits)
+    rejections = RejectionCounter()
     metrics = MetricsCollector(
         store=deps.store,
         table=registry.table,
@@ -71,7 +73,7 @@ def build_handlers(
         request_metrics=request_metrics,
         cluster_metrics=cluster_metrics,
         is_leader=is_leader,
-        rejections=deps.rejections.counts,
+        rejections=rejections.counts,
         inflight=inflight.count_requests,
     )
     non_resource_handler = NonResourceHandler(
@@ -90,11 +92,10 @@ def build_handlers(
         authenticator=_build_authenticator(options, deps.credentials, registry, broadcaster),
         non_resource_handler=non_resource_handler,
         limits=options.limits,
-        rejections=deps.rejections,
+        rejections=rejections,
         request_metrics=request_metrics,
         inflight=inflight,
         commands=commands,
-        restrictions=deps.credentials.restrictions,
         middleware=_list_middleware(profile, registry, faults),
         inner_middleware=_list_inner_middleware(profile, deps.store, external_kubelets, record_event),
         request_filter=_build_strict_filter(registry, non_resource_handler) if profile.api.strict else None,

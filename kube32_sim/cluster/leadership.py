@@ -31,8 +31,7 @@ from kube32_sim.kubelet.node.heartbeats import LeaseRenewer
 from kube32_sim.kubelet.process import PROGRAM as KUBELET
 from kube32_sim.kubelet.process import KubeletGroup
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
-from kube32_sim.kubelet.state.kubelet import KubeletState
-from kube32_sim.kubelet.takeover.nodes import iter_running_nodes, list_local_nodes
+from kube32_sim.kubelet.takeover.nodes import list_local_nodes
 from kube32_sim.options import LeaderElectionOptions, ServeOptions
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
@@ -47,13 +46,7 @@ COMPONENT = "kube32-sim"  # field manager of the Lease, and source of leader ele
 
 
 class LocalKubelets:
-    """The in-process kubelets for `--nodes` and for nodes imported from snapshots.
-
-    Attributes:
-        resumes_ready_nodes: Set in the fork of a ticking cluster, where the Lease of a live node can look expired.
-    """
-
-    resumes_ready_nodes = False
+    """The in-process kubelets for `--nodes` and for nodes imported from snapshots."""
 
     def __init__(
         self,
@@ -64,10 +57,7 @@ class LocalKubelets:
         clock: Clock,
         ids: IdGenerator,
         runtime: ContainerRuntime,
-        states: dict[str, KubeletState] | None = None,
     ) -> None:
-        """Prepare the kubelets without starting them. `states` is passed to `KubeletGroup`."""
-        self._states = states
         self._runtime = runtime
         self._profile = profile
         self._options = options
@@ -81,19 +71,11 @@ class LocalKubelets:
         self._starting: set[asyncio.Task[None]] = set()
         self._unsubscribe: Callable[[], None] = lambda: None
 
-    async def start(self, *, resume: bool = False) -> None:
-        """Start the kubelets and wait for their first registration attempt. Rejected kubelets retry later.
-
-        With `resume`, which a fork sets, continue from the inherited states. Also take over the other running nodes,
-        whose kubelets were in another process.
-        """
+    async def start(self) -> None:
+        """Start the kubelets and wait for their first registration attempt. Rejected kubelets retry later."""
         self._context = copy_context()
         if self._options.boards:
             await self._ensure_kubelet_group().start()
-        if resume:
-            await self._ensure_kubelet_group().start_inherited()
-            nodes = iter_running_nodes(self._store, self._clock.now(), include_ready=self.resumes_ready_nodes)
-            await self._ensure_kubelet_group().resume(nodes)
         self._unsubscribe = self._store.subscribe(self._on_event, [NODES])
         self._pending.update(
             (stored.name, None) for stored in self._store.list(NODES) if _has_runs_as_annotation(stored)
@@ -133,7 +115,6 @@ class LocalKubelets:
                 node_types,
                 rules=self._profile.kubelet,
                 runtime=self._runtime,
-                states=self._states,
                 control_plane=first_board,
             )
         return self._kubelets
@@ -161,46 +142,6 @@ class LocalKubelets:
 
 def _has_runs_as_annotation(stored: StoredObject) -> bool:
     return _RUNS_AS in stored.raw
-
-
-class LazyComponents:
-    """A fork's controllers and kubelets, started on the first write or clock advance."""
-
-    def __init__(self, manager: ControllerManager, kubelets: LocalKubelets, store: Store, clock: Clock) -> None:
-        self._controllers = manager
-        self._kubelets = kubelets
-        self._store = store
-        self._clock = clock
-        self._cancel_timer: Callable[[], None] = lambda: None
-        self._unsubscribe: Callable[[], None] = lambda: None
-        self._start_task: asyncio.Task[None] | None = None
-
-    def start(self) -> None:
-        self._cancel_timer = self._clock.call_at(self._clock.now(), self._activate)  # fires on the first advance
-        self._unsubscribe = self._store.subscribe(lambda event: self._activate())
-
-    def _activate(self) -> None:
-        self._cancel_triggers()
-        if self._start_task is None:
-            self._start_task = self._clock.spawn(self._run(), "fork controllers and kubelets")
-
-    def _cancel_triggers(self) -> None:
-        self._cancel_timer()
-        self._unsubscribe()
-        self._cancel_timer = lambda: None
-        self._unsubscribe = lambda: None
-
-    async def _run(self) -> None:
-        # The kubelets come first, because the node controller asks which of them the fork has inherited.
-        await self._kubelets.start(resume=True)
-        self._controllers.start()
-
-    async def stop(self) -> None:
-        self._cancel_triggers()
-        if self._start_task is not None:
-            await cancel_and_wait(self._start_task)
-            await self._kubelets.stop()
-        await self._controllers.stop()  # Inherited controllers watch the store even before they start.
 
 
 class LeaderTerm:

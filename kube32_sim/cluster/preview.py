@@ -66,7 +66,7 @@ class PreviewControlPlane:
             store=store,
             # The loaded objects may come from a simulator with the default seed. A different random stream keeps the
             # UIDs of new objects from colliding with theirs.
-            ids=IdGenerator(0).fork("preview"),
+            ids=IdGenerator("preview"),
             table=table,
             credentials=Credentials(users_by_token=None, token="", key=self._key, context=None, ca=None),
             journal=Journal(clock),

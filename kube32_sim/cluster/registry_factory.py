@@ -143,13 +143,11 @@ def _attach_features(registry: Registry, profile: Profile) -> None:
 
 
 def _build_board_hooks(profile: Profile, deps: ClusterDependencies, *, has_scheduler: bool) -> list[KindHook]:
-    hooks: list[KindHook] = [
-        UnsupportedFaultHook(ignores_pressure=profile.api.lenient and has_scheduler, is_fork=deps.is_fork)
-    ]
+    hooks: list[KindHook] = [UnsupportedFaultHook(ignores_pressure=profile.api.lenient and has_scheduler)]
     if profile.api.warn_about_boards and profile.has_controllers:
         blobs = BlobStore(deps.store, deps.clock, deps.ids)
         hooks.append(PodWarningHook(deps.store, blobs, has_scheduler=has_scheduler))
-    if "node-lifecycle" in profile.controllers and not deps.is_fork:
+    if "node-lifecycle" in profile.controllers:
         hooks.append(LeaseWarningHook(deps.store))
     if profile.api.lenient and "deployment" in profile.controllers:
         hooks.append(DeploymentCountHook())

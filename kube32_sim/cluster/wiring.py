@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Sequence
-from contextlib import asynccontextmanager, suppress
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
@@ -11,7 +10,6 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 from kube32_controllers.common.scheduler import Scheduler
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.special_files import read_with_timeout
@@ -23,7 +21,7 @@ from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED_RESOURCES
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.resource_metrics import ResourceMetrics
-from kube32_sim.client import CLOCKS, FORKS
+from kube32_sim.client import CLOCKS
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.features.clock import ClockResource
 from kube32_sim.features.external_kubelets import ExternalKubelets
@@ -38,15 +36,12 @@ from kube32_sim.options import OptionError, ServeOptions
 from kube32_sim.storage.interface import Store
 
 if TYPE_CHECKING:
-    from kube32_sim.features.fork.fork import Fork
-    from kube32_sim.features.fork.resource import ForkQuota, ForkResource
     from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneFactory
     from kube32_sim.features.preview.resource import PreviewResource
     from kube32_sim.features.snapshot.importer.resource import SnapshotResource
     from kube32_sim.features.why.upcoming import Forecast
 
 T = TypeVar("T")
-ForkFactory = Callable[[int], Awaitable["Fork[Any]"]]  # takes the port; raises OSError or ApiError
 
 
 class Stoppable(Protocol):
@@ -69,14 +64,12 @@ class SimApiDependencies:
     registry: Registry
     scheduler: Scheduler | None
     run_exclusive: ExclusiveRunner
-    forks: LazyForkResource
     faults: FaultScenarioResource
     journal: Journal
     control_plane_factory: ControlPlaneFactory
     runtime: ContainerRuntime
     external_kubelets: ExternalKubelets
     create_forecast: Callable[[], Forecast | None]
-    start_deferred_components: Callable[[], Awaitable[None]]
 
 
 def build_admission_config(options: ServeOptions) -> AdmissionConfig:
@@ -156,8 +149,8 @@ class FaultMiddleware:
             self._open_streams.discard(context)
 
 
-def register_virtual_resources(deps: SimApiDependencies) -> Sequence[Stoppable]:
-    """Register the `sim.kube32.io` resources, and return those that must stop with the server.
+def register_virtual_resources(deps: SimApiDependencies) -> ClockResource:
+    """Register the `sim.kube32.io` resources, and return the clock's, which must stop with the server.
 
     Most clusters never use these resources, so the larger implementations are imported on first use.
     """
@@ -177,8 +170,7 @@ def register_virtual_resources(deps: SimApiDependencies) -> Sequence[Stoppable]:
     registry.virtual.register_post_handler(GROUP, "schedulingpreviews", _LazyPreviewResource(deps).post)
     registry.virtual.register_post_handler(GROUP, "explanations", _LazyExplanationResource(deps).post)
     registry.virtual.register(GROUP, resource.PLURAL, deps.faults)
-    registry.virtual.register(GROUP, "forks", deps.forks)
-    return (clocks, deps.forks)
+    return clocks
 
 
 def register_metrics_api(registry: Registry, metrics: ResourceMetrics, *, uploads: bool) -> None:
@@ -186,74 +178,6 @@ def register_metrics_api(registry: Registry, metrics: ResourceMetrics, *, upload
     for served in (replace(NODE_METRICS, upload_subresource="" if uploads else None), POD_METRICS):
         registry.table.add(served)
         registry.virtual.register_source(served.group, served.plural, partial(metrics.list, ("", served.plural)))
-
-
-class LazyForkResource:
-    """A proxy that imports `ForkResource` on first use. `quota` is the parent's quota in a fork, and otherwise None."""
-
-    def __init__(self, factory: ForkFactory, registry: Registry, quota: ForkQuota | None) -> None:
-        self._factory = factory
-        self._registry = registry
-        self._quota = quota
-        self._resource: ForkResource[Fork[Any]] | None = None
-
-    @property
-    def _forks(self) -> ForkResource[Fork[Any]]:
-        if self._resource is None:
-            from kube32_sim.features.fork.resource import ForkResource
-
-            self._resource = ForkResource(self._factory, self.quota)
-        return self._resource
-
-    @property
-    def quota(self) -> ForkQuota:
-        """The fork quota that a cluster shares with all of its forks."""
-        if self._quota is None:
-            from kube32_sim.features.fork.resource import ForkQuota
-
-            self._quota = ForkQuota()
-        return self._quota
-
-    def list_objects(self) -> Iterable[JsonObject]:
-        return () if self._resource is None else self._resource.list_objects()
-
-    async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
-        return await self._forks.post(request, obj)
-
-    def get_pending_names(self) -> Collection[str]:
-        return self._forks.get_pending_names()
-
-    async def create(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
-        return await self._forks.create(request, obj)
-
-    async def delete(self, request: WriteRequest) -> None:
-        await self._forks.delete(request)
-
-    @asynccontextmanager
-    async def open_temporary_fork(self, name: str, port: int) -> AsyncIterator[Fork[Any]]:
-        """Create a fork and delete it on exit. An empty name is replaced by a generated one."""
-        # This request is not decoded, so nothing else checks the types.
-        if not isinstance(name, str):
-            raise TypeError(f"name must be a string, not {name!r}")
-        if not isinstance(port, int) or isinstance(port, bool):
-            raise TypeError(f"port must be an integer, not {port!r}")
-        resource_type = self._registry.table.get_by_path(FORKS.group, FORKS.version, FORKS.plural)
-        assert resource_type is not None
-        metadata = {"name": name} if name else {"generateName": "fork-"}
-        manifest = {"metadata": metadata, "spec": {"port": port}}
-        result = await self._registry.virtual.create(WriteRequest(resource_type, name=name), manifest)
-        created = result.get_object()["metadata"]
-        try:
-            yield self._forks.get_handle(created["name"])
-        finally:
-            request = WriteRequest(resource_type, name=created["name"])
-            with suppress(ApiError):  # already deleted by a client
-                # The UID protects another fork that a client has created under the same name since.
-                await self._registry.virtual.delete(request, DeleteOptions(uid=created["uid"]))
-
-    async def stop(self) -> None:
-        if self._resource is not None:
-            await self._resource.stop()
 
 
 class _LazySnapshotResource:
@@ -287,8 +211,6 @@ class _LazyExplanationResource:
         from kube32_sim.features.why.resource import ExplanationResource
 
         deps = self._dependencies
-        # The forecast asks the controllers and kubelets, which a new fork has not started yet.
-        await deps.start_deferred_components()
         explanations = ExplanationResource(
             registry=deps.registry,
             journal=deps.journal,

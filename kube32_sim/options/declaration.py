@@ -41,7 +41,6 @@ class Option(NamedTuple):
         section: The option's heading in the help. The options in a `Group` are listed under that of the group.
         common: Whether `serve --help` shows the option. `serve --help-all` shows all options.
         check: Further validates a converted value other than None, and raises OptionError.
-        inherited: Whether a fork keeps its parent's value. Otherwise, it gets the default.
         flag: The command-line flag. Defaults to the field's name with dashes.
     """
 
@@ -52,7 +51,6 @@ class Option(NamedTuple):
     section: Section = Section.SIMULATION
     common: bool = False
     check: Callable[[Any], object] | None = None
-    inherited: bool = True
     flag: str = ""
 
     def field(self) -> Any:
@@ -95,7 +93,7 @@ class OptionSet:
         options_class: type = type(self)
         for name, option in get_options(options_class).items():
             value = getattr(self, name)
-            if value is not option.default:  # Every fixture and fork copies its options several times.
+            if value is not option.default:  # Every fixture copies its options several times.
                 object.__setattr__(self, name, option.resolve(value))
         self._check_combinations()
 

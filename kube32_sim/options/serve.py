@@ -127,7 +127,6 @@ class ServeOptions(OptionSet):
         default_text=str(KUBECONFIG),
         section=Section.SERVING,
         common=True,
-        inherited=False,
     ).field()
     nodes: int | str = Option(
         IntegerOrText(
@@ -147,20 +146,17 @@ class ServeOptions(OptionSet):
         "--profile kubernetes",
         section=Section.NODES,
         common=True,
-        inherited=False,
     ).field()
     board_file: Path | None = Option(
         File(),
         help="TOML file that defines additional board types.",
         section=Section.NODES,
-        inherited=False,
     ).field()
     worker_board: str | None = Option(
         Text(),
         help="Type of all nodes but the first.",
         default_text="the value of --board if it is set, otherwise cardputer, or linux with --profile kubernetes",
         section=Section.NODES,
-        inherited=False,
     ).field()
     lease_interval: float | None = Option(
         Kube32Duration(minimum="10ms", maximum="10000h"),  # The derived Lease duration is a 32-bit integer.
@@ -222,33 +218,28 @@ class ServeOptions(OptionSet):
         help="Simulated seconds per real second. Requires --clock ticking.",
         default=1.0,
         section=Section.SIMULATION,
-        inherited=False,
     ).field()
     start_time: str | None = Option(
         Time(),
         help="Time at which the virtual or ticking clock of a new cluster starts: an RFC 3339 time or `now`.",
         default_text="2026-01-01T00:00:00Z, or now with a ticking clock",
         section=Section.SIMULATION,
-        inherited=False,
     ).field()
     seed: int | None = Option(
         Integer(),
         help="Seed that makes generated names and UIDs reproducible.",
         default_text="random, or 0 with a virtual or ticking clock",
         section=Section.SIMULATION,
-        inherited=False,
     ).field()
     faults: Path | None = Option(
         File(),
         help="Inject the API errors defined in this FaultScenario file.",
         section=Section.SIMULATION,
-        inherited=False,
     ).field()
     container_behaviors: Path | None = Option(
         File(),
         help="Create the ContainerBehavior objects in this file at startup, replacing any with the same names.",
         section=Section.SIMULATION,
-        inherited=False,
     ).field()
     on_unsimulated: str = Option(
         Choice(get_args(UnsimulatedMode), "MODE"),
@@ -262,7 +253,6 @@ class ServeOptions(OptionSet):
         help="Run the containers that match the rules in this file as processes on the host. Whoever may create such "
         "a pod can run anything as you. Requires authentication, such as --tls-self-signed.",
         section=Section.SIMULATION,
-        inherited=False,
     ).field()
     controllers: str = Option(
         Text("LIST"),
@@ -423,21 +413,18 @@ class ServeOptions(OptionSet):
         section=Section.STORAGE,
         common=True,
         check=parse_store_url,
-        inherited=False,
     ).field()
     etcd: EtcdTlsOptions = Option(
         Group(EtcdTlsOptions),
         help="TLS settings for connecting to etcd.",
         default=NO_ETCD_TLS,
         section=Section.STORAGE,
-        inherited=False,
     ).field()
     election: LeaderElectionOptions = Option(
         Group(LeaderElectionOptions),
         help="Leader election settings for replicas that share an etcd.",
         default=DEFAULT_ELECTION,
         section=Section.LEADER_ELECTION,
-        inherited=False,
     ).field()
     limits: Limits = Option(
         Group(Limits),

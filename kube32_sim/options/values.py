@@ -117,7 +117,7 @@ class ConfigDocument:
 class ConfigFile(File):
     """A YAML or JSON file that holds one object. Python callers may also pass the object itself.
 
-    The file is read once, so forks do not depend on it.
+    The file is read once, so copies of a cluster do not depend on it.
     """
 
     def convert(self, value: object) -> Any:

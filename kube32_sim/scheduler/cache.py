@@ -197,7 +197,6 @@ class SchedulerCache:
         self._domains: dict[str, dict[str | None, list[str]]] = {}
         self._objects: dict[tuple[str, str], dict[str, JsonObject]] = {}
         self._sequence = count(1)
-        self._inherited: dict[str, PodInfo] = {}
         self._incoming: PodInfo | None = None
         self._undo: list[Callable[[], object]] | None = None
 
@@ -252,20 +251,12 @@ class SchedulerCache:
         self.table.release(node, (0,) * len(node.free))  # Invalidates incremental results.
         self.position += 1
 
-    def inherit(self, pods: dict[str, PodInfo]) -> None:
-        """Make `load` keep the order of arrival and binding that a parent cluster's `pods` have. It empties `pods`."""
-        self._inherited = pods
-        self._sequence = count(1 + max((max(pod.order[2], pod.seq) for pod in pods.values()), default=0))
-
     def load(self, nodes: Iterable[StoredObject], pods: Iterable[StoredObject]) -> None:
         """Add stored Nodes and Pods to the cache. Pods are decoded into copies to keep the store's memory use low."""
         for stored in nodes:
             self.put_node(stored.get_object(), stored.revision)
         order = self.model.load_order
         for stored in pods if order is None else sorted(pods, key=lambda pod: order(pod.copy())):
-            if inherited := self._inherited.pop(stored.key, None):
-                # Without a generation, the pod's requirements are read again instead of being shared with the parent.
-                self._incoming = replace(inherited, generation=None, assumed=False)
             self.put_pod(stored.copy(), stored.revision)
 
     def observe(self, event: Event) -> None:

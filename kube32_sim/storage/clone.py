@@ -5,7 +5,6 @@ Objects and events are immutable and therefore shared. Field indexes are rebuilt
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Callable
 
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
@@ -38,14 +37,6 @@ class ClonedStore(MemoryStore):
         self._log_bytes = other._log_bytes
         self._uids = other._uids.copy()
         self._owned = {uid: owned.copy() for uid, owned in other._owned.items()}
-
-    def discard_history(self, group_resource: GroupResource) -> None:
-        """Compact the history of one resource up to the current revision, and keep that of the others."""
-        bucket = self.get_bucket(group_resource)
-        self._log = deque(event for event in self._log if event.stored.group_resource != group_resource)
-        self._log_bytes -= sum(event.retained_bytes for event in bucket.events)
-        bucket.events.clear()
-        bucket.oldest_revision = self.revision
 
     def update_type(
         self, group_resource: GroupResource, resource_type: ResourceType, convert: Callable[[JsonObject], JsonObject]

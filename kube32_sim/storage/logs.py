@@ -1,7 +1,7 @@
 """Store the output of containers, by container and attempt.
 
-Logs are held in memory. A fork inherits them, but they are lost when the server exits. As on a real node, only a
-container's last two attempts are kept, and the oldest output is dropped when a log grows too large.
+Logs are held in memory. A copy of the cluster gets them, but they are lost when the server exits. As on a real node,
+only a container's last two attempts are kept, and the oldest output is dropped when a log grows too large.
 """
 
 from __future__ import annotations

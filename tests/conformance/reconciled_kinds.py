@@ -91,7 +91,6 @@ VIRTUAL: Mapping[Key, str] = {
     ("authorization.k8s.io", "subjectaccessreviews"): _REVIEWED,
     ("sim.kube32.io", "clocks"): "See [Simulator API types](api-types.md)",
     ("sim.kube32.io", "explanations"): "See [Simulator API types](api-types.md)",
-    ("sim.kube32.io", "forks"): "See [Simulator API types](api-types.md)",
     ("sim.kube32.io", "faultscenarios"): "See [Simulator API types](api-types.md)",
     ("sim.kube32.io", "snapshots"): "See [Simulator API types](api-types.md)",
     ("sim.kube32.io", "schedulingpreviews"): "See [Simulator API types](api-types.md)",

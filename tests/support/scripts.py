@@ -62,7 +62,6 @@ class Execution:
 async def execute(pods: PodCluster, text: str, container_name: str = "main", name: str = "p") -> Execution:
     """Run a script with `exec`. The result has no code if the script is still waiting."""
     executor = pods.cluster.executor
-    await executor.prepare()
     pod = await pods.client.get(PODS, "default", name)
     result = Execution()
 

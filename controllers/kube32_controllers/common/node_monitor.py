@@ -213,7 +213,6 @@ class NodeMonitorBase(Controller):
         self._has_reconciled = False
         self._renewals: dict[str, LeaseRenewal] = {}
         self._nodes: dict[str, NodeHealth] = {}
-        self.memory = (self._renewals, self._nodes)
 
     def has_local_kubelet(self, name: str) -> bool:
         """Return whether a node's kubelet runs in this process."""

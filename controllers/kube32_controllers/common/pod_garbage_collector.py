@@ -105,7 +105,6 @@ class PodGarbageCollector(Controller):
         self._terminated_threshold = terminated_threshold
         self._missing_since: dict[str, float] = {}  # by node name
         self._finished: dict[tuple[str, str], _Rank] = {}  # by namespace and name; omits terminating pods
-        self.memory = (self._missing_since,)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         metadata = obj["metadata"]

@@ -178,7 +178,6 @@ class Scheduler(SweepingController):
         self._known_nodes: set[str] = set()
         self._reservations: dict[str, Reservation] = {}  # of the assumed pods, by key
         self._backoff_until: dict[str, float] = {}  # Unix times, for the pods whose reservation failed
-        self.memory = (self._attempt_counts, self._backoff_until, self._known_nodes)
 
     def load(self, store: Store) -> None:
         """Load the stored nodes and pods into the cache.

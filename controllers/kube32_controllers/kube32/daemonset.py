@@ -154,7 +154,6 @@ class Kube32DaemonSetController(Kube32WorkloadController):
 
     def __init__(self) -> None:
         self._nodes = NodeTracker()
-        self.memory = (self._nodes.seen,)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == NODES:

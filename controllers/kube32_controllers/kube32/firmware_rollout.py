@@ -46,7 +46,6 @@ class FirmwareRolloutController(Controller):
     def __init__(self) -> None:
         self._digests: dict[str, str] = {}  # image digest by rollout UID, as of the last reconciliation
         self._started_at: dict[tuple[str, str], float] = {}  # start of the current update, by (rollout UID, node name)
-        self.memory = (self._digests, self._started_at)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         relevant = resource == FIRMWARE_ROLLOUTS or any(map(is_rollout_active, lister.list(FIRMWARE_ROLLOUTS)))

@@ -32,7 +32,6 @@ class UpstreamJobController(JobController, AdoptingController):
     def __init__(self) -> None:
         AdoptingController.__init__(self)
         self._failed_pods: dict[str, dict[str, JsonObject]] = {}  # Job UID -> pod UID -> pod
-        self.memory = (self._failed_pods,)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         return (

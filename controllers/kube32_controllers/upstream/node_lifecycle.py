@@ -111,7 +111,6 @@ class NodeMonitor(NodeMonitorBase):
         super().__init__(now, timeouts)
         self._reported_at: dict[str, float] = {}
         self._registered = {node.name for node in existing}
-        self.memory += (self._reported_at, self._registered)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         old_health = self._nodes.get(key)
@@ -206,7 +205,6 @@ class NodeTaintController(Controller):
     def __init__(self, timeouts: NodeTimeouts) -> None:
         self._delay = timeouts.eviction
         self._zones = ZoneRateLimiter(max(timeouts.interval, _scale_period(TAINT_INTERVAL, timeouts)))
-        self.memory = (self._zones.last_tainted,)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         name = get_name(obj)
@@ -287,7 +285,6 @@ class TaintEvictionController(Controller):
     def __init__(self) -> None:
         self._first_seen: dict[str, dict[str, float]] = {}  # by node name and taint key
         self._pending: dict[str, list[JsonObject]] = {}  # references to the pods that await eviction, by node name
-        self.memory = (self._first_seen, self._pending)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == NODES:

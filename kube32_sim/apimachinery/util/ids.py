@@ -22,26 +22,13 @@ class IdGenerator:
 
     name_override: Callable[[tuple[str, str], dict[str, Any]], str] = staticmethod(lambda group_resource, obj: "")
 
-    def __init__(self, seed: int | None = None, start_revision: int = 0) -> None:
+    def __init__(self, seed: int | str | None = None, start_revision: int = 0) -> None:
         effective_seed = seed if seed is None or not start_revision else f"{seed} from revision {start_revision}"
         self._random = random.Random(effective_seed)  # None seeds from the operating system
-        self._origin = "" if effective_seed is None else str(effective_seed)
 
     def reseed(self, marker: int) -> None:
         """Switch to a new sequence, derived deterministically from the current state and `marker`."""
         self._random = random.Random(f"{self._random.getrandbits(64)} and {marker}")
-
-    def fork(self, label: str) -> IdGenerator:
-        """Return an independent generator whose seed is derived from this generator's seed and `label`.
-
-        If this generator was given a seed, forking does not change the values that it produces.
-        """
-        if not self._origin:
-            self._origin = str(self._random.getrandbits(64))
-        child = IdGenerator(0)
-        child._origin = f"{self._origin}, branch at {label}"
-        child._random = random.Random(child._origin)
-        return child
 
     def generate_uid(self) -> str:
         """Return a version 4 UUID. Formatting it here is several times faster than `uuid.UUID`."""

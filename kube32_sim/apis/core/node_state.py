@@ -31,9 +31,9 @@ def has_simulated_kubelet(node: JsonObject) -> bool:
     return bool(get_simulated_node_type(node)) or RUNS_AS in (node["metadata"].get("annotations") or {})
 
 
-def find_fault_obstacle(node: JsonObject, fault: NodeFault, *, is_fork: bool = False) -> str:
-    """Return why a node cannot be given a fault, or "" if it can. A fork simulates external kubelets too."""
-    if not fault.silences_node and not is_fork and not has_simulated_kubelet(node):
+def find_fault_obstacle(node: JsonObject, fault: NodeFault) -> str:
+    """Return why a node cannot be given a fault, or "" if it can."""
+    if not fault.silences_node and not has_simulated_kubelet(node):
         return "the simulator does not run this node's kubelet, so only stopped and partitioned are supported"
     if fault.kind in LINUX_FAULT_KINDS and reports_free_resources(node):
         return "it is a board, and kube32's kubelet neither evicts pods nor shuts down gracefully; use a Linux node"

@@ -1,6 +1,6 @@
 """Sign and verify ServiceAccount tokens, which are JSON Web Tokens as in Kubernetes.
 
-Every cluster has its own signing key, because forks and snapshots keep the UIDs that tokens refer to. A server with
+Every cluster has its own signing key, because copies and snapshots keep the UIDs that tokens refer to. A server with
 persistent storage also persists its key (see `cluster.credentials`).
 """
 
@@ -69,7 +69,6 @@ class SigningKey:
         pem: An RSA or ECDSA private key. If None, an RSA key is generated on first use.
         issuer: The issuer, which is also the API server's only audience. If None, the defaults apply.
         also_trusted: Further keys whose tokens are accepted.
-        parent: For a fork, the original cluster's key. The fork accepts the original's tokens but cannot sign any.
 
     Attributes:
         audiences: The audiences that the API server accepts. The first is the default of new tokens.
@@ -81,16 +80,11 @@ class SigningKey:
         *,
         issuer: str | None = None,
         also_trusted: Sequence[VerificationKey] = (),
-        parent: SigningKey | None = None,
     ) -> None:
         self._pem = pem
         self._also_trusted = also_trusted
-        self._parent = parent
         self.issuer: str = issuer or ISSUER
         self.audiences: tuple[str, ...] = (issuer,) if issuer else (AUDIENCE, ISSUER)
-        if parent is not None:
-            self.issuer = parent.issuer
-            self.audiences = parent.audiences
 
     @cached_property
     def private_key(self) -> RSAPrivateKey | EllipticCurvePrivateKey:
@@ -111,8 +105,7 @@ class SigningKey:
 
     @cached_property
     def trusted_keys(self) -> Sequence[VerificationKey]:
-        inherited = () if self._parent is None else self._parent.trusted_keys
-        by_id = {key.id: key for key in (self.public_key, *self._also_trusted, *inherited)}
+        by_id = {key.id: key for key in (self.public_key, *self._also_trusted)}
         return tuple(by_id.values())
 
 

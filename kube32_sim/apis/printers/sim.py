@@ -21,23 +21,11 @@ def _build_clock_cells(obj: JsonObject) -> Sequence[Cell]:
     return get_name(obj), status.get("mode", ""), status.get("now", "")
 
 
-def _build_fork_cells(obj: JsonObject) -> Sequence[Cell]:
-    status = get_nested_map(obj, "status")
-    return get_name(obj), status.get("server", ""), status.get("revision", ""), status.get("forkedAt", "")
-
-
 COLUMNS = {
     (sim.GROUP, "Clock"): build_columns(
         _build_clock_cells,
         NAME,
         build_string_column("Mode", "Real, Virtual or Ticking. A virtual clock moves only when it is advanced."),
         build_string_column("Now", "The current time of the clock."),
-    ),
-    (sim.GROUP, "Fork"): build_columns(
-        _build_fork_cells,
-        NAME,
-        build_string_column("Server", "The URL of the fork's API server."),
-        build_string_column("Revision", "The resourceVersion at which the cluster was forked."),
-        build_string_column("Forked", "The cluster time at which the fork was created."),
     ),
 }

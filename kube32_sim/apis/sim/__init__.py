@@ -8,7 +8,6 @@ from kube32_sim.apis.sim import (
     clocks,
     explanations,
     faults,
-    forks,
     previews,
     snapshots,
 )
@@ -16,7 +15,7 @@ from kube32_sim.apis.sim.schema_helpers import API_VERSION, GROUP, PREFIX, VERSI
 
 __all__ = ["API_VERSION", "GROUP", "PREFIX", "VERSION"]
 
-_TYPES = (blobs, clocks, explanations, faults, forks, previews, snapshots)
+_TYPES = (blobs, clocks, explanations, faults, previews, snapshots)
 
 
 PROFILE_LABEL = f"{GROUP}/profile"  # on the Clock, so that clients can look up the profile of a server

@@ -1,4 +1,4 @@
-"""Schemas of `blobs`. Binary data is stored as objects, so that stores, forks and snapshots include it."""
+"""Schemas of `blobs`. Binary data is stored as objects, so that stores and snapshots include it."""
 
 from __future__ import annotations
 

@@ -13,22 +13,9 @@ if TYPE_CHECKING:
     from kube32_sim.apiserver.server.certificate_authority import CertificateAuthority
 
 
-@dataclass(slots=True)
-class AccessRestrictions:
-    """The limits on access that can be added while a cluster runs.
-
-    A cluster shares this object with all its forks, including older ones, because a fork can hold its parent's tokens.
-
-    Attributes:
-        anonymous_denial: If set, why requests without credentials are forbidden, whatever RBAC grants.
-    """
-
-    anonymous_denial: str = ""
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Credentials:
-    """A cluster's credentials. A fork inherits all but `key` and `authority`.
+    """A cluster's credentials.
 
     Attributes:
         users_by_token: Static bearer tokens, or None if the server requires no authentication.
@@ -46,7 +33,6 @@ class Credentials:
     context: ssl.SSLContext | None
     ca: bytes | None
     authority: CertificateAuthority | None = None
-    restrictions: AccessRestrictions = field(default_factory=AccessRestrictions)
 
     @property
     def ca_text(self) -> str:

@@ -44,7 +44,6 @@ class RemoteCommandHandler:
         self._commands = commands
 
     async def __call__(self, context: RequestContext) -> web.StreamResponse:
-        await self._commands.prepare()
         options = _parse_stream_options(context.query)
         pod, run = self._find_running_container(context, options)
         self._streams.admit()

@@ -57,7 +57,7 @@ async def create(registry: Registry, request: WriteRequest, body: JsonObject) ->
 async def activate(registry: Registry, request: WriteRequest) -> JsonObject:
     """Set a Device's `status.lastUsedAt` to the current time and return a success Status.
 
-    The time is persisted so that the leader and any forks can see it.
+    The time is persisted so that the leader can see it.
     """
     used = {"lastUsedAt": format_rfc3339_micro(registry.clock.now())}
     await registry.update_without_strategy(request, lambda device: device | {"status": device["status"] | used})

@@ -124,7 +124,7 @@ class BearerTokenAuthenticator:
         bound = next((kind for kind in ("secret", "pod", "node") if kind in details), "")
         valid = not bound or self._bound_object_exists(bound, namespace, details[bound])
         if claims["iss"] == LEGACY_ISSUER:
-            valid = valid and self._secret_has_token(namespace, details["secret"], claims, token)
+            valid = valid and self._secret_has_token(namespace, details["secret"], token)
         return "" if valid else "service account token has been invalidated"
 
     def _bound_object_exists(self, kind: str, namespace: str, bound: JsonObject) -> bool:
@@ -137,18 +137,11 @@ class BearerTokenAuthenticator:
         since = obj["metadata"].get("deletionTimestamp")
         return since is not None and parse_time(since) < self._now() - LEEWAY
 
-    def _secret_has_token(self, namespace: str, secret: JsonObject, claims: JsonObject, token: str) -> bool:
-        """Return whether a legacy token's Secret still contains that token, or a fork's replacement for it."""
+    def _secret_has_token(self, namespace: str, secret: JsonObject, token: str) -> bool:
+        """Return whether a legacy token's Secret still contains that token."""
         obj = self._cluster.get(SECRETS, namespace, secret["name"]) or {}
         stored_token: str = (obj.get("data") or {}).get("token", "")
-        if _is_same_token(stored_token, token):
-            return True
-        # RS256 signatures are deterministic, so this reproduces the result of `reissue_stored_token`.
-        return _is_same_token(stored_token, service_account_tokens.sign_token(claims, self._key))
-
-
-def _is_same_token(base64_token: str, token: str) -> bool:
-    return hmac.compare_digest(base64_token.encode(), reviews.encode_base64(token).encode())
+        return hmac.compare_digest(stored_token.encode(), reviews.encode_base64(token).encode())
 
 
 def _check_audiences(user: User, audiences: Sequence[str], targets: Sequence[str]) -> AuthenticationResult:

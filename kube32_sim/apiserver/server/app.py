@@ -9,10 +9,10 @@ import asyncio
 import logging
 import ssl
 import sys
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from email.utils import formatdate
 from functools import lru_cache
-from typing import Any, Protocol
+from typing import Any
 
 from aiohttp import StreamReader, hdrs, web
 from aiohttp.http import RawRequestMessage, StreamWriter
@@ -20,10 +20,9 @@ from multidict import CIMultiDict
 
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apiserver.endpoints.request_context import BODY_LIMIT_MARGIN
-from kube32_sim.apiserver.endpoints.watch import StreamTracker
-from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.filters.security_headers import add_security_headers
 from kube32_sim.apiserver.server.connections import MAX_HEADERS, Connection, ConnectionTracker, configure_keepalive
+from kube32_sim.apiserver.server.handler import ApiHandler
 from kube32_sim.apiserver.server.tls_acceptor import TlsAcceptor
 from kube32_sim.options import DEFAULT_LIMITS, Limits
 
@@ -31,18 +30,6 @@ SHUTDOWN_SECONDS = 1.0
 LISTEN_BACKLOG = 4096
 # Malformed requests get a 400; logging a traceback for each one is only noise.
 logging.getLogger("aiohttp.server").setLevel(logging.CRITICAL)
-
-
-class RequestHandler(Protocol):
-    """Handles the requests that an `ApiServer` accepts."""
-
-    rejections: RejectionCounter
-
-    @property
-    def streams(self) -> StreamTracker | None:
-        """The open watches and log streams, which the server closes when it stops."""
-
-    def __call__(self, request: web.BaseRequest) -> Awaitable[web.StreamResponse]: ...
 
 
 @lru_cache(maxsize=4)
@@ -81,7 +68,7 @@ def build_request_factory(clock: Clock, max_body_bytes: int) -> Callable[..., we
 class _LimitEnforcingServer(web.Server):
     """An aiohttp server whose connections enforce the configured limits."""
 
-    def __init__(self, handler: RequestHandler, clock: Clock, limits: Limits) -> None:
+    def __init__(self, handler: ApiHandler, clock: Clock, limits: Limits) -> None:
         super().__init__(
             handler,
             request_factory=build_request_factory(clock, limits.max_request_body_bytes),
@@ -106,7 +93,7 @@ class _LimitEnforcingServer(web.Server):
 class ApiServer:
     """The HTTP or HTTPS listener of the API server."""
 
-    def __init__(self, handler: RequestHandler, clock: Clock, limits: Limits = DEFAULT_LIMITS) -> None:
+    def __init__(self, handler: ApiHandler, clock: Clock, limits: Limits = DEFAULT_LIMITS) -> None:
         self._handler = handler
         self._clock = clock
         self._limits = limits
@@ -137,8 +124,7 @@ class ApiServer:
 
     async def stop(self) -> None:
         """Close the open streams, wait briefly for running requests and stop listening."""
-        if self._handler.streams is not None:
-            self._handler.streams.close()
+        self._handler.streams.close()
         if self._listener is not None:
             self._listener.close()
             self._listener = None

@@ -28,7 +28,6 @@ from kube32_sim.apimachinery.util.metrics import stopwatch
 from kube32_sim.apimachinery.util.offload import offload
 from kube32_sim.apiserver.authentication import impersonation, openid
 from kube32_sim.apiserver.authentication.authenticator import Authenticator
-from kube32_sim.apiserver.authentication.credentials import AccessRestrictions
 from kube32_sim.apiserver.authorization import (
     POD_CONNECT_SUBRESOURCES,
     authorize,
@@ -155,7 +154,6 @@ class ApiHandler:
         inflight: InflightLimiter | None = None,
         *,
         commands: RemoteCommands,
-        restrictions: AccessRestrictions,
         middleware: Sequence[Middleware] = (),
         inner_middleware: Sequence[Middleware] = (),
         request_filter: RequestFilter | None = None,
@@ -175,7 +173,8 @@ class ApiHandler:
         self._idle_waiter = IdleWaiter(registry.clock, limits.request_timeout)
         self.observer: RequestObserver | None = None
         self.last_request_time = -inf  # on the monotonic real clock
-        self._restrictions = restrictions
+        self.anonymous_denial = ""
+        """If set, why requests without credentials are forbidden, whatever RBAC grants."""
         self._max_body_bytes = limits.max_request_body_bytes
         self._filter = request_filter
         self._middleware = [*middleware, self.inflight.wrap, *inner_middleware]
@@ -244,7 +243,7 @@ class ApiHandler:
         user = self._authenticator.authenticate(request)
         if self._filter is not None:
             self._filter.check(request, info, user)
-        denial = self._restrictions.anonymous_denial
+        denial = self.anonymous_denial
         if denial and user.is_anonymous and info.kind not in ("health", "version"):
             raise errors.forbidden(attributes.group, attributes.resource, attributes.name, denial)
         authorizer = self._registry.authorizer

@@ -9,7 +9,7 @@ from __future__ import annotations
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Protocol
+from typing import Protocol
 
 from kube32_sim.apimachinery.selectors import EVERYTHING, LabelSelector
 from kube32_sim.apimachinery.types import JsonObject
@@ -133,7 +133,6 @@ class Emit:
 
 
 Action = Create | Delete | Update | Patch | Emit
-Memory = tuple[dict[Any, Any] | set[Any], ...]
 
 Trigger = Callable[[Callable[[], None]], Callable[[], None]]
 """Subscribes a callback to something that happens outside the watched objects, and returns a function to cancel it."""
@@ -192,15 +191,12 @@ class Controller(Protocol):
         source: Delivers the objects and events instead of the store, for a controller that watches every type.
         is_housekeeping: No other controller reacts to this one's writes, so a virtual clock may put off its passes
             until the end of idle time. Such a controller needs an interval.
-        memory: Collections of plain data with what the stored objects do not show, such as back-offs. A fork fills
-            its controller's with deep copies of their items, so change them in place instead of replacing them.
     """
 
     watches: tuple[Resource, ...]
     heartbeats: tuple[Resource, ...] = ()
     source: StoreLister | None = None
     is_housekeeping: bool = False
-    memory: Memory = ()
 
     @abstractmethod
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:

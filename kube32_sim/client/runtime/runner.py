@@ -11,8 +11,7 @@ import logging
 import re
 from collections.abc import Callable, Container, Iterable, Iterator
 from contextlib import nullcontext
-from copy import deepcopy
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from heapq import heapify, heappop, heappush
 from math import ceil, floor, inf
@@ -28,8 +27,6 @@ from kube32_sim.client.runtime.controller import (
     Action,
     Controller,
     Create,
-    Emit,
-    Memory,
     ReconcileResult,
     SweepingController,
     Trigger,
@@ -96,21 +93,6 @@ class DelayingQueue:
             yield key
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class RunnerState:
-    """What a fork inherits from a `ControllerRunner`: its controller's memory, its schedule and its pending keys."""
-
-    memory: Memory
-    start: float
-    last_pass: int
-    reconcile_count: int
-    dirty: dict[str, None]
-    dirty_since: float | None
-    due_times: dict[str, float]
-    failures: dict[str, int]
-    awaiting_quota: set[str]
-
-
 class ControllerRunner:
     """The work queue and reconcile loop of one controller.
 
@@ -142,7 +124,6 @@ class ControllerRunner:
         self._list_initial: Callable[[Resource], Iterable[Any]] = informer.list_stored
         self._accepts_key: Callable[[str], bool] | None = None
         self._is_silent = False
-        self._is_inherited = False
         self._dirty: dict[str, None] = {}
         self._initial_objects: list[tuple[Resource, Any]] = []
         self._dirty_since: float | None = None
@@ -185,45 +166,12 @@ class ControllerRunner:
             for stored in list_observed(resource):
                 self._map_to_keys(resource, stored)
 
-    def copy_state(self) -> RunnerState:
-        return RunnerState(
-            memory=deepcopy(self._controller.memory),
-            start=self._start,
-            last_pass=self._last_pass,
-            reconcile_count=self._reconcile_count,
-            dirty=self._dirty.copy(),
-            dirty_since=self._dirty_since,
-            due_times=self._queue.due_times.copy(),
-            failures=self._failures.copy(),
-            awaiting_quota=self._failures.keys() & self._cancel_triggers.keys(),
-        )
-
-    def inherit(self, state: RunnerState) -> None:
-        """Continue from a parent cluster's runner. Watch from now on, because a fork's first write precedes `start`."""
-        self._is_inherited = True
-        for own, inherited in zip(self._controller.memory, state.memory, strict=True):
-            own.clear()
-            own.update(inherited)
-        self._start, self._last_pass = state.start, state.last_pass
-        self._dirty, self._dirty_since = state.dirty, state.dirty_since
-        self._reconcile_count = state.reconcile_count
-        self._failures = state.failures
-        for key, when in state.due_times.items():
-            self._queue.set(key, when)
-        self._subscribe()
-        for key in sorted(state.awaiting_quota):
-            self._retry_when_quota_changes(key)
-
-    def _subscribe(self) -> None:
+    def start(self) -> None:
+        """Start watching, and schedule the first reconciliation pass over all existing objects."""
         self._unsubscribe = self._informer.subscribe(
             self._controller.watches, self._mark_keys_dirty, self._controller.heartbeats
         )
-
-    def start(self) -> None:
-        """Start watching, and schedule the first reconciliation pass over all existing objects."""
-        if not self._is_inherited:
-            self._subscribe()
-            self._start = self._dirty_since = self._clock.now()
+        self._start = self._dirty_since = self._clock.now()
         if self._sweep is None:
             for resource in self._controller.watches:
                 self._initial_objects += ((resource, stored) for stored in self._list_initial(resource))
@@ -301,47 +249,20 @@ class ControllerRunner:
             log.exception("%s: failed to compute the keys for %s %s", self._name, resource.plural, stored.key)
             return ()
 
-    async def _map_initial_objects(self, keys: dict[str, None]) -> None:
-        """Show the controller the objects that existed at its start, once, and add their keys to `keys`."""
+    async def _pop_dirty_keys(self) -> Iterable[str]:
+        """Return and clear the dirty keys. The first call includes the keys of all initial objects."""
         unseen = self._initial_objects
         self._initial_objects = []
         for number, (resource, stored) in enumerate(unseen, 1):
-            keys.update(dict.fromkeys(self._map_to_keys(resource, stored)))
+            self._dirty.update(dict.fromkeys(self._map_to_keys(resource, stored)))
             if number % INITIAL_SYNC_YIELD_EVERY == 0:
                 await yield_to_loop()
-
-    async def _pop_dirty_keys(self) -> Iterable[str]:
-        """Return and clear the dirty keys. The first call includes the keys of all initial objects."""
-        if self._initial_objects:
-            await self._map_initial_objects(self._dirty)
         keys = self._dirty
         self._dirty = {}
         self._metrics.depth = 0
         return keys
 
-    async def _rebuild_caches(self) -> None:
-        """Reconcile the keys that were at rest in the parent cluster, which restores their caches and triggers.
-
-        The other keys keep their place in the inherited schedule, or a fork would act on them before its parent does.
-        """
-        await self._informer.wait_until_complete()
-        if self._sweep is not None:
-            self._request_pass()
-        keys: dict[str, None] = {}
-        await self._map_initial_objects(keys)
-        count = self._reconcile_count
-        for key in keys:
-            due = self._queue.due_times.get(key, inf)
-            awaits_retry = key in self._failures and due < inf
-            if due > self._clock.now() and key not in self._dirty and not awaits_retry:
-                await self._reconcile(key, is_repeat=True)
-                if due < self._queue.due_times.get(key, inf):
-                    self._queue.set(key, due)
-        self._reconcile_count = count  # It decides when this runner yields, and so how controllers interleave.
-
     async def _run(self) -> None:
-        if self._is_inherited:
-            await self._rebuild_caches()
         while True:
             await self._wait_until_due()
             if self._interval is None and self._dirty and self._informer.count(PODS) >= MANY_PODS:
@@ -434,7 +355,7 @@ class ControllerRunner:
         except Exception:
             log.exception("%s: failed to list the keys to reconcile", self._name)
 
-    async def _reconcile(self, key: str, *, is_repeat: bool = False) -> None:
+    async def _reconcile(self, key: str) -> None:
         if self._accepts_key is not None and not self._accepts_key(key):
             return
         self._reconcile_count += 1
@@ -457,8 +378,6 @@ class ControllerRunner:
                 now, before = self._clock.now(), self._clock.monotonic()
                 result = self._controller.reconcile(key, lister, now)
                 del lister
-            if is_repeat and all(isinstance(action, Emit) for action in result.actions):
-                result = replace(result, actions=(), is_futile=False)  # The parent cluster has recorded these Events.
             self._set_trigger(key, result.requeue_on)  # before any other task can run
             if (duration := self._clock.monotonic() - before) > SLOW_RECONCILE_SECONDS:
                 self._paused_until = before + duration + min(duration * SLOW_RECONCILE_PAUSE_FACTOR, MAX_PAUSE_SECONDS)

@@ -30,8 +30,7 @@ SenderFinder = Callable[[Store, RequestContext], Awaitable[str]]
 class UnsupportedFaultHook(KindHook):
     """Hook that rejects the faults that a node's kubelet cannot carry out, and warns if the scheduler ignores one."""
 
-    def __init__(self, *, ignores_pressure: bool, is_fork: bool) -> None:
-        self._is_fork = is_fork
+    def __init__(self, *, ignores_pressure: bool) -> None:
         self._ignores_pressure = ignores_pressure
 
     def applies_to(self, resource_type: ResourceType) -> bool:
@@ -42,7 +41,7 @@ class UnsupportedFaultHook(KindHook):
         if not text or write.old is None or text == get_annotations(write.old).get(FAULT):
             return
         fault = parse_fault(text)
-        if fault is not None and (reason := find_fault_obstacle(write.obj, fault, is_fork=self._is_fork)):
+        if fault is not None and (reason := find_fault_obstacle(write.obj, fault)):
             cause = errors.invalid_value(f"metadata.annotations[{FAULT}]", text, reason)
             raise errors.invalid("", "Node", write.request.name, [cause])
         if self._ignores_pressure and text.endswith("-pressure"):

@@ -1,6 +1,6 @@
 """Serve SchedulingPreview requests from the server's current state.
 
-Kestrel places pods in a worker thread. The copy of the cluster runs on the server's event loop, as forks do.
+Kestrel places pods in a worker thread. The copy of the cluster runs on the server's event loop.
 """
 
 from __future__ import annotations

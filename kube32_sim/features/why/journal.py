@@ -109,13 +109,6 @@ class Journal:
         full = len(self._entries) == self._entries.maxlen
         return self._entries[0].at if full else self.started_at
 
-    def fork(self, clock: Clock) -> Journal:
-        """Return an independent copy that uses `clock`."""
-        copy = Journal(clock, self._entries.maxlen or MAX_ENTRIES)
-        copy._entries.extend(self)
-        copy.started_at = self.started_at
-        return copy
-
     def clear(self) -> None:
         """Discard all entries and restart recording from the current time."""
         self._entries.clear()

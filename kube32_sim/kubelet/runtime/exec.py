@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 import shlex
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Sequence
 from copy import deepcopy
 
 from kube32_sim.apimachinery import errors
@@ -25,19 +25,12 @@ class ContainerExecutor:
 
     Attributes:
         functions: The functions that tests have registered. The last one is asked first.
-        start_kubelets: Set while the start of the kubelets is deferred, as it is in a new fork.
     """
 
     def __init__(self, runtime: ContainerRuntime) -> None:
         self._runtime = runtime
-        self.start_kubelets: Callable[[], Awaitable[None]] | None = None
         self._function_error: Exception | None = None
         self.functions: list[ExecFunction] = []
-
-    async def prepare(self) -> None:
-        if self.start_kubelets is not None:
-            await self.start_kubelets()
-            self.start_kubelets = None
 
     def find_attempt(self, pod: JsonObject, container: str) -> tuple[int, float] | None:
         running = self._find_running(pod, container)

@@ -82,9 +82,9 @@ def test_reference_boards_report_kube32_resources(cluster: BlockingCluster) -> N
         assert cardputer[field] == {"cpu": "2", "memory": heap, "hardware.kube32.io/sd": "8Gi", **others}
 
 
-async def test_only_control_plane_reserves_memory_in_cluster_and_fork() -> None:
-    async with Cluster(board="generic", clock="virtual") as cluster, cluster.fork() as fork:
-        for target in (cluster, fork):
+async def test_only_control_plane_reserves_memory_in_cluster_and_copy() -> None:
+    async with Cluster(board="generic", clock="virtual") as cluster, cluster.copy() as copy:
+        for target in (cluster, copy):
             await target.advance("1m")
             nodes = (await target.client.list(NODES)).items
             assert [node["status"]["allocatable"]["memory"] for node in nodes] == ["1540Ki", "1716Ki"]

@@ -17,9 +17,6 @@ COMMANDS = [
     "clock advance 1s",
     "faults show",
     "faults board n stopped",
-    "fork",
-    "fork --list",
-    "fork --delete x",
 ]
 
 

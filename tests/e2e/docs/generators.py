@@ -22,7 +22,7 @@ equivalent to `kube32-sim`. See [Command-line conventions](cli.md) for credentia
 ## Connection options
 
 Every command accepts these options, except `serve`, `envtest` and `completion`.
-`kubelet` and `fork` describe their own.
+`kubelet` describes its own.
 """
 TYPES_INTRO = f"""# Simulator API types
 
@@ -48,7 +48,6 @@ GUIDES = {
     "preview": "preview",
     "why": "why",
     "faults": "faults",
-    "fork": "forks",
     "snapshot": "snapshots",
     "envtest": "envtest",
 }

@@ -15,7 +15,6 @@ from kube32_sim.client import (
     CLOCKS,
     DEPLOYMENTS,
     EVENTS,
-    FORKS,
     NAMESPACES,
     NODES,
     PODS,
@@ -241,7 +240,7 @@ FAILURES: dict[str, FailingRequest] = {
     "patch missing scenario": lambda c: c.patch(FAULTS, "", "cluster", {"spec": {"seed": 1}}),
     "update with empty scenario": lambda c: c.update(FAULTS, "", {"metadata": {"name": "cluster"}, "spec": {}}),
     "unknown scenario field": lambda c: c.create(FAULTS, "", {"metadata": {"name": "cluster"}, "spec": {"sed": 1}}),
-    "patch fork": lambda c: c.patch(FORKS, "", "f", {"metadata": {}}),
+    "patch clock": lambda c: c.patch(CLOCKS, "", "cluster", {"metadata": {}}),
     "update clock": lambda c: c.update(CLOCKS, "", {"metadata": {"name": "cluster"}}),
     "list previews": lambda c: c.list(Resource("sim.kube32.io", "v1alpha1", "schedulingpreviews")),
 }

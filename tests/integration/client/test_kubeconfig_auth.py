@@ -183,7 +183,6 @@ def test_context_selects_cluster_user_and_namespace(tmp_path: Path, monkeypatch:
     [
         "clock show",
         "faults show",
-        "fork",
         "kubelet --name n",
         "preview -f x",
         "preview --explain p",

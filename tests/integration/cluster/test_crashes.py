@@ -81,11 +81,3 @@ async def test_cancelled_and_awaited_tasks_are_not_crashes(virtual_cluster: Clus
     sleeper.cancel()
     await asyncio.gather(sleeper, clock.spawn(work(), "awaited", awaited=True), return_exceptions=True)
     await virtual_cluster.settle()
-
-
-async def test_crash_in_a_fork_is_raised_on_exit_and_spares_the_parent(virtual_cluster: Cluster) -> None:
-    with pytest.raises(BackgroundTaskError):  # noqa: PT012
-        async with virtual_cluster.fork() as fork:
-            crash_task(fork)
-            assert (await fetch(f"{fork.url}/readyz"))[0] == 503
-    await virtual_cluster.settle()

@@ -378,17 +378,6 @@ async def test_advance_over_http_waits_and_warns_about_a_failed_node() -> None:
         assert failures == {"desk": EPOCH + 1}
 
 
-async def test_fork_keeps_the_node_of_a_live_script_and_does_not_wait() -> None:
-    async with build_cluster(LONG) as cluster:
-        await register(cluster, leaseDurationSeconds=LONG)
-        async with repeat(lambda: renew(cluster, now=cluster.clock.now)):
-            await cluster.advance("1h")
-        async with cluster.fork() as fork:
-            failures = record_failures(fork)
-            await fork.advance("10m")
-        assert not failures
-
-
 @pytest.mark.parametrize("profile", PROFILES)
 async def test_live_node_stays_ready_at_a_high_speed(profile: str) -> None:
     async with build_cluster(LONG, profile=profile, clock_speed=100_000) as cluster:

@@ -1,4 +1,4 @@
-"""Test that API rules follow the profile, and that stores, forks and snapshots remember it."""
+"""Test that API rules follow the profile, and that stores, copies and snapshots remember it."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ async def test_numbered_slice_is_renamed_when_new_service_needs_its_name() -> No
         assert await list_names(cluster, SLICES, f"{label}=web-1") == ["web-1"]
 
 
-async def test_store_and_fork_preserve_profile(tmp_path: Path) -> None:
+async def test_store_and_copy_preserve_profile(tmp_path: Path) -> None:
     path = tmp_path / "store"
     async with Cluster(profile="kubernetes", store=f"sqlite:{path}", **BARE):
         pass
@@ -59,10 +59,10 @@ async def test_store_and_fork_preserve_profile(tmp_path: Path) -> None:
         with pytest.raises(StoreError, match="has the kubernetes profile"):
             await Cluster(store=f"sqlite:{path}", **{**BARE, **conflict}).start()
     assert path.read_bytes() == before
-    async with Cluster(store=f"sqlite:{path}", clock="virtual") as cluster, cluster.fork() as fork:
+    async with Cluster(store=f"sqlite:{path}", clock="virtual") as cluster, cluster.copy() as copy:
         await cluster.settle()
         assert await list_names(cluster, NODES) == ["linux-0", "linux-1"]
-        assert fork.profile.name == "kubernetes"
+        assert copy.profile.name == "kubernetes"
 
 
 async def test_store_without_profile_defaults_to_kube32(tmp_path: Path) -> None:

@@ -160,9 +160,6 @@ def test_patch_must_be_a_mapping(cluster: BlockingCluster) -> None:
 
 
 def test_argument_of_the_wrong_type_gets_a_clear_error(cluster: BlockingCluster) -> None:
-    async def fork(**arguments: Any) -> None:
-        async with cluster.cluster.fork(**arguments):
-            pass
 
     calls = {
         'a reference must be a string such as "pod/web", not dict': lambda: cluster.get(POD),
@@ -171,8 +168,6 @@ def test_argument_of_the_wrong_type_gets_a_clear_error(cluster: BlockingCluster)
         "a manifest must be a dictionary": lambda: cluster.apply(None),
         "labels must be a selector": lambda: cluster.list("pods", labels={"app": "led"}),
         "invalid wait condition None": lambda: cluster.wait_for("pod/led", None),
-        "port must be an integer, not True": lambda: cluster.run(fork(port=True)),
-        "name must be a string, not 3": lambda: cluster.run(fork(name=3)),
     }
     for message, call in calls.items():
         with pytest.raises(TypeError, match=message):

@@ -152,14 +152,17 @@ async def test_virtual_clock_can_start_now_or_at_a_datetime() -> None:
         assert cluster.clock.now() == EPOCH + 86400
 
 
-async def test_fork_continues_on_a_virtual_clock() -> None:
-    async with Cluster(clock="ticking", clock_speed=100, start_time=START) as cluster, cluster.fork() as fork:
-        forked_at = fork.clock.now()
-        assert parse_time(START) <= forked_at <= cluster.clock.now()
-        await eventually(lambda: cluster.clock.now() > forked_at + 1, "the original moves on")
-        await fork.advance("10m")
-        assert fork.clock.now() == pytest.approx(forked_at + 600, abs=1e-5, rel=0)
-        assert all(map(is_node_ready, (await fork.client.list(NODES)).items))
+async def test_copy_continues_on_a_virtual_clock() -> None:
+    async with (
+        Cluster(clock="ticking", clock_speed=100, start_time=START) as cluster,
+        cluster.copy(clock="virtual", clock_speed=1) as copy,
+    ):
+        copied_at = copy.clock.now()
+        assert parse_time(START) <= copied_at <= cluster.clock.now()
+        await eventually(lambda: cluster.clock.now() > copied_at + 1, "the original moves on")
+        await copy.advance("10m")
+        assert copy.clock.now() == pytest.approx(copied_at + 600, abs=1e-5, rel=0)
+        assert all(map(is_node_ready, (await copy.client.list(NODES)).items))
 
 
 @pytest.mark.parametrize(

@@ -64,9 +64,9 @@ async def test_issued_certificate_authenticates_a_user_who_is_subject_to_rbac(cl
         assert (await jane.list(PODS, "default")).items == []
 
 
-async def test_certificate_from_a_fork_is_not_signed_by_the_parent(cluster: Cluster) -> None:
-    async with cluster.fork() as fork:
-        csr = await submit_and_approve(fork, signing_request("jane", "CN=jane"))
+async def test_certificate_from_a_copy_is_not_signed_by_the_template(cluster: Cluster) -> None:
+    async with cluster.copy() as copy:
+        csr = await submit_and_approve(copy, signing_request("jane", "CN=jane"))
     certificate = x509.load_pem_x509_certificate(base64.b64decode(csr["status"]["certificate"]))
     with pytest.raises(InvalidSignature):
         certificate.verify_directly_issued_by(x509.load_pem_x509_certificate(cluster.access.ca))

@@ -62,13 +62,13 @@ async def test_pod_uses_profile_of_its_scheduler_name(scheduler: str, expected: 
         assert [event["source"]["component"] for event in events] == [scheduler for node in expected if node]
 
 
-async def test_fork_keeps_config_after_file_is_deleted(tmp_path: Path) -> None:
+async def test_copy_keeps_config_after_file_is_deleted(tmp_path: Path) -> None:
     path = tmp_path / "scheduler.yaml"
     path.write_text(yaml.safe_dump(build_scheduler_config(with_plugins("score", disabled="*"))))
     async with Cluster(**OPTIONS, scheduler_config=path) as cluster:
         path.unlink()
-        async with cluster.fork() as fork:
-            assert await place_two_pods(fork) == ["n1", "n1"]
+        async with cluster.copy() as copy:
+            assert await place_two_pods(copy) == ["n1", "n1"]
 
 
 async def test_disabled_plugins_neither_filter_nor_preempt() -> None:

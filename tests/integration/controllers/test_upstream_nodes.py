@@ -164,13 +164,13 @@ async def test_pod_waits_for_required_volume_sources(cluster: Cluster) -> None:
         events = await cluster.client.list(EVENTS, field_selector=f"reason=FailedMount,involvedObject.name=p{number}")
         assert events.items[0]["message"].endswith(message)
     await start_with_volume(cluster, {"secret": {"secretName": "s", "optional": True}}, "optional")
-    async with cluster.fork() as fork:
-        await fork.advance(1)
-        await fork.client.create(Resource("", "v1", "configmaps"), "default", config_map("c"))
-        await fork.client.delete(PODS, "default", "p3")
-        await fork.advance(2)
-        assert set(await pods(fork, "status.phase=Running")) == {"optional", "p0"}
-        assert set(await pods(fork, "status.phase!=Running")) == {"p1", "p2"}
+    async with cluster.copy() as copy:
+        await copy.advance(1)
+        await copy.client.create(Resource("", "v1", "configmaps"), "default", config_map("c"))
+        await copy.client.delete(PODS, "default", "p3")
+        await copy.advance(2)
+        assert set(await pods(copy, "status.phase=Running")) == {"optional", "p0"}
+        assert set(await pods(copy, "status.phase!=Running")) == {"p1", "p2"}
 
 
 @pytest.mark.sample(2)

@@ -147,13 +147,12 @@ async def test_rollout_fails_after_node_timeout(cluster, api):
     assert [(await status_after(cluster, seconds))["phase"] for seconds in (59, 2)] == ["Progressing", "Failed"]
 
 
-async def test_fork_keeps_the_node_timeout_of_a_rollout(cluster, api):
+async def test_rollout_fails_at_its_node_timeout(cluster, api):
     await upload(api)
     await set_fault(cluster, WORKER, "stopped")
     await roll_out(cluster, nodeTimeoutSeconds=60)
     await cluster.advance(30)
-    async with cluster.fork() as fork:
-        assert [(await status_after(fork, seconds))["phase"] for seconds in (29, 2)] == ["Progressing", "Failed"]
+    assert [(await status_after(cluster, seconds))["phase"] for seconds in (29, 2)] == ["Progressing", "Failed"]
 
 
 async def test_active_rollout_blocks_uploads_and_rollouts_until_deleted(cluster, api):
@@ -168,12 +167,12 @@ async def test_active_rollout_blocks_uploads_and_rollouts_until_deleted(cluster,
     assert (await upload(api)).status == 200
 
 
-async def test_rollout_continues_after_restart_and_in_a_fork(tmp_path):
+async def test_rollout_continues_after_restart_and_in_a_copy(tmp_path):
     options = {"clock": "virtual", "store": f"sqlite:{tmp_path}/state.db"}
     async with Cluster(**options) as first, connected(first.port) as api:
         await upload(api)
         await roll_out(first)
         await first.advance(20)
-    async with Cluster(**options) as second, second.fork() as fork:
-        for cluster in (fork, second):
+    async with Cluster(**options) as second, second.copy() as copy:
+        for cluster in (copy, second):
             assert (await status_after(cluster, 80))["phase"] == "Complete"

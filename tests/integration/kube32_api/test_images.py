@@ -190,13 +190,13 @@ async def test_only_referenced_and_recent_modules_are_retained(cluster):
 
 
 @pytest.mark.slow
-async def test_module_survives_restart_fork_and_snapshot(cluster, tmp_path):
+async def test_module_survives_restart_copy_and_snapshot(cluster, tmp_path):
     options = {"clock": "virtual", "store": f"sqlite:{tmp_path}/state.db"}
     async with Cluster(**options) as first:
         for name, module in (("a", MODULE), ("b", b"shared")):
             await first.client.create(PODS, "default", wasm_pod(name, annotations=inline(module)))
-    async with Cluster(**options) as second, second.fork() as fork:
-        assert await download(second, MODULE) == await download(fork, MODULE) == MODULE
+    async with Cluster(**options) as second, second.copy() as copy:
+        assert await download(second, MODULE) == await download(copy, MODULE) == MODULE
         header, *saved = await save_all(second)
     await cluster.client.create(PODS, "default", wasm_pod(annotations=inline(b"shared")))
     await load_objects(cluster, saved, header)

@@ -57,18 +57,17 @@ def test_invalid_file_is_rejected_before_startup(tmp_path: Path, text: str, mess
     assert str(raised.value).startswith(f"--board-file {path}: {message}")
 
 
-async def test_fork_enforces_the_definition_after_the_file_is_deleted(tmp_path: Path) -> None:
+async def test_node_enforces_the_definition_after_the_file_is_deleted(tmp_path: Path) -> None:
     path = tmp_path / "boards.toml"
     path.write_text(EXAMPLE.read_text())
     async with Cluster(nodes=f"{NAME}=1", board_file=path, clock="virtual") as cluster:
         path.unlink()
-        async with cluster.fork() as fork:
-            for pin in (7, 8):
-                requests = {"memory": "8Ki", f"esp32.io/gpio-{pin}": "1"}
-                await fork.client.create(PODS, "default", pod(f"pin-{pin}", requests=requests))
-            await fork.advance("1m")
-            assert [item["status"]["phase"] for item in (await fork.client.list(PODS)).items] == ["Running", "Failed"]
-            assert (await fork.client.get(NODES, "", f"{NAME}-0"))["status"]["allocatable"]["memory"] == "168Ki"
+        for pin in (7, 8):
+            requests = {"memory": "8Ki", f"esp32.io/gpio-{pin}": "1"}
+            await cluster.client.create(PODS, "default", pod(f"pin-{pin}", requests=requests))
+        await cluster.advance("1m")
+        assert [item["status"]["phase"] for item in (await cluster.client.list(PODS)).items] == ["Running", "Failed"]
+        assert (await cluster.client.get(NODES, "", f"{NAME}-0"))["status"]["allocatable"]["memory"] == "168Ki"
 
 
 async def test_node_stores_its_definition_until_its_type_changes(tmp_path: Path) -> None:

@@ -37,11 +37,11 @@ def behavior(spec: JsonObject) -> JsonObject:
 
 
 @pytest.mark.parametrize("options", [{}, {"strict": True}, {"profile": "kubernetes"}], ids=str)
-async def test_behavior_is_stored_unchanged_and_inherited_by_forks(options: dict[str, Any]) -> None:
+async def test_behavior_is_stored_unchanged_and_inherited_by_copies(options: dict[str, Any]) -> None:
     async with Cluster(nodes=0, clock="virtual", **options) as cluster, HttpClient(cluster.access) as client:
         await client.create(CONTAINER_BEHAVIORS, "", behavior(SPEC))
-        async with cluster.fork() as fork:
-            assert (await fork.client.get(CONTAINER_BEHAVIORS, "", "b"))["spec"] == SPEC
+        async with cluster.copy() as copy:
+            assert (await copy.client.get(CONTAINER_BEHAVIORS, "", "b"))["spec"] == SPEC
 
 
 async def test_invalid_behavior_is_rejected_with_its_fields() -> None:

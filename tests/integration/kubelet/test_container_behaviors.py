@@ -1,4 +1,4 @@
-"""How ContainerBehaviors select containers, rank against other sources, and last across forks and snapshots."""
+"""How ContainerBehaviors select containers, rank against other sources, and last across copies and snapshots."""
 
 from __future__ import annotations
 
@@ -111,12 +111,12 @@ async def test_job_attempts_count_failed_pods_that_were_deleted() -> None:
         assert await list_exit_codes(pods) == [0]
 
 
-async def test_fork_keeps_each_attempt_on_the_behavior_that_it_started_with(pods: PodCluster) -> None:
+async def test_copy_keeps_each_attempt_on_the_behavior_that_it_started_with(pods: PodCluster) -> None:
     await pods.create(name="older", restartPolicy="Never")
     await pods.set_behavior(runs=[{"duration": "30s", "exitCode": 1}])
     await pods.create(restartPolicy="Never")
     await pods.advance(20)
-    async with pods.cluster.fork() as cluster:
+    async with pods.cluster.copy() as cluster:
         for side in (PodCluster(cluster), pods):
             await side.advance(9)
             assert await side.get_state() == "Running"
@@ -140,16 +140,16 @@ async def test_snapshot_keeps_behaviors_and_the_attempts_that_follow_them(profil
         assert await pods.get_state() == "Error:1"
 
 
-async def test_fork_continues_a_pull(pods: PodCluster) -> None:
+async def test_pull_takes_its_duration(pods: PodCluster) -> None:
     await pods.set_behavior(imagePull={"duration": "30s"})
     await pods.create()
     await pods.advance(20)
-    async with pods.cluster.fork() as cluster:
-        fork = PodCluster(cluster)
-        await fork.advance(9)
-        assert await fork.get_state() == "ContainerCreating"
-        await fork.advance(1)
-        assert await fork.get_state() == "Running"
+    async with pods.cluster.copy() as cluster:
+        copy = PodCluster(cluster)
+        await copy.advance(9)
+        assert await copy.get_state() == "ContainerCreating"
+        await copy.advance(1)
+        assert await copy.get_state() == "Running"
 
 
 async def test_board_fails_a_pod_whose_pull_fails_and_ignores_probes_and_slow_stops() -> None:
@@ -230,7 +230,7 @@ async def test_pod_that_was_running_in_a_snapshot_keeps_running_until_it_is_ende
         await pods.set_behavior(runs=[{"exitCode": 1}])
         await load_objects(pods.cluster, [objects.with_kind("Pod", pod)])
         await pods.advance(60)
-        async with pods.cluster.fork() as cluster:
+        async with pods.cluster.copy() as cluster:
             for side in (PodCluster(cluster), pods):
                 await side.advance(60)
                 status = await side.get_container()

@@ -48,12 +48,10 @@ async def exec_after_changes(pods: PodCluster) -> object:
     await pods.client.patch(CONFIG_MAPS, "default", "app", {"data": {"mode": "new"}})
     await pods.client.patch(PODS, "default", "p", {"metadata": {"labels": {"mode": "new"}}})
     await pods.advance(5)
-    async with pods.cluster.fork() as fork:
-        text = "echo $LABEL $mode $(cat /mode); kill -0 1 && echo 1; echo $RANDOM; stat -c %Y /mode"
-        results = [await execute(side, text) for side in (PodCluster(fork), pods)]
-    assert results[0] == results[1]
-    assert results[0].output.startswith("old old old\n1\n")
-    return results
+    text = "echo $LABEL $mode $(cat /mode); kill -0 1 && echo 1; echo $RANDOM; stat -c %Y /mode"
+    result = await execute(pods, text)
+    assert result.output.startswith("old old old\n1\n")
+    return result
 
 
 async def share_a_volume(pods: PodCluster) -> object:
@@ -118,8 +116,8 @@ async def test_deferred_sleep_ends_on_time(is_observed: bool) -> None:
         await pods.advance(6.9)
         if is_observed:
             await execute(pods, "true")
-        async with pods.cluster.fork() as fork:
-            for side in (pods, PodCluster(fork)):
+        async with pods.cluster.copy() as copy:
+            for side in (pods, PodCluster(copy)):
                 assert await side.get_state() == "Running"
                 await side.advance(0.1)
                 terminated = (await side.get_container())["state"]["terminated"]

@@ -357,7 +357,7 @@ async def test_resize_that_does_not_fit_is_infeasible_or_deferred(pods: PodClust
         await pods.patch({"containers": [with_cpu(cpu)]}, "resize")
         assert (await pods.get_condition("PodResizePending"))["reason"] == reason
         assert (await pods.get_container())["resources"] == {"requests": {"cpu": "100m"}}
-    async with pods.cluster.fork() as cluster:
+    async with pods.cluster.copy() as cluster:
         for side in (PodCluster(cluster), pods):
             await side.advance(1)
             assert (await side.get_condition("PodResizePending"))["reason"] == "Deferred"

@@ -305,7 +305,7 @@ async def test_log_counts_as_ephemeral_storage(pods: PodCluster) -> None:
 
 
 @pytest.mark.parametrize("cause", ["evict", "deadline", "liveness", "client"])
-async def test_fork_completes_a_stop_that_is_in_progress(pods: PodCluster, cause: str) -> None:
+async def test_stop_kills_a_container_that_ignores_sigterm(pods: PodCluster, cause: str) -> None:
     probe = {"exec": {"command": ["false"]}, "initialDelaySeconds": 10, "failureThreshold": 1}
     main = running("sleep 999", livenessProbe=probe) if cause == "liveness" else running("sleep 999")
     await pods.create(main, restartPolicy="Never", activeDeadlineSeconds=10 if cause == "deadline" else 999)
@@ -315,11 +315,8 @@ async def test_fork_completes_a_stop_that_is_in_progress(pods: PodCluster, cause
     elif cause == "client":
         await pods.client.patch(PODS, "default", "p", {"status": {"phase": "Failed"}}, subresource="status")
     await pods.advance(1)
-    async with pods.cluster.fork() as cluster:
-        await cluster.advance(60)
-        await pods.advance(60)
-        assert await pods.get_state() == "Error:137"
-        assert await PodCluster(cluster).get_status() == await pods.get_status()
+    await pods.advance(60)
+    assert await pods.get_state() == "Error:137"
 
 
 async def test_stale_disruption_target_is_reset_in_a_cluster_without_budgets() -> None:

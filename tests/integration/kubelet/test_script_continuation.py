@@ -1,4 +1,4 @@
-"""Scripts in forks and after restarts: they continue exactly, or are visibly not simulated."""
+"""Scripts in copies and after restarts: they continue exactly, or are visibly not simulated."""
 
 from __future__ import annotations
 
@@ -79,66 +79,25 @@ async def describe(pods: PodCluster) -> dict[str, tuple[JsonObject, str]]:
     }
 
 
-async def test_fork_and_its_own_fork_continue_like_their_parent(pods: PodCluster) -> None:
+async def test_scripts_keep_their_state_without_a_restart(pods: PodCluster) -> None:
     await prepare(pods)
-    async with pods.cluster.fork() as child, child.fork() as grandchild:
-        results = []
-        for side in (PodCluster(child), pods, PodCluster(grandchild)):
-            await side.advance(100)
-            results.append(await describe(side))
-            assert not await list_notices(side)
-    assert results[0] == results[1] == results[2]
-    assert {state["terminated"]["exitCode"] for state, _ in results[0].values()} == {0}
-    assert (results[0]["lock"][1], results[0]["pair"][1]) == ("work\n", "1\n2\n3\n4\n5\n")
+    await pods.advance(100)
+    results = await describe(pods)
+    assert not await list_notices(pods)
+    assert {state["terminated"]["exitCode"] for state, _ in results.values()} == {0}
+    assert (results["lock"][1], results["pair"][1]) == ("work\n", "1\n2\n3\n4\n5\n")
 
 
-async def test_fork_has_its_own_files(pods: PodCluster) -> None:
-    await pods.create(script("echo a > /shared/a; sleep infinity", **SHARED), volumes=EMPTY_DIR)
-    async with pods.cluster.fork() as cluster:
-        assert await execute(PodCluster(cluster), "echo b >> /shared/a; cat /shared/a") == Execution("a\nb\n", 0)
-    assert await execute(pods, "cat /shared/a") == Execution("a\n", 0)
+async def test_copy_fails_no_pod_and_announces_what_it_gives_up(pods: PodCluster) -> None:
+    await prepare(pods)
+    async with pods.cluster.copy() as copy:
+        await check_that_losses_are_announced(PodCluster(copy))
 
 
-async def test_fork_keeps_what_exec_wrote_in_a_container_that_is_not_simulated(pods: PodCluster) -> None:
+async def test_container_that_is_not_simulated_keeps_what_exec_wrote(pods: PodCluster) -> None:
     await pods.create(container(**SHARED), volumes=EMPTY_DIR)
     await execute(pods, "echo a > /shared/a; echo b > /tmp/b")
-    async with pods.cluster.fork() as cluster:
-        assert await execute(PodCluster(cluster), "cat /shared/a /tmp/b") == Execution("a\nb\n", 0)
-
-
-async def test_fork_repeats_neither_a_pre_stop_hook_nor_sigterm(pods: PodCluster) -> None:
-    hook = {"preStop": {"exec": {"command": ["sh", "-c", "echo hook > /proc/1/fd/1; sleep 5"]}}}
-    main = script("trap 'echo term; sleep 5; exit 0' TERM; sleep 600 & wait", lifecycle=hook)
-    await pods.create(main, metadata=KEEP)
-    await pods.delete()
-    for elapsed in (3, 6):
-        await pods.advance(3)
-        async with pods.cluster.fork() as cluster:
-            fork = PodCluster(cluster)
-            await fork.advance(9 - elapsed)
-            assert await fork.get_state() == "Running"
-            await fork.advance(1)
-            assert (await fork.get_state(), await fork.read_log()) == ("Completed:0", "hook\nterm\n")
-
-
-async def test_fork_gives_up_a_script_with_a_long_history_without_failing_it(pods: PodCluster) -> None:
-    text = "head -c 3000000 /dev/zero | tr '\\0' a > /tmp/a; md5sum /tmp/a; sleep 60; exit 1"
-    await pods.create(script(text), restartPolicy="Never")
-    async with pods.cluster.fork() as cluster:
-        fork = PodCluster(cluster)
-        await fork.advance(100)
-        assert await fork.get_state() == "Running"
-        (notice,) = await list_notices(fork)
-        assert "is not run: its history is too long" in notice
-    await pods.advance(60)
-    assert (await pods.get_state(), await list_notices(pods)) == ("Error:1", [])
-
-
-async def test_fork_does_not_repeat_an_event(pods: PodCluster) -> None:
-    await pods.create(container(livenessProbe={"exec": {"command": ["pg_isready"]}}))
-    async with pods.cluster.fork() as cluster:
-        await cluster.advance(60)
-        assert len(await list_notices(PodCluster(cluster))) == 1
+    assert await execute(pods, "cat /shared/a /tmp/b") == Execution("a\nb\n", 0)
 
 
 async def test_restart_fails_no_pod_and_announces_what_it_gives_up(tmp_path: Path) -> None:

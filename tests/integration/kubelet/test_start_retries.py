@@ -135,12 +135,10 @@ async def test_event_of_a_waiting_pod_counts_retries_in_few_writes(
 ) -> None:
     outcome = await start(pods, pod)
     await pods.advance(period)
-    async with pods.cluster.fork() as fork:
-        for side in (pods, PodCluster(fork)):
-            await side.advance(10_000 * period)
-            assert await describe_start(side) == outcome
-            assert list((await side.count_events()).values()) == [10_002]
-            assert side.cluster.store.revision < 1000
+    await pods.advance(10_000 * period)
+    assert await describe_start(pods) == outcome
+    assert list((await pods.count_events()).values()) == [10_002]
+    assert pods.cluster.store.revision < 1000
 
 
 @pytest.mark.parametrize("cause", ["corrected", "deleted", "partitioned"])
@@ -185,8 +183,7 @@ async def test_behavior_replaces_the_program_but_not_the_mounts(pods: PodCluster
 
 async def test_node_has_the_host_paths_that_it_created(pods: PodCluster) -> None:
     await start(pods, build_pod(mount("/a", host_path("/data/a", "DirectoryOrCreate"))), "first")
-    async with pods.cluster.fork() as fork:
-        assert await start(PodCluster(fork), build_pod(mount("/a", host_path("/data", "Directory")))) == STARTS
+    assert await start(pods, build_pod(mount("/a", host_path("/data", "Directory")))) == STARTS
 
 
 @pytest.mark.parametrize(
@@ -254,18 +251,14 @@ async def test_ephemeral_container_needs_a_running_target(pods: PodCluster) -> N
 
 
 @pytest.mark.parametrize(("reason", "outcome"), SETUP_FAILURES)
-async def test_setup_failure_ends_on_time_in_an_idle_cluster_and_its_fork(
-    pods: PodCluster, reason: str, outcome: str
-) -> None:
+async def test_setup_failure_ends_on_time_in_an_idle_cluster(pods: PodCluster, reason: str, outcome: str) -> None:
     await pods.set_behavior(runs=[{"reason": reason, "message": "busy", "duration": 305}])
     await pods.create()
     await pods.advance(200)
-    async with pods.cluster.fork() as fork:
-        for side in (pods, PodCluster(fork)):
-            await side.advance(104)
-            assert await describe_start(side) == outcome
-            await side.advance(1)
-            assert side.list_statuses()[-1] == "Running Running Ready"
+    await pods.advance(104)
+    assert await describe_start(pods) == outcome
+    await pods.advance(1)
+    assert pods.list_statuses()[-1] == "Running Running Ready"
 
 
 @pytest.mark.parametrize(("reason", "outcome"), SETUP_FAILURES)

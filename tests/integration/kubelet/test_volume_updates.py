@@ -35,13 +35,11 @@ async def test_volume_has_the_version_of_the_latest_sync_even_if_nothing_read_it
     await set_password(pods, "second")
     await pods.advance(90)
     await set_password(pods, "third")
-    async with pods.cluster.fork() as fork:
-        for side in (pods, PodCluster(fork)):
-            assert await read(side) == "second"
-            await side.advance(90)
-            assert await read(side) == "third"
-            await set_password(side, "fourth")
-            assert (await read(side), await read(side, "/fixed")) == ("third", "example")
+    assert await read(pods) == "second"
+    await pods.advance(90)
+    assert await read(pods) == "third"
+    await set_password(pods, "fourth")
+    assert (await read(pods), await read(pods, "/fixed")) == ("third", "example")
 
 
 async def test_change_of_the_pod_causes_a_sync_unless_it_is_in_the_status(pods: PodCluster) -> None:

@@ -77,7 +77,6 @@ class DeviceController(Controller):
     def __init__(self) -> None:
         self._states: dict[str, _DeviceState] = {}
         self._subscribers: dict[str, set[str]] = {}  # Device key -> names of pods that may subscribe to it
-        self.memory = (self._states,)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         name = get_name(obj)

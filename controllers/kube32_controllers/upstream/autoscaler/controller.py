@@ -161,7 +161,6 @@ class AutoscalerController(Controller):
         self._paused: dict[str, None] = {}
         self._has_seen_change = True
         self._last_change = 0.0  # the first evaluation after the last change to a watched object
-        self.memory = (self._latest,)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         self._has_seen_change = True

@@ -276,7 +276,6 @@ class DaemonSetController(AdoptingController):
         self.watches += (NODES, CONTROLLER_REVISIONS)
         self._nodes = NodeTracker(taints=True)
         self._backoffs: dict[str, NodeBackoff] = {}
-        self.memory = (self._backoffs, self._nodes.seen)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == NODES:

@@ -81,7 +81,6 @@ class AttachDetachController(Controller):
         self._pods = PodsByClaim()
         self._attachments: dict[str, dict[str, Attachment]] = {}  # by key and node
         self._keys_by_node: dict[str, set[str]] = {}  # the reverse index of `_attachments`
-        self.memory = (self._attachments, self._keys_by_node)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         spec = obj.get("spec", {})

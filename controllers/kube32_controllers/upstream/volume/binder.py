@@ -58,7 +58,6 @@ class PersistentVolumeBinder(Controller):
         self._provisioners = provisioners
         self._pending: dict[str, None] = {}  # keys of the unbound claims, oldest first
         self._pods = PodsByClaim()
-        self.memory = (self._pending,)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == STORAGE_CLASSES:

@@ -37,7 +37,6 @@ class VolumeExpander(Controller):
 
     def __init__(self) -> None:
         self._requests: dict[str, int] = {}  # the last request of each claim that is too small, in bytes
-        self.memory = (self._requests,)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         return [_get_key(obj)]

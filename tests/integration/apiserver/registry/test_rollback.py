@@ -119,5 +119,4 @@ async def test_rolled_back_writes_are_excluded_from_explanations(
         assert [(entry.action, entry.name) for entry in cluster.journal if entry.name in ("one", "two", "web")] == [
             ("created", "one")
         ]
-        async with cluster.fork() as fork:
-            assert len(list(fork.journal)) == len(list(cluster.journal)) < len(cluster.journal)
+        assert len(list(cluster.journal)) < len(cluster.journal)

@@ -216,15 +216,15 @@ async def test_admission_receives_object_in_matched_version(bare, hook) -> None:
     assert "failed expression" in (await expect_api_error(bare.client.create(V2, "", gadget("c", 3)))).message
 
 
-async def test_mixed_stored_versions_survive_restart_and_fork(hook, tmp_path) -> None:
+async def test_mixed_stored_versions_survive_restart_and_copy(hook, tmp_path) -> None:
     options = ServeOptions(port=0, nodes=0, controllers="none", store=f"sqlite:{tmp_path}/db")
     async with Cluster(options) as cluster:
         await cluster.client.create(CRDS, "", crd(None))
         await cluster.client.create(V1, "", gadget("a", 1, "v1"))
         await cluster.client.patch(CRDS, "", NAME, crd(hook.client("convert"), storage="v2"))
         await cluster.client.create(V1, "", gadget("b", 2, "v1"))
-    async with Cluster(options) as cluster, cluster.fork() as fork, connected(cluster.port) as wire:
-        for client in (cluster.client, fork.client):
+    async with Cluster(options) as cluster, cluster.copy() as copy, connected(cluster.port) as wire:
+        for client in (cluster.client, copy.client):
             assert [item["spec"] for item in (await client.list(V2)).items] == [{"count": 1}, {"count": 2}]
         await cluster.client.patch(CRDS, "", NAME, crd(None))
         assert {item["apiVersion"] for item in (await wire("GET", PATH)).json()["items"]} == {"example.com/v2"}

@@ -573,13 +573,13 @@ async def test_input_is_not_lost_if_the_client_disconnects_after_sending_it(clus
     assert (await run(http, "cat", "/tmp/size")).stdout.strip() == b"%d" % (32 * len(data))
 
 
-async def test_fork_inherits_logs_and_answers_exec(cluster) -> None:
+async def test_copy_inherits_logs_and_answers_exec(cluster) -> None:
     await start_pod(cluster, "q", command=["sh", "-c", "echo a; sleep 5; echo b; sleep infinity"])
-    async with cluster.fork() as fork, aiohttp.ClientSession(fork.url) as session:
-        assert await ClusterOperations(fork).logs("q") == "a\n"
+    async with cluster.copy() as copy, aiohttp.ClientSession(copy.url) as session:
+        assert await ClusterOperations(copy).logs("q") == "a\n"
         assert (await run(session, "echo", "hi", name="q")).stdout == b"hi\n"
-        await fork.advance("5s")
-        assert await ClusterOperations(fork).logs("q") == "a\nb\n"
+        await copy.advance("5s")
+        assert await ClusterOperations(copy).logs("q") == "a\nb\n"
     assert await ClusterOperations(cluster).logs("q") == "a\n"
 
 

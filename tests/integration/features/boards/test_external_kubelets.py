@@ -94,11 +94,9 @@ async def test_why_explains_a_board_that_renews_its_lease_without_reporting_read
     assert "because" not in second_outage
 
 
-async def test_newer_firmware_is_not_warned_and_keeps_its_memory_constant_in_a_fork(cluster, api):
+async def test_newer_firmware_is_not_warned_and_keeps_its_memory_constant(cluster, api):
     await api("PATCH", NODE, {"metadata": {"annotations": {"kube32.io/memory-free": "240Ki"}}})
     for _ in range(2):
         assert not (await send_kubelet_requests(api, "256Ki"))[-1].header("Warning")
-    async with cluster.fork() as fork:
-        await fork.advance("1m")
-        node = await fork.client.get(NODES, "", "desk")
+    node = await cluster.client.get(NODES, "", "desk")
     assert (node["status"]["allocatable"]["memory"], is_node_ready(node)) == ("256Ki", True)

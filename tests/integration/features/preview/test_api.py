@@ -139,8 +139,8 @@ async def test_translation_cache_tracks_cluster_changes(seed: int) -> None:
             await cluster.advance(2)  # A preview lets pending pods go first.
             pods = [pod("x", f"{10 + number}Ki"), pod("y", "12Ki")]
             result = await preview(cluster, profile="kestrel", pods=pods)
-            async with cluster.fork() as fork:  # It has no cache.
-                assert result == await preview(fork, profile="kestrel", pods=pods)
+            async with cluster.copy() as copy:  # It has no cache.
+                assert result == await preview(copy, profile="kestrel", pods=pods)
 
 
 async def test_translation_cache_is_dropped_above_size_limit(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:

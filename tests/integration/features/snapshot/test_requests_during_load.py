@@ -87,10 +87,10 @@ async def test_in_process_list_waits_for_the_whole_load(cluster: Cluster) -> Non
     assert {obj["metadata"]["name"] for obj in (await listed).items} >= {"m0", "owner"}
 
 
-async def test_writes_forks_and_controllers_wait_for_the_whole_load(cluster: Cluster) -> None:
-    async def count_in_fork() -> int:
-        async with cluster.fork() as fork:
-            return count_loaded(fork)
+async def test_writes_copies_and_controllers_wait_for_the_whole_load(cluster: Cluster) -> None:
+    async def count_in_copy() -> int:
+        async with cluster.copy() as copy:
+            return count_loaded(copy)
 
     client = cluster.client
     for name in ("patched", "deleted"):
@@ -101,15 +101,15 @@ async def test_writes_forks_and_controllers_wait_for_the_whole_load(cluster: Clu
             client.create(CONFIG_MAPS, "default", config_map("owner")),
             client.patch(CONFIG_MAPS, "default", "patched", {"data": {"a": "c"}}),
             client.delete(CONFIG_MAPS, "default", "deleted"),
-            count_in_fork(),
+            count_in_copy(),
             return_exceptions=True,
         )
         for _ in range(100):
             await yield_to_loop()
         assert cluster.store.revision == revision
-    created, patched, deleted, forked = await results
+    created, patched, deleted, copied = await results
     assert isinstance(created, ApiError)
-    assert (created.reason, patched["data"], deleted["status"], forked) == ("AlreadyExists", {"a": "c"}, "Success", 200)
+    assert (created.reason, patched["data"], deleted["status"], copied) == ("AlreadyExists", {"a": "c"}, "Success", 200)
     await cluster.settle()
     assert count_loaded(cluster) == 200
 

@@ -200,8 +200,8 @@ async def test_full_store_rejects_growth_until_space_is_freed() -> None:
         await wire("POST", f"{APPS}/deployments", deployment("web", 30))
         await cluster.advance(2)
         assert 0 < len((await cluster.client.list(PODS, "default")).items) < 30
-        async with cluster.fork() as fork, connected(fork.port) as forked:
-            assert (await forked("PATCH", f"{MAPS}/c0", {"data": {"more": "x" * 4000}}, **MERGE)).status == 500
+        async with cluster.copy() as copy, connected(copy.port) as copied:
+            assert (await copied("PATCH", f"{MAPS}/c0", {"data": {"more": "x" * 4000}}, **MERGE)).status == 500
         assert (await wire("PATCH", f"{MAPS}/c0", {"data": {"text": "x" * 50_000}}, **MERGE)).status == 200
         await wire("DELETE", f"{MAPS}/c1")
         assert (await wire("POST", MAPS, config_map("c8", text="x" * 60_000))).status == 201

@@ -10,7 +10,6 @@ import pytest
 
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.cluster.sync.operations import ClusterOperations
 from kube32_sim.testing import Kube32
 from kube32_sim.testing.report import describe_cluster
 from tests.support.objects import job, node, pod, pod_template, with_kind
@@ -137,21 +136,6 @@ def test_eviction_from_a_slow_node_is_not_stated_as_certain(cluster: Kube32) -> 
     cluster.fault(start_pod(cluster), "slow:70s")
     cluster.advance("1m")
     assert explain(cluster, "Pod", "p")["upcoming"][-1].endswith(" unless the node recovers")
-
-
-@pytest.mark.parametrize("elapsed", ["5s", "2m"])
-def test_new_fork_has_the_forecast_of_its_parent(cluster: Kube32, elapsed: str) -> None:
-    name = start_pod(cluster)
-    cluster.advance("20s")
-    cluster.fault(name, "stopped")
-    cluster.advance(elapsed)
-
-    async def explain_in_fork() -> dict[str, Any]:
-        assert isinstance(cluster.cluster, Cluster)
-        async with cluster.cluster.fork() as fork:
-            return await ClusterOperations(fork).create(build_explanation("Pod", "p"))
-
-    assert cluster.run(explain_in_fork())["status"]["upcoming"] == explain(cluster, "Pod", "p")["upcoming"]
 
 
 @pytest.mark.parametrize("cluster", ["kube32"], indirect=True)

@@ -21,11 +21,9 @@ from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import PODS
 from kube32_sim.cluster.sync import wait
-from kube32_sim.cluster.sync.operations import ClusterOperations
 from kube32_sim.kubelet.runtime.local import manager, program, view
 from kube32_sim.kubelet.runtime.local import process as supervision
-from kube32_sim.options import SERVE_OPTIONS, OptionError
-from kube32_sim.options.declaration import Section
+from kube32_sim.options import OptionError
 from kube32_sim.storage.logs import DEFAULT_LOG_LIMITS
 from kube32_sim.testing import Kube32
 from kube32_sim.testing.report import describe_cluster
@@ -452,21 +450,13 @@ def test_anonymous_request_starts_no_process_whatever_rbac_grants(temporary: Pat
         cluster.create(
             build_object("ClusterRoleBinding", "x", apiVersion=f"{group}/v1", roleRef=role, subjects=subjects)
         )
-        older = cluster.create(build_object("Fork", "older", apiVersion=SIM))["status"]["server"]
-        assert send(cluster, pods)[0] == send(cluster, pods, url=older)[0] == 200
+        assert send(cluster, pods)[0] == 200
         cluster.run_locally(image=IMAGE)
-        newer = cluster.create(build_object("Fork", "newer", apiVersion=SIM))["status"]["server"]
-        assert [send(cluster, pods, url=fork)[0] for fork in (older, newer)] == [403, 403]
         assert send(cluster, pods, build_local_pod("true"))[0] == 403
         assert send(cluster, "/api/v1/secrets")[0] == 403
         assert send(cluster, "/readyz")[0] == 200
         cluster.settle()
         assert list(temporary.iterdir()) == []
-
-
-def test_fork_inherits_every_option_that_restricts_access() -> None:
-    sections = (Section.ACCESS, Section.ADMISSION, Section.LIMITS)
-    assert [name for name, option in SERVE_OPTIONS.items() if option.section in sections and not option.inherited] == []
 
 
 @pytest.mark.parametrize(
@@ -505,28 +495,6 @@ def test_pod_keeps_its_rule_when_it_loses_its_label(cluster: Kube32) -> None:
     cluster.fault("pod/p", "crash")
     cluster.wait_for("pod/p", lambda pod: get_status(pod)["restartCount"] == 1)
     until(lambda: cluster.logs("p") == "local\n", "the program runs again")
-
-
-def test_fork_starts_no_process(cluster: Kube32, tmp_path: Path) -> None:
-    script = f"echo $$$$ | tee -a {tmp_path}/runs; exec sleep 600"
-    [process] = start(cluster, build_local_pod(script))
-
-    async def use_fork() -> None:
-        assert isinstance(cluster.cluster, Cluster)
-        async with cluster.cluster.fork() as fork:
-            operations = ClusterOperations(fork)
-            await operations.create(build_local_pod(script, name="new"))
-            await operations.advance("1m")
-            assert (await operations.get("pod/p"))["status"]["phase"] == "Running"
-            assert any("does not continue in a fork" in event["message"] for event in await operations.events("pod/p"))
-            await operations.delete("pod/p")
-            await operations.wait_for("pod/p", "delete")
-            with pytest.raises(OptionError, match="a fork cannot run local programs"):
-                await operations.run_locally(image=IMAGE)
-
-    cluster.run(use_fork())
-    assert (tmp_path / "runs").read_text().split() == [process]
-    assert is_alive(process)
 
 
 def test_preview_starts_no_process(cluster: Kube32, temporary: Path) -> None:

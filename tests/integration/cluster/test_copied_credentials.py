@@ -1,4 +1,4 @@
-"""Test that no ServiceAccount token from a fork or a loaded snapshot works on the original cluster."""
+"""Test that no ServiceAccount token from a copy or a loaded snapshot works on the original cluster."""
 
 from __future__ import annotations
 
@@ -21,7 +21,6 @@ from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.snapshots import load_objects, save_all
-from tests.support.stores import check_consistency
 
 SECRETS = Resource("", "v1", "secrets")
 REVIEWS = Resource("authentication.k8s.io", "v1", "selfsubjectreviews")
@@ -61,48 +60,21 @@ async def identify(cluster: Cluster, token: str) -> str:
 
 
 @pytest.mark.sample(1)
-@pytest.mark.parametrize("get_token", [request_token, read_stored_token])
-async def test_tokens_work_only_in_their_cluster_and_its_forks(original: Cluster, get_token) -> None:
-    async with original.fork() as child, child.fork() as grandchild, original.fork() as sibling:
-        clusters = (original, child, grandchild, sibling)
-        expected = {
-            original: [ROBOT, ROBOT, ROBOT, ROBOT],
-            child: [REJECTED, ROBOT, ROBOT, REJECTED],
-            grandchild: [REJECTED, REJECTED, ROBOT, REJECTED],
-        }
-        for issuer, users in expected.items():
+@pytest.mark.parametrize("get_token", [read_stored_token, request_token])
+async def test_tokens_work_only_in_their_own_cluster(original: Cluster, get_token) -> None:
+    async with original.copy() as copy:
+        for issuer, other in ((original, copy), (copy, original)):
             token = await get_token(issuer)
-            assert [await identify(cluster, token) for cluster in clusters] == users
+            assert (await identify(issuer, token), await identify(other, token)) == (ROBOT, REJECTED)
 
 
-async def test_deleting_secret_in_fork_revokes_inherited_token_only_there(original: Cluster) -> None:
-    token = await read_stored_token(original)
-    async with original.fork() as fork:
-        await fork.client.delete(SECRETS, "default", "robot")
-        assert await identify(fork, token) == REJECTED
-    assert await identify(original, token) == ROBOT
-
-
-@pytest.mark.parametrize("deleted", [False, True])
-async def test_fork_history_does_not_reveal_original_tokens(original: Cluster, deleted: bool) -> None:
-    query = {"resourceVersion": str(original.store.revision), "resourceVersionMatch": "Exact"}
-    if deleted:  # Recreating the Secret in the original would make the same token valid again.
-        await original.client.delete(SECRETS, "default", "robot")
-    async with original.fork() as fork, HttpClient(fork.access) as client:
-        with pytest.raises(ApiError) as caught:
-            await client.request("GET", "/api/v1/secrets", query)
-        assert caught.value.code == 410
-        assert (await client.request("GET", "/api/v1/serviceaccounts", query))["items"]
-        check_consistency(fork.store)
-
-
-async def test_fork_does_not_sign_forged_claims(original: Cluster) -> None:
+async def test_copy_does_not_sign_forged_claims(original: Cluster) -> None:
     victim = await original.client.get(SERVICE_ACCOUNTS, "kube-system", "default")
     forged = sign_token(build_legacy_claims(victim["metadata"], "robot"), SigningKey())
     patch = {"data": {"token": base64.b64encode(forged.encode()).decode()}}
     await original.client.patch(SECRETS, "default", "robot", patch)
-    async with original.fork() as fork:
-        assert await identify(fork, await read_stored_token(fork)) == ROBOT
+    async with original.copy() as copy:
+        assert await identify(copy, await read_stored_token(copy)) == ROBOT
 
 
 @pytest.mark.sample(1)

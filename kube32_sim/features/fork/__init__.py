@@ -1,1 +1,0 @@
-"""Copy a running cluster into an independent one with a virtual clock."""
