@@ -198,6 +198,11 @@ class LogStore:
         chunks = select_last_lines(log.chunks, TERMINATION_MESSAGE_LINES) if log else []
         return b"".join(chunk.text for chunk in chunks)[-TERMINATION_MESSAGE_BYTES:]
 
+    def get_size(self, pod: JsonObject, container: str, attempt: int) -> int:
+        """Return the number of bytes in an attempt's log."""
+        log = self._find_attempt(pod, container, attempt)
+        return 0 if log is None else log.size
+
     def export(self) -> LogsByPod:
         """Return an independent copy of all logs, for `restore`. The chunks are immutable, so they are shared."""
         return {uid: {key: _copy_log(log) for key, log in logs.items()} for uid, logs in self._logs.items()}

@@ -393,6 +393,8 @@ class PodRuntime:
         # variables, so reuse that data. At a restart, the data may be outdated and must be read again.
         if not attempt.restart_count and not resumed:
             record.environment_sources = self.record.environment_sources
+        if resumed:
+            record.repeated_log_bytes = self._node.runtime.logs.get_size(self.pod, attempt.name, attempt.restart_count)
         if log := self._get_run(record).log:
             self._write_log(record, log.encode(), "stdout", attempt.started_at)
         if record.obstacle:
@@ -621,7 +623,10 @@ class PodRuntime:
             metadata = {"namespace": self.key[0], "name": self.key[1], "uid": self.uid}
             self._identity = {"metadata": metadata, "spec": {"nodeName": self._node_name}}
         attempt = record.attempt
-        self._node.runtime.logs.write(self._identity, attempt.name, attempt.restart_count, data, time, stream)
+        if record.repeated_log_bytes > 0:
+            record.repeated_log_bytes -= len(data)
+        else:
+            self._node.runtime.logs.write(self._identity, attempt.name, attempt.restart_count, data, time, stream)
         record.log_bytes += len(data)
         if record.log_bytes % LOG_CHECK_BYTES < len(data):
             self.notify_files_changed()

@@ -63,6 +63,8 @@ class AttemptRecord:
         sigterm_at: The Unix time at which the program got SIGTERM.
         last_turn: The position of its script's latest turn among the turns of all scripts in the cluster.
         log_bytes: How much the attempt has logged.
+        repeated_log_bytes: How much of the output that a resumed attempt writes again is still in its log, as it is in
+            a copy of a template.
         probes: The latest run of each probe that is executed or sent.
         hook_starts: The Unix time at which each lifecycle hook started.
         hooks: The results of the lifecycle hooks that have ended.
@@ -90,6 +92,7 @@ class AttemptRecord:
     sigterm_at: float | None = None
     last_turn: int = 0
     log_bytes: int = 0
+    repeated_log_bytes: int = 0
     probes: Mapping[ProbeKind, ProbeRun] = field(default_factory=lambda: _EMPTY)
     hook_starts: Mapping[HookKind, float] = field(default_factory=lambda: _EMPTY)
     hooks: Mapping[HookKind, HookResult] = field(default_factory=lambda: _EMPTY)

@@ -48,9 +48,6 @@ class ShellProgram:
 
     def start(self) -> None:
         record = self._record
-        if record.shell is not None and record.shell.main is not None:
-            self._follow(record.shell.main)
-            return
         spec = self._owner.get_container_spec(record.attempt.name)
         if self._stand_in is not None:
             words = [*(spec.get("command") or ["sh"]), *(spec.get("args") or ())]
@@ -153,7 +150,11 @@ class ShellProgram:
             self._listener.give_up(LOST_HISTORY)
             return
         state.main = session
-        self._follow(session)
+        self._scheduled = self._shell.schedule(session)
+        self._scheduled.on_turn_end = self._report_result
+        # Only the output of `_catch_up` can be in the log already. All that follows is new.
+        self._scheduled.flush()
+        self._record.repeated_log_bytes = 0
         for number in self._early_signals:
             session.send_signal(number)
 
@@ -173,10 +174,6 @@ class ShellProgram:
         # A script with a trap cannot be continued, because an exec command may have sent it a signal before the
         # restart.
         return not (has_more or has_failed or session.handles_signals or state.container.version != version)
-
-    def _follow(self, session: Session) -> None:
-        self._scheduled = self._shell.schedule(session)
-        self._scheduled.on_turn_end = self._report_result
 
     def _report_result(self) -> None:
         assert self._scheduled is not None
