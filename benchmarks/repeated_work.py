@@ -1,0 +1,207 @@
+"""Benchmark the work that could be repeated for every test, every idle node or every step of a rollout.
+
+Each result is the ratio of two CPU times from this process, in which the clusters run as they do in a test.
+"""
+
+from __future__ import annotations
+
+import itertools
+import time
+from collections.abc import Awaitable
+from typing import Literal
+
+import yaml
+
+from benchmarks.measurement import Bench, Measurement
+from kube32_sim import Cluster
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.cluster.sync.operations import ClusterOperations
+
+Profile = Literal["kube32", "kubernetes"]
+PROFILES: tuple[Profile, ...] = ("kube32", "kubernetes")
+HALF_A_NODE = {"kube32": "600Ki", "kubernetes": "6Gi"}  # memory requests of which two fit on a node
+_crd_numbers = itertools.count()
+
+
+def create_cluster(profile: Profile, nodes: int, clock: Literal["virtual", "ticking"] = "virtual") -> Cluster:
+    if profile == "kube32":
+        return Cluster(nodes=nodes, clock=clock, board="generic")
+    return Cluster(profile=profile, nodes=nodes, clock=clock)
+
+
+async def time_cpu(*steps: Awaitable[object]) -> float:
+    """Await the steps in order, and return the CPU seconds that they took."""
+    start = time.process_time()
+    for step in steps:
+        await step
+    return time.process_time() - start
+
+
+def compare(name: str, title: str, profile: Profile, seconds: float, baseline: float, goal: float) -> Measurement:
+    note = f"{1000 * seconds:.1f} ms over {1000 * baseline:.1f} ms of CPU"
+    return Measurement(f"{name}-{profile}", f"{title}, {profile}", seconds / baseline, "x", goal, note=note)
+
+
+def build_template(
+    script: str = "", *, image: str = "app:1", memory: str = "16Ki", restart: str = "Always"
+) -> JsonObject:
+    container: JsonObject = {"name": "app", "image": image, "resources": {"requests": {"memory": memory}}}
+    if script:
+        container["command"] = ["sh", "-c", script]
+    return {"metadata": {"labels": {"app": "app"}}, "spec": {"containers": [container], "restartPolicy": restart}}
+
+
+def build_pod(name: str, template: JsonObject) -> JsonObject:
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": template["spec"]}
+
+
+def build_workload(kind: str, image: str, **spec: object) -> JsonObject:
+    spec |= {"selector": {"matchLabels": {"app": "app"}}, "template": build_template(image=image)}
+    return {"apiVersion": "apps/v1", "kind": kind, "metadata": {"name": "app"}, "spec": spec}
+
+
+def build_large_crd() -> JsonObject:
+    """Build a CRD that this process has not seen before, with about as many fields as one that embeds a pod spec."""
+    number = next(_crd_numbers)
+
+    def build_schema(depth: int) -> JsonObject:
+        description = f"A field of the widget {number}, which is described at the length that is usual for one. " * 2
+        if depth == 0:
+            return {"type": "string", "description": description}
+        properties = {f"field{index}": build_schema(depth - 1) for index in range(6)}
+        return {"type": "object", "description": description, "properties": properties}
+
+    version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": build_schema(4)}}
+    names = {"plural": f"widget{number}s", "kind": f"Widget{number}"}
+    return {
+        "apiVersion": "apiextensions.k8s.io/v1",
+        "kind": "CustomResourceDefinition",
+        "metadata": {"name": f"widget{number}s.example.com"},
+        "spec": {"group": "example.com", "scope": "Namespaced", "names": names, "versions": [version]},
+    }
+
+
+async def time_apply(profile: Profile, manifests: str) -> float:
+    async with create_cluster(profile, 2) as cluster:
+        return await time_cpu(ClusterOperations(cluster).apply(manifests), cluster.settle())
+
+
+async def measure_repeated_crds(bench: Bench) -> list[Measurement]:
+    """Compare applying 12 large CRDs to a second cluster with applying them to the first."""
+    results = []
+    for profile in PROFILES:
+        manifests = yaml.dump_all([build_large_crd() for _ in range(1 if bench.quick else 12)], Dumper=yaml.CSafeDumper)
+        first = await time_apply(profile, manifests)
+        later = await time_apply(profile, manifests)
+        results.append(compare("repeated-crds", "12 large CRDs, later over first test", profile, later, first, 0.3))
+    return results
+
+
+CRON_JOB = {
+    "apiVersion": "batch/v1",
+    "kind": "CronJob",
+    "metadata": {"name": "app"},
+    "spec": {"schedule": "*/5 * * * *", "jobTemplate": {"spec": {"template": build_template("true", restart="Never")}}},
+}
+ACTIVITIES: dict[str, JsonObject] = {
+    "crash": build_pod("app", build_template("sleep 10; exit 1")),
+    "loop": build_pod("app", build_template("while true; do echo tick; sleep 5; done")),
+    "cronjob": CRON_JOB,
+}
+
+
+async def time_activity(profile: Profile, nodes: int, activity: str, method: str, seconds: int) -> float:
+    """Return the CPU seconds for passing time with `advance`, or with `wait_for` on the fixture's ticking clock."""
+    async with create_cluster(profile, nodes, "virtual" if method == "advance" else "ticking") as cluster:
+        await cluster.advance("2h")  # The Events of the nodes' registration expire, which is a cost of starting them.
+        timer = build_pod("timer", build_template(f"sleep {seconds}", restart="Never"))
+        await ClusterOperations(cluster).apply([ACTIVITIES[activity], timer])
+        if method == "advance":
+            return await time_cpu(cluster.advance(seconds))
+        return await time_cpu(cluster.wait_for("pod/timer", "jsonpath={.status.phase}=Succeeded", timeout=2 * seconds))
+
+
+async def measure_idle_nodes(bench: Bench) -> list[Measurement]:
+    """Compare three hours with one active workload on 200 nodes and on 2."""
+    many, seconds = (4, 300) if bench.quick else (200, 3 * 3600)
+    results = []
+    for profile, activity, method in itertools.product(PROFILES, ACTIVITIES, ("advance", "wait_for")):
+        await time_activity(profile, 2, activity, method, 300)  # Keep imports out of the baseline.
+        large, small = [await time_activity(profile, nodes, activity, method, seconds) for nodes in (many, 2)]
+        title = f"3 hours of a {activity} with {method}, 200 over 2 nodes"
+        results.append(compare(f"idle-{activity}-{method}", title, profile, large, small, 1.5))
+    return results
+
+
+async def time_short_pods(profile: Profile, count: int, batch: int) -> float:
+    """Return the CPU seconds for running pods on two nodes. Each batch is created when the previous one has ended."""
+    template = build_template("sleep 30", memory=HALF_A_NODE[profile], restart="Never")
+    async with create_cluster(profile, 2) as cluster:
+        operations = ClusterOperations(cluster)
+        seconds = 0.0
+        for first in range(0, count, batch):
+            pods = [build_pod(f"app-{number:03}", template) for number in range(first, first + batch)]
+            seconds += await time_cpu(operations.apply(pods), cluster.advance(15 * batch))
+        if await operations.list("pods", fields="status.phase!=Succeeded"):
+            raise RuntimeError("the queued pods did not all succeed")
+        return seconds
+
+
+async def measure_queued_pods(bench: Bench) -> list[Measurement]:
+    """Compare 100 short pods that queue for two nodes with the same pods created five at a time."""
+    count = 10 if bench.quick else 100
+    results = []
+    for profile in PROFILES:
+        await time_short_pods(profile, 5, 5)  # Keep imports out of the measurement.
+        queued, batched = [await time_short_pods(profile, count, batch) for batch in (count, 5)]
+        results.append(compare("queued-pods", "100 pods, queued over five at a time", profile, queued, batched, 1.5))
+    return results
+
+
+async def time_daemonset_update(profile: Profile, nodes: int) -> float:
+    """Return the CPU seconds for each node."""
+    async with create_cluster(profile, nodes) as cluster:
+        operations = ClusterOperations(cluster)
+        await operations.apply(build_workload("DaemonSet", "app:1"))
+        await cluster.advance(60)
+        seconds = await time_cpu(operations.apply(build_workload("DaemonSet", "app:2")), cluster.advance(10 * nodes))
+        if (await operations.get("daemonset/app"))["status"].get("updatedNumberScheduled") != nodes:
+            raise RuntimeError("the DaemonSet was not updated")
+        return seconds / nodes
+
+
+async def time_pod_replacement(profile: Profile, replicas: int) -> float:
+    """Return the CPU seconds for each pod that a rollout replaces, one at a time."""
+    spec = {"replicas": replicas, "strategy": {"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}}
+    async with create_cluster(profile, 1 + replicas // 15) as cluster:
+        operations = ClusterOperations(cluster)
+        await operations.apply(build_workload("Deployment", "app:1", **spec))
+        await cluster.advance(60)
+        await operations.apply(build_workload("Deployment", "app:2", **spec))
+        seconds = await time_cpu(cluster.advance(20))
+        return seconds / int((await operations.get("deployment/app"))["status"]["updatedReplicas"])
+
+
+async def time_new_statefulset(profile: Profile, replicas: int) -> float:
+    """Return the CPU seconds for each pod."""
+    async with create_cluster(profile, 1 + replicas // 15) as cluster:
+        operations = ClusterOperations(cluster)
+        await operations.apply(build_workload("StatefulSet", "app:1", replicas=replicas))
+        seconds = await time_cpu(cluster.advance(5 * replicas))
+        return seconds / int((await operations.get("statefulset/app"))["status"]["readyReplicas"])
+
+
+async def measure_rollouts(bench: Bench) -> list[Measurement]:
+    """Compare the cost of one step of a rollout in a large and a small workload."""
+    cases = [
+        ("daemonset", "updating a DaemonSet's pod", time_daemonset_update, (240, 30), 1.4),
+        ("deployment", "replacing a Deployment's pod", time_pod_replacement, (1500, 750), 2.0),
+        ("statefulset", "creating a StatefulSet's pod", time_new_statefulset, (240, 30), 1.4),
+    ]
+    results = []
+    for profile, (name, subject, measure, sizes, goal) in itertools.product(PROFILES, cases):
+        await measure(profile, 2)  # Keep imports out of the measurement.
+        large, small = [await measure(profile, size) for size in ((4, 2) if bench.quick else sizes)]
+        title = f"{subject}, among {sizes[0]:,} over {sizes[1]}"
+        results.append(compare(f"rollout-{name}", title, profile, large, small, goal))
+    return results
