@@ -83,7 +83,7 @@ def _split_yaml_stream(data: bytes) -> Iterator[tuple[int, bytes]]:
     first_line = 0
     lines = list[bytes]()
     for number, line in enumerate(data.splitlines(keepends=True)):
-        if _DOCUMENT_MARKER.match(line):
+        if line[0] in b"-." and _DOCUMENT_MARKER.match(line):  # The first test is much faster.
             yield first_line, _strip_directives(lines)
             # Drop a "..." line, but keep a "---" line because content may follow the marker.
             ends = line.startswith(b"...")
@@ -99,7 +99,7 @@ def _strip_directives(lines: Sequence[bytes]) -> bytes:
 
     Directives such as `%YAML` cannot be parsed without a document.
     """
-    content = [line for line in lines if line.strip() and not line.startswith(b"#")]
+    content = (line for line in lines if line.strip() and not line.startswith(b"#"))
     return b"" if all(line.startswith(b"%") for line in content) else b"".join(lines)
 
 

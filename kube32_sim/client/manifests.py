@@ -303,7 +303,9 @@ def _flatten(obj: JsonObject) -> Iterator[JsonObject]:
 
 def _load_text(text: str | Path) -> Iterator[JsonObject]:
     # Text in source code is often indented, but YAML recognizes `---` only at the start of a line.
-    for number, document in enumerate(parse_documents(dedent(str(text)).encode()), 1):
+    # Other text is left alone, because `dedent` takes longer than fetching a parsed document from the cache.
+    content = dedent(str(text)) if str(text).lstrip("\n")[:1].isspace() else str(text)
+    for number, document in enumerate(parse_documents(content.encode()), 1):
         if document.error_message:
             raise UsageValueError(f"document {number}: {document.error_message}")
         if not isinstance(document.value, dict):

@@ -7,6 +7,7 @@ limit alias expansion and does not report duplicate keys.
 from __future__ import annotations
 
 import base64
+import marshal
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
@@ -15,6 +16,7 @@ from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.serializer.field_validation import MAX_STRICT_ERRORS
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.content_cache import ContentCache
 
 _NULLS = frozenset(("", "~", "null", "Null", "NULL"))
 _TRUE = frozenset(("y", "Y", "yes", "Yes", "YES", "true", "True", "TRUE", "on", "On", "ON"))
@@ -37,6 +39,9 @@ _MAX_ALIASED_NODES = 100_000
 # An alias shares its value, but every later encoding of the document writes the value out in full.
 MAX_ALIASED_BYTES = 3 << 20
 _NODE_BYTES = 8  # estimated size of a node without its text
+# Smaller documents parse quickly, and a stream of them would displace the large ones.
+_MIN_CACHED_BYTES = 4096
+_PARSED = ContentCache(max_bytes=16 << 20)
 
 
 class YamlError(ValueError):
@@ -92,6 +97,10 @@ def loads(data: bytes, alias_budget: AliasBudget | None = None) -> tuple[Any, li
     """
     import yaml
 
+    is_large = len(data) >= _MIN_CACHED_BYTES
+    if is_large and (cached := _PARSED.get(data)):
+        value, duplicate_keys = marshal.loads(cached)
+        return value, duplicate_keys
     state = _ParserState(alias_budget or AliasBudget())
     handlers = _get_event_handlers()
     try:
@@ -103,6 +112,8 @@ def loads(data: bytes, alias_budget: AliasBudget | None = None) -> tuple[Any, li
                 break
     except yaml.YAMLError as error:
         raise YamlError(f"yaml: {_format_error(error)}") from None
+    if is_large and not state.anchors:  # Whether aliases are accepted depends on the caller's budget.
+        _PARSED.add(data, marshal.dumps((state.root, state.duplicate_keys)))  # JSON would lose infinite numbers.
     return state.root, state.duplicate_keys
 
 

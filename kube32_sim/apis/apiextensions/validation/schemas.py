@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from functools import lru_cache
-
 import orjson
 
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value
+from kube32_sim.apimachinery.leniency import is_lenient
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.content_cache import ContentCache
 from kube32_sim.apis.apiextensions.structural.default_validation import validate_defaults
 from kube32_sim.apis.apiextensions.validation.formatting import GO_NAMES, format_schema
 from kube32_sim.apis.apiextensions.validation.nodes import MAX_DEPTH, iter_schemas, walk_schema
@@ -25,7 +25,7 @@ _ONLY_OBJECT_MSG = 'only "object" is allowed as the type at the root of the sche
 _ONLY_FIELDS_MSG = (
     f"only [{_ROOT_FIELD_NAMES}] fields are allowed at the root of the schema if the status subresource is enabled"
 )
-_MAX_CACHED_SIZE = 32768  # bytes; results for larger schemas are not cached
+_VALID_SCHEMAS = ContentCache(max_bytes=1 << 20)
 _TOO_DEEP_MSG = f"must not be nested deeper than {MAX_DEPTH} levels"
 
 
@@ -35,7 +35,23 @@ def validate_schema(
     """Return the field errors of a CRD version's openAPIV3Schema.
 
     `status` is true if the status subresource is enabled. `old` is the previous schema, if there is one.
+    Valid schemas are remembered, because the checks are slow and every test of a suite creates the same CRDs.
     """
+    try:
+        content = orjson.dumps([schema, old, status, *options, is_lenient()])
+    except orjson.JSONEncodeError:  # The schema is nested too deeply, which the checks report.
+        return _check_schema(schema, path, status=status, options=options, old=old)
+    if _VALID_SCHEMAS.get(content) is not None:
+        return []
+    errors = _check_schema(schema, path, status=status, options=options, old=old)
+    if not errors:
+        _VALID_SCHEMAS.add(content, b"")
+    return errors
+
+
+def _check_schema(
+    schema: JsonObject, path: str, *, status: bool, options: ValidationOptions, old: JsonObject | None
+) -> list[FieldError]:
     validator = OpenAPIValidator(options)
     validator.visit(schema, path)
     if validator.too_deep:
@@ -53,7 +69,10 @@ def validate_schema(
     if validator.unconvertible and not errors:
         errors.append(invalid_value(path, "", validator.unconvertible))
     if validator.has_rules and len(errors) == len(defaults):
-        errors += _validate_rules(schema, path, old)
+        # The CEL runtime is slow to load, so only a schema with rules imports it.
+        from kube32_sim.apis.apiextensions.validation.expressions import check_schema_rules
+
+        errors += check_schema_rules(schema, path, old)
     return errors
 
 
@@ -68,25 +87,6 @@ def _validate_root(schema: JsonObject, path: str) -> list[FieldError]:
         elif go_name not in _ALLOWED_AT_ROOT:
             return [invalid_value(path, format_schema(schema), _ONLY_FIELDS_MSG)]
     return []
-
-
-def _validate_rules(schema: JsonObject, path: str, old: JsonObject | None) -> list[FieldError]:
-    """Validate the CEL rules. Results are cached, because this is slow and tests often recreate the same CRD."""
-    encoded_old = None if old is None else orjson.dumps(old)
-    encoded = orjson.dumps(schema)
-    check = _check_encoded_rules if len(encoded) < _MAX_CACHED_SIZE else _check_encoded_rules.__wrapped__
-    return list(check(encoded, path, encoded_old))
-
-
-@lru_cache(maxsize=64)
-def _check_encoded_rules(schema: bytes, path: str, old: bytes | None) -> tuple[FieldError, ...]:
-    """Return the field errors of the CEL rules in a JSON-encoded schema.
-
-    The CEL runtime is imported on first use, because it is slow to load.
-    """
-    from kube32_sim.apis.apiextensions.validation.expressions import check_schema_rules
-
-    return tuple(check_schema_rules(orjson.loads(schema), path, None if old is None else orjson.loads(old)))
 
 
 def get_unknown_format_warnings(spec: JsonObject, old: JsonObject | None) -> list[str]:

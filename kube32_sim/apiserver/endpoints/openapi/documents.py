@@ -1,7 +1,8 @@
 """Build and cache the OpenAPI documents.
 
 A document is built on first use and cached until its resource types or CRDs change. The hashes in the v3 index are
-computed from these inputs, so serving the index builds no documents.
+computed from these inputs, so serving the index builds no documents. Clusters of one process whose inputs are equal
+share their documents.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from kube32_sim.apimachinery import leniency
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.serializer.negotiation import JSON
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.content_cache import ContentCache
 from kube32_sim.apimachinery.util.offload import run_on_event_loop
 from kube32_sim.apiserver.endpoints.discovery import list_sorted_group_versions
 from kube32_sim.apiserver.endpoints.openapi.custom import (
@@ -55,6 +57,7 @@ _SECURITY = {
         "in": "header",
     }
 }
+_SHARED_BODIES = ContentCache(max_bytes=32 << 20)
 
 
 CRDSource = Callable[[], Mapping[Hashable, Callable[[], JsonObject]]]
@@ -114,24 +117,23 @@ class DocumentCache:
         return hashlib.sha512(name.encode() + b"\0" + self._sources[name]).hexdigest().upper()
 
     def get_json(self, name: str) -> bytes:
-        body = self._bodies.get(name)
-        if body is None:
-            body = self._bodies[name] = orjson.dumps(self._build_v2() if name == "v2" else self._build_v3(name))
-        return body
+        return self._get_body(name, lambda: orjson.dumps(self._build_v2() if name == "v2" else self._build_v3(name)))
 
     def get_v2_protobuf(self) -> bytes:
         """Return the v2 document encoded as protobuf."""
-        body = self._bodies.get("protobuf")
-        if body is None:
-            body = self._bodies["protobuf"] = encode(orjson.loads(self.get_json("v2")))
-        return body
+        return self._get_body("protobuf", lambda: encode(orjson.loads(self.get_json("v2"))))
 
     def compute_v2_etag(self) -> str:
         """Return the unquoted ETag of the v2 document."""
-        tag = self._bodies.get("tag")
-        if tag is None:
-            tag = self._bodies["tag"] = hashlib.sha512(self.get_json("v2")).hexdigest().upper().encode()
-        return tag.decode()
+        return self._get_body("tag", lambda: hashlib.sha512(self.get_json("v2")).digest()).hex().upper()
+
+    def _get_body(self, name: str, build: Callable[[], bytes]) -> bytes:
+        if name not in self._bodies:
+            # The v2 document, in each of its forms, depends on the inputs of all v3 documents.
+            content = repr((name, self._sources.get(name, self._sources))).encode()
+            self._bodies[name] = _SHARED_BODIES.get(content) or build()
+            _SHARED_BODIES.add(content, self._bodies[name])
+        return self._bodies[name]
 
     def _iter_fingerprints(self) -> Iterator[tuple[str, bytes]]:
         """Yield the name of each v3 document with a fingerprint of its inputs."""
