@@ -5,6 +5,7 @@ from __future__ import annotations
 from itertools import count
 
 from kube32_controllers.common.util.pod_control import compute_template_hash
+from kube32_controllers.upstream.daemonset import controller as daemonsets
 
 from kube32_sim.apimachinery.selectors import EVERYTHING
 from kube32_sim.apimachinery.util.clock import format_rfc3339
@@ -129,9 +130,20 @@ class FakeLister:
             if any(owner["uid"] == uid for owner in obj["metadata"].get("ownerReferences", []))
         ]
 
+    def select_owned(self, resource, uid):
+        return [FakeLazyObject(obj) for obj in self.list_owned(resource, uid)]
+
     def list_by_field(self, resource, field, value):
         assert field == "spec.nodeName"
         return [obj for obj in self.list(resource) if obj["spec"].get("nodeName", "") == value]
+
+
+def reconcile_daemonset(daemonset, pods, nodes, *args, **kwargs):
+    """Call the upstream controller's function of this name with the summaries of `pods`."""
+    summaries = list(map(daemonsets.DaemonSetController.summarize, pods))
+    return daemonsets.reconcile_daemonset(
+        daemonset, summaries, daemonsets.find_daemon_nodes(daemonset, nodes), *args, **kwargs
+    )
 
 
 def make_daemonset(*, image="app:1", update="RollingUpdate", max_unavailable=1, **spec):

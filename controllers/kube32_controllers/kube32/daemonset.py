@@ -7,6 +7,7 @@ deleted or the template changes.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from functools import partial
 
 from kube32_controllers.common.util.daemons import (
     COMPONENT,
@@ -23,13 +24,14 @@ from kube32_controllers.common.util.pod_control import (
     build_pod_from_template,
     compute_template_hash,
 )
+from kube32_controllers.common.util.pod_summaries import WorkloadPod, summarize_workload_pod
+from kube32_controllers.kube32.ownership import get_controller_or_first_owner
 from kube32_controllers.kube32.workload_controller import (
     Kube32WorkloadController,
     build_status_patches,
     drop_zero_counts,
     has_hash,
     is_running_and_ready,
-    list_sorted_owned_pods,
     resize_hash,
 )
 from kube32_sim.apimachinery.types import JsonObject
@@ -79,20 +81,17 @@ def _get_target_node(pod: JsonObject) -> str:
     return str(pod["spec"].get("nodeSelector", {}).get(HOSTNAME_LABEL) or pod["spec"].get("nodeName", ""))
 
 
-def reconcile_daemonset(
-    daemonset: JsonObject, pods: Iterable[JsonObject], nodes: Sequence[JsonObject]
-) -> ReconcileResult:
-    """Compute the actions for a DaemonSet, given the pods that it owns and all nodes."""
+def reconcile_daemonset(daemonset: JsonObject, pods: Sequence[WorkloadPod], nodes: Iterable[str]) -> ReconcileResult:
+    """Compute the actions for a DaemonSet, given its pods in order of name and the names of its matching nodes."""
     if is_terminating(daemonset):
         return ReconcileResult()
-    eligible = set(find_matching_nodes(daemonset, nodes))
-    owned = list_sorted_owned_pods(pods, "DaemonSet", daemonset)
-    by_node: dict[str, JsonObject] = {}
+    eligible = set(nodes)
+    by_node: dict[str, WorkloadPod] = {}
     to_delete = []
-    for pod in owned:
-        if is_terminating(pod):
+    for pod in pods:
+        if pod.is_terminating:
             continue
-        node = _get_target_node(pod)
+        node = pod.target_node
         if node not in eligible:
             to_delete.append((pod, "NotWanted"))
         elif node in by_node:
@@ -101,24 +100,28 @@ def reconcile_daemonset(
             by_node[node] = pod
     revision = compute_revision_hash(daemonset)
     ready = sum(map(is_running_and_ready, by_node.values()))
-    stale = [pod for _, pod in sorted(by_node.items()) if not has_hash(pod, HASH_LABEL, revision)]
+    stale = [pod for _, pod in sorted(by_node.items()) if not has_hash(pod.labels, HASH_LABEL, revision)]
     for pod in _select_pods_to_replace(daemonset["spec"], stale, desired=len(eligible), ready=ready):
         to_delete.append((pod, "OldTemplate"))
     reference = build_object_reference("apps/v1", "DaemonSet", daemonset)
     owner = build_object_ref("DaemonSet", daemonset)
     actions: list[Action] = []
     # A terminating pod still occupies its node, so that a board never has to hold two copies.
-    missing = sorted(eligible.difference(map(_get_target_node, owned)))
+    missing = sorted(eligible.difference(pod.target_node for pod in pods))
     for node in missing[:BURST]:
-        pod = build_pod(daemonset, reference, node)
+        new_pod = build_pod(daemonset, reference, node)
         cause = build_creation_cause(owner, node)
-        actions.append(build_pod_creation(pod, reference, COMPONENT, emit_success=True, cause=cause))
+        actions.append(build_pod_creation(new_pod, reference, COMPONENT, emit_success=True, cause=cause))
     for pod, reason in to_delete[:BURST]:
-        actions.append(build_pod_deletion_with_event(pod, reference, COMPONENT, build_deletion_cause(owner, reason)))
+        actions.append(
+            build_pod_deletion_with_event(
+                pod.to_partial_object(), reference, COMPONENT, build_deletion_cause(owner, reason)
+            )
+        )
     status = {
         "desiredNumberScheduled": len(eligible),
-        "currentNumberScheduled": sum(pod["spec"].get("nodeName") == node for node, pod in by_node.items()),
-        "numberMisscheduled": sum(reason == "NotWanted" and "nodeName" in pod["spec"] for pod, reason in to_delete),
+        "currentNumberScheduled": sum(pod.node == node for node, pod in by_node.items()),
+        "numberMisscheduled": sum(reason == "NotWanted" and bool(pod.node) for pod, reason in to_delete),
         "numberReady": ready,
     }
     status |= drop_zero_counts(
@@ -131,8 +134,8 @@ def reconcile_daemonset(
 
 
 def _select_pods_to_replace(
-    spec: JsonObject, stale: Sequence[JsonObject], desired: int, ready: int
-) -> list[JsonObject]:
+    spec: JsonObject, stale: Sequence[WorkloadPod], desired: int, ready: int
+) -> list[WorkloadPod]:
     """Return all unready outdated pods, plus as many ready outdated pods as maxUnavailable allows.
 
     Return [] if the update strategy is OnDelete.
@@ -151,14 +154,17 @@ class Kube32DaemonSetController(Kube32WorkloadController):
     resource = DAEMONSETS
     kind = "DaemonSet"
     watches = (DAEMONSETS, PODS, NODES)
+    summarize = staticmethod(
+        partial(summarize_workload_pod, get_owner=get_controller_or_first_owner, get_target_node=_get_target_node)
+    )
 
     def __init__(self) -> None:
-        self._nodes = NodeTracker()
+        self._nodes = NodeTracker(find_matching_nodes)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == NODES:
             return self._nodes.observe_node(obj, lister)
         return super().map_to_keys(resource, obj, lister)
 
-    def sync(self, workload: JsonObject, pods: Iterable[JsonObject], lister: Lister, now: float) -> ReconcileResult:
-        return reconcile_daemonset(workload, pods, self._nodes.list_nodes(lister))
+    def sync(self, workload: JsonObject, pods: Sequence[WorkloadPod], lister: Lister, now: float) -> ReconcileResult:
+        return reconcile_daemonset(workload, pods, self._nodes.match(workload, lister))

@@ -5,7 +5,7 @@ A Deployment owns its pods directly. Every pod that is not terminating counts as
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 
 from kube32_controllers.common.util.pod_control import (
     BURST,
@@ -17,13 +17,13 @@ from kube32_controllers.common.util.pod_control import (
     compute_template_hash,
     resolve_int_or_percent,
 )
+from kube32_controllers.common.util.pod_summaries import WorkloadPod
 from kube32_controllers.kube32.workload_controller import (
     Kube32WorkloadController,
     build_status_patches,
     drop_zero_counts,
     has_hash,
     is_running_and_ready,
-    list_sorted_owned_pods,
     resize_hash,
 )
 from kube32_sim.apimachinery.types import JsonObject
@@ -43,17 +43,17 @@ def compute_pod_template_hash(deployment: JsonObject) -> str:
     return resize_hash(compute_template_hash(deployment["spec"]["template"]), 8)
 
 
-def reconcile_deployment(deployment: JsonObject, pods: Iterable[JsonObject], now: float) -> ReconcileResult:
-    """Compute the actions for a Deployment, given the pods that it owns."""
+def reconcile_deployment(deployment: JsonObject, pods: Sequence[WorkloadPod], now: float) -> ReconcileResult:
+    """Compute the actions for a Deployment, given its pods in order of name."""
     current_hash = compute_pod_template_hash(deployment)
-    active = [pod for pod in list_sorted_owned_pods(pods, "Deployment", deployment) if not is_terminating(pod)]
-    stale = [pod for pod in active if not has_hash(pod, HASH_LABEL, current_hash)]
+    active = [pod for pod in pods if not pod.is_terminating]
+    stale = [pod for pod in active if not has_hash(pod.labels, HASH_LABEL, current_hash)]
     status = _calculate_status(deployment, active, len(active) - len(stale), now)
     if is_terminating(deployment):
         return ReconcileResult(tuple(build_status_patches(DEPLOYMENTS, deployment, status)))
     desired = deployment["spec"].get("replicas", 1)
     missing = desired - len(active)
-    budget = compute_creation_budget(deployment, desired, active)
+    budget = compute_creation_budget(deployment, desired, [pod.node for pod in active])
     reference = build_object_reference("apps/v1", "Deployment", deployment)
     name = reference["name"]
     cause = _build_scaling_cause(deployment, len(active), len(stale))
@@ -71,15 +71,17 @@ def reconcile_deployment(deployment: JsonObject, pods: Iterable[JsonObject], now
     if missing < 0:
         order = active[::-1]  # The sort is stable, so ties are deleted in reverse name order.
         # Unready pods go first, then outdated ones.
-        order.sort(key=lambda pod: (is_running_and_ready(pod), has_hash(pod, HASH_LABEL, current_hash)))
+        order.sort(key=lambda pod: (is_running_and_ready(pod), has_hash(pod.labels, HASH_LABEL, current_hash)))
         for number, pod in enumerate(order[: min(-missing, BURST)]):
             if number < MAX_EVENTS:
-                actions.append(build_pod_deletion_with_event(pod, reference, COMPONENT, cause))
+                actions.append(build_pod_deletion_with_event(pod.to_partial_object(), reference, COMPONENT, cause))
             else:
-                actions.append(build_pod_deletion(pod, cause))
+                actions.append(build_pod_deletion(pod.to_partial_object(), cause))
     elif stale:
         message = f"the pod has an outdated template, and Deployment {name} is replacing it"
-        actions.append(build_pod_deletion(stale[0], Cause(COMPONENT, "OldTemplate", message, cause.trigger)))
+        actions.append(
+            build_pod_deletion(stale[0].to_partial_object(), Cause(COMPONENT, "OldTemplate", message, cause.trigger))
+        )
     actions += build_status_patches(DEPLOYMENTS, deployment, status, counter="replicas", created=created)
     return ReconcileResult(tuple(actions))
 
@@ -114,7 +116,7 @@ def _compute_minimum_available(spec: JsonObject) -> int:
     return desired - resolve_int_or_percent(max_unavailable, desired, up=False)
 
 
-def _calculate_status(deployment: JsonObject, active: Sequence[JsonObject], updated: int, now: float) -> JsonObject:
+def _calculate_status(deployment: JsonObject, active: Sequence[WorkloadPod], updated: int, now: float) -> JsonObject:
     name = deployment["metadata"]["name"]
     desired = deployment["spec"].get("replicas", 1)
     ready = sum(map(is_running_and_ready, active))
@@ -162,5 +164,5 @@ class Kube32DeploymentController(Kube32WorkloadController):
     kind = "Deployment"
     watches = (DEPLOYMENTS, PODS)
 
-    def sync(self, workload: JsonObject, pods: Iterable[JsonObject], lister: Lister, now: float) -> ReconcileResult:
+    def sync(self, workload: JsonObject, pods: Sequence[WorkloadPod], lister: Lister, now: float) -> ReconcileResult:
         return reconcile_deployment(workload, pods, now)

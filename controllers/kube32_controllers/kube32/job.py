@@ -19,12 +19,12 @@ from kube32_controllers.common.util.pod_control import (
     filter_owned_pods,
 )
 from kube32_controllers.kube32.ownership import get_controller_or_first_owner
-from kube32_controllers.kube32.workload_controller import build_status_patches, drop_zero_counts, is_running_and_ready
+from kube32_controllers.kube32.workload_controller import build_status_patches, drop_zero_counts
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apimachinery.util.terminal import pluralize
-from kube32_sim.apis.core.pod.state import is_active, is_terminating
+from kube32_sim.apis.core.pod.state import is_active, is_ready, is_terminating
 from kube32_sim.client import JOBS
 from kube32_sim.client.runtime.controller import Action, Emit, ReconcileResult, build_object_reference
 
@@ -66,7 +66,7 @@ def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> Re
     created = 0
     if outcome is None and not is_terminating(job):
         desired = compute_desired_active_count(job, succeeded)
-        budget = compute_creation_budget(job, desired, active)
+        budget = compute_creation_budget(job, desired, [pod["spec"].get("nodeName", "") for pod in active])
         created = max(0, min(desired - len(active), budget.pods))
         summary = f"Job {owner.name} wants {pluralize(desired, 'pod')} to run and has {len(active)}"
         cause = Cause(COMPONENT, "Missing", f"{summary} ({succeeded} succeeded, {failed} failed)", owner)
@@ -82,7 +82,7 @@ def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> Re
         actions += (build_pod_deletion(pod, cause) for pod in active[:BURST])
         active = []
     status |= drop_zero_counts(active=len(active), succeeded=succeeded, failed=failed)
-    status["ready"] = sum(map(is_running_and_ready, active))
+    status["ready"] = sum(is_ready(pod) and pod["status"].get("phase") == "Running" for pod in active)
     actions += build_status_patches(JOBS, job, status, counter="active", created=created)
     return ReconcileResult((*actions, *events))
 

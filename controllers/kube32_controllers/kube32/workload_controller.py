@@ -3,20 +3,20 @@
 from __future__ import annotations
 
 from abc import abstractmethod
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
+from operator import attrgetter
 
 from kube32_controllers.common.util.pod_control import (
-    build_owned_pods_query,
     create_merge_patch,
-    filter_owned_pods,
     get_object_key,
     get_owner_key,
     is_namespace_terminating,
     plan_orphan_deletions,
 )
+from kube32_controllers.common.util.pod_summaries import WorkloadPod, prefetch_pod_summaries, summarize_workload_pod
 from kube32_controllers.kube32.ownership import get_controller_or_first_owner
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.client import PODS, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, Patch, ReconcileResult
 
@@ -26,24 +26,17 @@ def resize_hash(value: str, length: int) -> str:
     return value.rjust(length, "b")[-length:]
 
 
-def has_hash(pod: JsonObject, label: str, value: str) -> bool:
-    """Return whether the pod's label `label` matches the template hash `value`.
+def has_hash(labels: Mapping[str, str], label: str, value: str) -> bool:
+    """Return whether a pod's label `label` matches the template hash `value`.
 
     The label is first padded or truncated to the length of `value`, because imported pods and pods stored by older
     versions carry the full hash.
     """
-    return resize_hash(pod["metadata"].get("labels", {}).get(label, ""), len(value)) == value
+    return resize_hash(labels.get(label, ""), len(value)) == value
 
 
-def list_sorted_owned_pods(pods: Iterable[JsonObject], kind: str, owner: JsonObject) -> list[JsonObject]:
-    return sorted(
-        filter_owned_pods(pods, kind, owner["metadata"], get_controller_or_first_owner),
-        key=lambda pod: pod["metadata"]["name"],
-    )
-
-
-def is_running_and_ready(pod: JsonObject) -> bool:
-    return is_ready(pod) and pod["status"].get("phase") == "Running"
+def is_running_and_ready(pod: WorkloadPod) -> bool:
+    return pod.is_ready and pod.phase == "Running"
 
 
 def drop_zero_counts(**counts: int) -> JsonObject:
@@ -78,10 +71,13 @@ class Kube32WorkloadController(Controller):
 
     resource: Resource
     kind: str
+    summarize: Callable[[JsonObject], WorkloadPod] = staticmethod(
+        partial(summarize_workload_pod, get_owner=get_controller_or_first_owner)
+    )
 
     @abstractmethod
-    def sync(self, workload: JsonObject, pods: Iterable[JsonObject], lister: Lister, now: float) -> ReconcileResult:
-        """Return the actions that reconcile an existing workload, given the pods that refer to its UID."""
+    def sync(self, workload: JsonObject, pods: Sequence[WorkloadPod], lister: Lister, now: float) -> ReconcileResult:
+        """Return the actions that reconcile an existing workload, given its pods in order of name."""
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == self.resource:
@@ -90,7 +86,11 @@ class Kube32WorkloadController(Controller):
         return (key,) if key is not None else ()
 
     def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
-        return build_owned_pods_query(self.resource, key, lister)
+        deleted_uid = key.split("/")[2:]
+        return (PODS, deleted_uid[0]) if deleted_uid else None
+
+    def prepare(self, key: str, lister: Lister) -> Iterable[object]:
+        return prefetch_pod_summaries(self.resource, key, lister, self.summarize)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, name, *deleted_uid = key.split("/")
@@ -99,4 +99,9 @@ class Kube32WorkloadController(Controller):
         workload = lister.get(self.resource, namespace, name)
         if workload is None or is_namespace_terminating(lister, namespace):
             return ReconcileResult()
-        return self.sync(workload, lister.list_owned(PODS, workload["metadata"]["uid"]), lister, now)
+        uid = workload["metadata"]["uid"]
+        pods = (stored.summarize(self.summarize) for stored in lister.select_owned(PODS, uid))
+        # The UID alone is not sufficient, because a client can put any UID in an owner reference.
+        identity = namespace, f"{self.kind}/{name}", uid
+        owned = [pod for pod in pods if (pod.namespace, pod.owner, pod.owner_uid) == identity]
+        return self.sync(workload, sorted(owned, key=attrgetter("name")), lister, now)

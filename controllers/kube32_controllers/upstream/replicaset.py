@@ -6,71 +6,60 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from kube32_controllers.common.util.ownership import MIN_AGE, AdoptingController
+from kube32_controllers.common.util.ownership import MIN_AGE, PodSetController
 from kube32_controllers.common.util.pod_control import (
     BURST,
     build_pod_creation,
     build_pod_deletion_with_event,
     build_pod_from_template,
-    compute_available_time,
     compute_creation_budget,
     find_earliest_after,
     get_creation_time,
     get_workload,
 )
+from kube32_controllers.common.util.pod_summaries import WorkloadPod, list_available_times
 from kube32_controllers.common.util.status import build_status_patch
-from kube32_sim.apimachinery.meta import get_annotations, get_controller_of
+from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
-from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
-from kube32_sim.apimachinery.util.integers import parse_int64
-from kube32_sim.apis.core.pod.state import find_true_ready_condition, is_finished, is_ready, is_terminating
-from kube32_sim.client import PODS, REPLICA_SETS, REPLICATION_CONTROLLERS, Resource
+from kube32_sim.apimachinery.util.clock import format_rfc3339
+from kube32_sim.apis.core.pod.state import is_active, is_terminating
+from kube32_sim.client import REPLICA_SETS, REPLICATION_CONTROLLERS
 from kube32_sim.client.runtime.controller import Action, Lister, Patch, ReconcileResult, build_object_reference
 
 REPLICA_FAILURE = "ReplicaFailure"  # condition type, set while the API rejects pod creations or deletions
-DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
 MAX_BACKOFF = 300  # seconds
 _PHASE_ORDER = {"Unknown": 1, "Running": 2}
 
 
-class ReplicaSetController(AdoptingController):
+class ReplicaSetController(PodSetController):
     """Reconciles ReplicaSets when they or their pods change."""
 
     component = "replicaset-controller"
     resource = REPLICA_SETS
-    dependents = PODS
     api_version = "apps/v1"
     kind = "ReplicaSet"
-
-    def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, *tuple[str, ...]] | None:
-        """Prefetch the owner's pods and, if it is scaling down, those that `_list_related_pods` reads."""
-        owner = get_workload(self.resource, key, lister)
-        if owner is None:
-            return None
-        shrinks = owner.get("status", {}).get("replicas", 0) > owner["spec"]["replicas"]
-        siblings = self._list_siblings(owner, lister) if shrinks else ()
-        return PODS, *(item["metadata"]["uid"] for item in siblings or [owner])
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         owner = get_workload(self.resource, key, lister)
         if owner is None:
             return ReconcileResult()
-        pods = self.list_controlled(owner, lister)
+        pods = self.list_pods(owner, lister)
         active = _filter_active(pods)
-        orphans, mismatched = self.find_ownership_changes(owner, active, lister)
-        if claims := self.build_pod_ownership_patches(owner, _filter_active(orphans), mismatched, now):
+        orphans, mismatched = self.find_pod_ownership_changes(owner, active, lister)
+        if claims := self.build_pod_ownership_patches(owner, list(filter(is_active, orphans)), mismatched, now):
             return ReconcileResult(claims)
 
-        due = [compute_available_time(pod, owner["spec"].get("minReadySeconds", 0)) for pod in active]
-        available = sum(at is not None and at <= now for at in due)
+        min_ready = owner["spec"].get("minReadySeconds", 0)
+        available = sum(pod.is_available(min_ready, now) for pod in active)
+        due = list_available_times(active, min_ready)
         due += [get_creation_time(pod) + MIN_AGE for pod in mismatched]  # when they can be released
         missing = 0 if is_terminating(owner) else owner["spec"]["replicas"] - len(active)
         actions: list[Action] = []
         if missing > 0:
             delayed, retry_at = _compute_replacement_backoff(pods, now)
             due.append(retry_at)
-            budget = compute_creation_budget(owner, owner["spec"]["replicas"], active)
+            budget = compute_creation_budget(owner, owner["spec"]["replicas"], [pod.node for pod in active])
             # Subtract last, or a large ReplicaSet would replace rejected pods without ever backing off.
             count = min(missing, budget.pods) - delayed
             actions = self._plan_pod_creations(owner, len(active), count, budget.rejection)
@@ -98,10 +87,12 @@ class ReplicaSetController(AdoptingController):
             for pod in pods
         ]
 
-    def _plan_pod_deletions(self, owner: JsonObject, active: int, pods: Iterable[JsonObject]) -> list[Action]:
+    def _plan_pod_deletions(self, owner: JsonObject, active: int, pods: Iterable[WorkloadPod]) -> list[Action]:
         reference = build_object_reference(self.api_version, self.kind, owner)
         cause = self._build_cause(owner, "ScaledDown", active)
-        return [build_pod_deletion_with_event(pod, reference, self.component, cause) for pod in pods]
+        return [
+            build_pod_deletion_with_event(pod.to_partial_object(), reference, self.component, cause) for pod in pods
+        ]
 
     def _build_cause(self, owner: JsonObject, reason: str, active: int) -> Cause:
         name = owner["metadata"]["name"]
@@ -109,31 +100,28 @@ class ReplicaSetController(AdoptingController):
         message = f"{self.kind} {name} wants {desired} pod{'' if desired == 1 else 's'} and has {active}"
         return Cause(self.component, reason, message, build_object_ref(self.kind, owner))
 
-    def _list_related_pods(self, owner: JsonObject, lister: Lister) -> list[JsonObject]:
+    def _list_related_pods(self, owner: JsonObject, lister: Lister) -> list[WorkloadPod]:
         """Return the active pods of all ReplicaSets that have the same controller as `owner`.
 
         The pods of `owner` itself are included. Return [] if `owner` has no controller.
         """
-        siblings = self._list_siblings(owner, lister)
-        return _filter_active(pod for sibling in siblings for pod in self.list_controlled(sibling, lister))
-
-    def _list_siblings(self, owner: JsonObject, lister: Lister) -> Sequence[JsonObject]:
         parent = get_controller_of(owner)
-        return lister.list_owned(self.resource, parent["uid"]) if parent else ()
+        siblings = lister.list_owned(self.resource, parent["uid"]) if parent else ()
+        return _filter_active(pod for sibling in siblings for pod in self.list_pods(sibling, lister))
 
     def _count_pods(
-        self, owner: JsonObject, pods: Sequence[JsonObject], active: Sequence[JsonObject], available: int
+        self, owner: JsonObject, pods: Sequence[WorkloadPod], active: Sequence[WorkloadPod], available: int
     ) -> JsonObject:
         labels = owner["spec"]["template"].get("metadata", {}).get("labels", {}).items()
         counts = {
             "observedGeneration": owner["metadata"].get("generation"),
             "replicas": len(active),
-            "fullyLabeledReplicas": sum(labels <= pod["metadata"].get("labels", {}).items() for pod in active) or None,
-            "readyReplicas": sum(map(is_ready, active)) or None,
+            "fullyLabeledReplicas": sum(labels <= pod.labels.items() for pod in active) or None,
+            "readyReplicas": sum(pod.is_ready for pod in active) or None,
             "availableReplicas": available or None,
         }
         if self.resource == REPLICA_SETS:
-            counts["terminatingReplicas"] = sum(is_terminating(pod) and not is_finished(pod) for pod in pods)
+            counts["terminatingReplicas"] = sum(pod.is_terminating and not pod.is_finished for pod in pods)
         return counts
 
     def _build_status_patch(self, owner: JsonObject, counts: JsonObject, failure_reason: str, now: float) -> Patch:
@@ -158,62 +146,50 @@ class ReplicationManager(ReplicaSetController):
     kind = "ReplicationController"
 
 
-def rank_for_deletion(pods: Iterable[JsonObject], related: Iterable[JsonObject], now: float) -> list[JsonObject]:
+def rank_for_deletion(pods: Iterable[WorkloadPod], related: Iterable[WorkloadPod], now: float) -> list[WorkloadPod]:
     """Return the pods in the order in which a scale-down should delete them.
 
     Among pods with the same state and deletion cost, those on nodes with more `related` pods come first. Kubernetes
     breaks ties by UID; names are used here so that every run frees the same nodes.
     """
-    per_node = Counter(pod["spec"].get("nodeName", "") for pod in related)
+    per_node = Counter(pod.node for pod in related)
 
-    def compute_log2_age(timestamp: str | None) -> int:
+    def compute_log2_age(time: float | None) -> int:
         # Upstream compares the logarithms of ages in nanoseconds, so that pods of similar age rank equally.
-        if not timestamp:
+        if time is None:
             return -1
-        nanoseconds = int(max(0.0, now - parse_time(timestamp)) * 1e9)
+        nanoseconds = int(max(0.0, now - time) * 1e9)
         return nanoseconds.bit_length()
 
-    def rank(pod: JsonObject) -> tuple[int | str, ...]:
-        node = pod["spec"].get("nodeName", "")
-        status = pod.get("status", {})
-        ready = find_true_ready_condition(pod)
-        sidecars = {item["name"] for item in pod["spec"].get("initContainers", ()) if item.get("restartPolicy")}
+    def rank(pod: WorkloadPod) -> tuple[int | str, ...]:
         return (
-            bool(node),
-            _PHASE_ORDER.get(status.get("phase"), 0),
-            ready is not None,
-            _get_deletion_cost(pod),
-            -per_node[node],
-            compute_log2_age((ready or {}).get("lastTransitionTime")),
-            -_get_max_restarts(status.get("containerStatuses", ())),
-            -_get_max_restarts(item for item in status.get("initContainerStatuses", ()) if item["name"] in sidecars),
-            compute_log2_age(pod["metadata"].get("creationTimestamp")),
-            node,
-            pod["metadata"]["name"],
+            bool(pod.node),
+            _PHASE_ORDER.get(pod.phase, 0),
+            pod.is_ready,
+            pod.deletion_cost,
+            -per_node[pod.node],
+            compute_log2_age(pod.ready_since),
+            -pod.restarts,
+            -pod.sidecar_restarts,
+            compute_log2_age(pod.created),
+            pod.node,
+            pod.name,
         )
 
     return sorted(pods, key=rank)
 
 
-def _get_max_restarts(statuses: Iterable[JsonObject]) -> int:
-    return max((int(status.get("restartCount", 0)) for status in statuses), default=0)
+def _filter_active(pods: Iterable[WorkloadPod]) -> list[WorkloadPod]:
+    return [pod for pod in pods if not pod.is_terminating and not pod.is_finished]
 
 
-def _get_deletion_cost(pod: JsonObject) -> int:
-    return parse_int64(get_annotations(pod).get(DELETION_COST, "")) or 0
-
-
-def _filter_active(pods: Iterable[JsonObject]) -> list[JsonObject]:
-    return [pod for pod in pods if not is_terminating(pod) and not is_finished(pod)]
-
-
-def _compute_replacement_backoff(pods: Iterable[JsonObject], now: float) -> tuple[int, float | None]:
+def _compute_replacement_backoff(pods: Iterable[WorkloadPod], now: float) -> tuple[int, float | None]:
     """Return how many replacements for finished pods must be delayed, and the Unix time at which the delay ends.
 
     Return (0, None) if there is no backoff. Kubernetes relies on its client's rate limit instead, but without a
     backoff, a kubelet that rejects every pod would stall a virtual clock.
     """
-    attempts = Counter(get_creation_time(pod) for pod in pods if is_finished(pod) and not is_terminating(pod))
+    attempts = Counter(pod.created for pod in pods if pod.is_finished and not pod.is_terminating)
     if not attempts:
         return 0, None
     latest = max(attempts)

@@ -176,6 +176,9 @@ class Lister(Protocol):
     def list_owned(self, resource: Resource, uid: str) -> Sequence[JsonObject]:
         """Return the objects of a resource that have an ownerReference with this UID."""
 
+    def select_owned(self, resource: Resource, uid: str) -> Sequence[StoredObject]:
+        """Return the same objects as `list_owned`, without decoding them."""
+
     def list_by_field(self, resource: Resource, field: str, value: str) -> Sequence[JsonObject]:
         """Look up objects in a field index, such as pods by `spec.nodeName`."""
 
@@ -206,8 +209,8 @@ class Controller(Protocol):
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         """Return the actions that reconcile one key, without applying them."""
 
-    def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, *tuple[str, ...]] | None:
-        """Return the resource and owner UIDs of the objects that the runner should prefetch for `key`.
+    def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
+        """Return the resource and owner UID of the objects that the runner should prefetch for `key`.
 
         These are the arguments that `reconcile` will pass to `Lister.list_owned`. None disables prefetching.
         """

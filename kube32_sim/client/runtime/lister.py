@@ -37,10 +37,11 @@ class StoreLister:
         return [stored.get_object() for stored in self._store.list(resource.group_resource, namespace)]
 
     def list_owned(self, resource: Resource, uid: str) -> Sequence[JsonObject]:
+        return [stored.get_object() for stored in self.select_owned(resource, uid)]
+
+    def select_owned(self, resource: Resource, uid: str) -> Sequence[StoredObject]:
         group_resource = resource.group_resource
-        return [
-            stored.get_object() for stored in self._store.list_by_owner(uid) if stored.group_resource == group_resource
-        ]
+        return [stored for stored in self._store.list_by_owner(uid) if stored.group_resource == group_resource]
 
     def select(
         self, resource: Resource, namespace: str, selector: LabelSelector = EVERYTHING
@@ -50,19 +51,15 @@ class StoreLister:
             return candidates
         return [stored for stored in candidates if selector.matches(stored.labels)]
 
-    async def prefetch_owned(self, resource: Resource, *uids: str) -> StoreLister:
-        """Decode the objects of `resource` that `uids` own, and return a lister whose `list_owned` reuses them.
+    async def prefetch_owned(self, resource: Resource, uid: str) -> StoreLister:
+        """Decode the objects of `resource` that `uid` owns, and return a lister whose `list_owned` reuses them.
 
         Decoding yields to the event loop between batches. If the objects fit into one batch, nothing is decoded and
         `self` is returned. Objects that change later are decoded on demand, so results are never stale.
         """
-        group_resource = resource.group_resource
         decoded = dict[StoredObject, JsonObject]()
         for _ in range(MAX_DECODE_ROUNDS):
-            dependents = (stored for uid in uids for stored in self._store.list_by_owner(uid))
-            missing = [
-                stored for stored in dependents if stored.group_resource == group_resource and stored not in decoded
-            ]
+            missing = [stored for stored in self.select_owned(resource, uid) if stored not in decoded]
             if len(missing) <= DECODE_BATCH_SIZE:
                 break
             for start in range(0, len(missing), DECODE_BATCH_SIZE):
@@ -107,10 +104,4 @@ class _PrefetchedLister(StoreLister):
         self._decoded = decoded
 
     def list_owned(self, resource: Resource, uid: str) -> Sequence[JsonObject]:
-        group_resource = resource.group_resource
-        decoded = self._decoded
-        return [
-            decoded[stored] if stored in decoded else stored.get_object()
-            for stored in self._store.list_by_owner(uid)
-            if stored.group_resource == group_resource
-        ]
+        return [self._decoded.get(stored) or stored.get_object() for stored in self.select_owned(resource, uid)]

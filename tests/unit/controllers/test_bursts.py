@@ -9,7 +9,6 @@ from kube32_controllers.common.util.pod_control import (
     compute_creation_budget,
     plan_orphan_deletions,
 )
-from kube32_controllers.upstream.daemonset.controller import reconcile_daemonset
 from kube32_controllers.upstream.replicaset import ReplicaSetController
 
 from kube32_sim.apimachinery.util.clock import format_rfc3339
@@ -23,10 +22,15 @@ from tests.support.workload_objects import (
     make_deployment,
     make_node,
     make_pod,
+    reconcile_daemonset,
 )
 from tests.unit.controllers.job_helpers import job_pod, make_job
 
 MAX_INT32 = 2**31 - 1
+
+
+def compute_budget(owner, desired, pods):
+    return compute_creation_budget(owner, desired, [pod["spec"].get("nodeName", "") for pod in pods])
 
 
 def actions_of(result, kind):
@@ -57,20 +61,20 @@ def test_orphaned_pods_are_deleted_in_bursts():
 def test_unscheduled_pods_limit_creation(desired, limit):
     owner = make_deployment(desired)
     pending = pods_of(owner, limit)
-    assert compute_creation_budget(owner, desired, pending[1:]) == CreationBudget(1)
+    assert compute_budget(owner, desired, pending[1:]) == CreationBudget(1)
     (creation,) = actions_of(reconcile_replica_set(owner, pending, NOW), Create)
     assert f"limit of {limit} pods" in creation.rejection
     for pod in pending:
         pod["spec"]["nodeName"] = "esp32-0"
-    assert compute_creation_budget(owner, desired, pending) == CreationBudget(BURST)
+    assert compute_budget(owner, desired, pending) == CreationBudget(BURST)
     owner["spec"]["template"]["spec"]["nodeName"] = "esp32-0"
-    assert compute_creation_budget(owner, desired, pending).rejection
+    assert compute_budget(owner, desired, pending).rejection
 
 
 def test_large_template_lowers_creation_limit():
     owner = make_deployment(1000)
     owner["spec"]["template"]["spec"]["containers"][0]["args"] = ["x" * (1 << 20)]
-    assert compute_creation_budget(owner, 1000, []) == CreationBudget(255)
+    assert compute_budget(owner, 1000, []) == CreationBudget(255)
 
 
 def test_huge_replica_set_backs_off_when_pods_are_rejected():

@@ -12,7 +12,6 @@ from kube32_controllers.common.pod_garbage_collector import (
 from kube32_controllers.common.scheduler import build_bind_actions, build_unschedulable_actions
 from kube32_controllers.kube32.eviction import build_eviction_actions
 from kube32_controllers.kube32.node_lifecycle import reconcile_node
-from kube32_controllers.upstream.daemonset.controller import reconcile_daemonset
 
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef, Placement
 from kube32_sim.apis.builtin import build_builtin_table
@@ -20,7 +19,7 @@ from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Create, Delete, Update
 from tests.support.scheduling_objects import node
 from tests.support.scheduling_objects import pod as lone_pod
-from tests.support.workload_objects import NOW, make_deployment, make_node, make_pod
+from tests.support.workload_objects import NOW, make_deployment, make_node, make_pod, reconcile_daemonset
 
 
 def causes(result, kind):

@@ -2,12 +2,20 @@
 
 import pytest
 from kube32_controllers.common.util.pod_control import compute_template_hash
-from kube32_controllers.upstream.daemonset.controller import DaemonSetController, NodeBackoff, reconcile_daemonset
+from kube32_controllers.upstream.daemonset.controller import DaemonSetController, NodeBackoff
 from kube32_controllers.upstream.daemonset.pods import build_daemon_pod, get_target_node
 
 from kube32_sim.client import DAEMONSETS, NODES
 from kube32_sim.client.runtime.controller import Create, Delete, Emit, Patch
-from tests.support.workload_objects import NOW, FakeLister, make_daemonset, make_node, make_pod, template
+from tests.support.workload_objects import (
+    NOW,
+    FakeLister,
+    make_daemonset,
+    make_node,
+    make_pod,
+    reconcile_daemonset,
+    template,
+)
 
 
 def daemon_pod(node, image="app:1", *, bound=True, **options):

@@ -3,9 +3,11 @@
 from unittest.mock import AsyncMock, Mock
 
 import pytest
-from kube32_controllers.upstream.replicaset import DELETION_COST, ReplicaSetController, rank_for_deletion
+from kube32_controllers.common.util.pod_summaries import summarize_workload_pod
+from kube32_controllers.upstream.replicaset import ReplicaSetController, rank_for_deletion
 
 from kube32_sim.apimachinery.errors import ApiError, bad_request
+from kube32_sim.apis.core.pod.validation.annotations import DELETION_COST
 from kube32_sim.client import PODS, REPLICA_SETS
 from kube32_sim.client.runtime.apply import apply
 from tests.support.workload_objects import NOW, FakeLister, make_deployment, make_pod
@@ -31,7 +33,8 @@ def test_scale_down_applies_each_criterion_in_order():
     ]
     restarted["status"]["containerStatuses"] = [{"name": "app", "restartCount": 1}]
     cheap["metadata"]["annotations"] = {DELETION_COST: "-1"}
-    assert rank_for_deletion(pods, [crowded], NOW) == pods[::-1]
+    pods = list(map(summarize_workload_pod, pods))
+    assert rank_for_deletion(pods, [summarize_workload_pod(crowded)], NOW) == pods[::-1]
 
 
 async def test_rejected_deletion_sets_replica_failure():

@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
+from typing import Generic, TypeVar
+
 from kube32_controllers.common.util.pod_control import resolve_int_or_percent
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
 from kube32_sim.client import DAEMONSETS, NODES
 from kube32_sim.client.runtime.controller import Lister
+
+T = TypeVar("T")
 
 COMPONENT = "daemonset-controller"
 HASH_LABEL = "controller-revision-hash"
@@ -33,19 +38,27 @@ def compute_max_unavailable(spec: JsonObject, desired: int) -> int:
     return max(1, resolve_int_or_percent(rolling.get("maxUnavailable", 1), desired, up=True))
 
 
-class NodeTracker:
+class NodeTracker(Generic[T]):
     """Caches node labels in order to detect the node changes that affect DaemonSets.
 
-    If `taints` is true, the nodes' taints are tracked too.
+    Args:
+        match: Selects a DaemonSet's nodes. It gets them in no particular order, with only the tracked fields.
+        taints: Track the nodes' taints too.
     """
 
-    def __init__(self, *, taints: bool = False) -> None:
+    def __init__(self, match: Callable[[JsonObject, Sequence[JsonObject]], T], *, taints: bool = False) -> None:
+        self._match = match
+        self._last_match: tuple[JsonObject, T] | None = None  # with the pod template
         self._taints = taints
         self.seen: dict[str, JsonObject] = {}
 
-    def list_nodes(self, lister: Lister) -> list[JsonObject]:
-        """Return the existing nodes in no particular order, with only their names and the tracked fields."""
-        return [node for name, node in self.seen.items() if lister.exists(NODES, "", name)]
+    def match(self, daemonset: JsonObject, lister: Lister) -> T:
+        """Return the result of `match` for the existing nodes. The steps of a rollout share one result."""
+        template = daemonset["spec"]["template"]
+        if self._last_match is None or self._last_match[0] != template:
+            nodes = [node for name, node in self.seen.items() if lister.exists(NODES, "", name)]
+            self._last_match = template, self._match(daemonset, nodes)
+        return self._last_match[1]
 
     def observe_node(self, node: JsonObject, lister: Lister) -> list[str]:
         """Refresh the cached copy of a node, and return the keys of the DaemonSets to reconcile.
@@ -61,4 +74,5 @@ class NodeTracker:
             }
         if before == self.seen.get(name):
             return []
+        self._last_match = None
         return [f"{obj['metadata']['namespace']}/{obj['metadata']['name']}" for obj in lister.list(DAEMONSETS)]

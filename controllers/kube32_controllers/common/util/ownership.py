@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 
-from kube32_controllers.common.util.pod_control import BURST, build_owned_pods_query, get_creation_time
+from kube32_controllers.common.util.pod_control import BURST, get_creation_time
+from kube32_controllers.common.util.pod_summaries import WorkloadPod, prefetch_pod_summaries, summarize_workload_pod
 from kube32_sim.apimachinery.meta import get_controller_of, get_labels
 from kube32_sim.apimachinery.selectors import LabelSelector, compile_label_selector, compile_map_selector
 from kube32_sim.apimachinery.types import JsonObject
@@ -77,9 +78,6 @@ class AdoptingController(Controller):
         return [
             f"{namespace}/{item['metadata']['name']}" for item in owners if self._get_selector(item).matches(labels)
         ]
-
-    def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, *tuple[str, ...]] | None:
-        return build_owned_pods_query(self.resource, key, lister) if self.dependents == PODS else None
 
     def list_controlled(self, owner: JsonObject, lister: Lister) -> list[JsonObject]:
         """Return the dependents whose controller is `owner`."""
@@ -154,6 +152,30 @@ class AdoptingController(Controller):
         if self.resource == REPLICATION_CONTROLLERS:  # Its selector is a plain map of labels.
             return compile_map_selector(selector)
         return compile_label_selector(selector)
+
+
+class PodSetController(AdoptingController):
+    """Base class for adopting controllers that read summaries of their pods."""
+
+    dependents = PODS
+    summarize: Callable[[JsonObject], WorkloadPod] = staticmethod(summarize_workload_pod)
+
+    def prepare(self, key: str, lister: Lister) -> Iterable[object]:
+        return prefetch_pod_summaries(self.resource, key, lister, self.summarize)
+
+    def list_pods(self, owner: JsonObject, lister: Lister) -> list[WorkloadPod]:
+        """Return the summaries of the pods whose controller is `owner`."""
+        namespace, uid = owner["metadata"]["namespace"], owner["metadata"]["uid"]
+        pods = [stored.summarize(self.summarize) for stored in lister.select_owned(PODS, uid)]
+        return [pod for pod in pods if pod.owner_uid == uid and pod.namespace == namespace]
+
+    def find_pod_ownership_changes(
+        self, owner: JsonObject, pods: Iterable[WorkloadPod], lister: Lister
+    ) -> tuple[list[JsonObject], list[JsonObject]]:
+        """Do the same as `find_ownership_changes`, but decode only the pods that it returns."""
+        matches = self._get_selector(owner).matches
+        mismatched = (lister.get(PODS, pod.namespace, pod.name) for pod in pods if not matches(pod.labels))
+        return self.find_ownership_changes(owner, filter(None, mismatched), lister)
 
 
 def _is_adoptable(obj: JsonObject) -> bool:

@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apimachinery.util.ids import ALPHABET
 from kube32_sim.apimachinery.util.integers import parse_clamped
-from kube32_sim.apis.core.pod.state import find_true_ready_condition, is_terminating
+from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import NAMESPACES, PODS, Resource
 from kube32_sim.client.runtime.controller import MAX_OBJECTS, Create, Delete, Emit, Lister, ReconcileResult
 
@@ -181,26 +181,6 @@ def find_earliest_after(now: float, times: Iterable[float | None]) -> float | No
     return min((at for at in times if at is not None and at > now), default=None)
 
 
-def compute_available_time(pod: JsonObject, min_ready_seconds: int) -> float | None:
-    """Return the Unix time from which a pod is available, or None if it is not ready.
-
-    For a ready pod, return 0 if `min_ready_seconds` is 0. Otherwise, the time is counted from the Ready condition's
-    lastTransitionTime, and is None if that field is missing.
-    """
-    condition = find_true_ready_condition(pod)
-    if condition is None:
-        return None
-    if not min_ready_seconds:
-        return 0.0
-    since = condition.get("lastTransitionTime")
-    return parse_time(since) + min_ready_seconds if since else None
-
-
-def is_available(pod: JsonObject, min_ready_seconds: int, now: float) -> bool:
-    at = compute_available_time(pod, min_ready_seconds)
-    return at is not None and at <= now
-
-
 def get_creation_time(pod: JsonObject) -> float:
     return parse_time(pod["metadata"]["creationTimestamp"])
 
@@ -232,16 +212,17 @@ class CreationBudget(NamedTuple):
     rejection: str = ""
 
 
-def compute_creation_budget(workload: JsonObject, desired: int, active: Sequence[JsonObject]) -> CreationBudget:
-    """Limit the creations of a workload that wants `desired` pods, so that unscheduled pods cannot exhaust memory."""
+def compute_creation_budget(workload: JsonObject, desired: int, nodes: Sequence[str]) -> CreationBudget:
+    """Limit the creations of a workload that wants `desired` pods, so that unscheduled pods cannot exhaust memory.
+
+    `nodes` has the node name of each active pod, which is "" for an unscheduled one.
+    """
     template = workload["spec"]["template"]
     # A workload that can never be complete is a mistake. Stop it early, because a virtual clock waits for its pods.
     limit = BURST if desired > MAX_OBJECTS else MAX_UNSCHEDULED_PODS
     limit = min(limit, MAX_UNSCHEDULED_BYTES // len(orjson.dumps(template)))
-    if template["spec"].get("nodeName"):  # No node's capacity limits pods that bypass the scheduler.
-        unscheduled = len(active)
-    else:
-        unscheduled = sum(not pod["spec"].get("nodeName") for pod in active)
+    # No node's capacity limits pods that bypass the scheduler.
+    unscheduled = len(nodes) if template["spec"].get("nodeName") else nodes.count("")
     if unscheduled < limit:
         return CreationBudget(min(BURST, limit - unscheduled))
     rejection = (

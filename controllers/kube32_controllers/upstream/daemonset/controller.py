@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
+from functools import partial
+from typing import NamedTuple
 
 from kube32_controllers.common.util.daemons import (
     COMPONENT,
@@ -15,19 +17,17 @@ from kube32_controllers.common.util.daemons import (
     compute_max_unavailable,
 )
 from kube32_controllers.common.util.history import RevisionHistory
-from kube32_controllers.common.util.ownership import MIN_AGE, AdoptingController
+from kube32_controllers.common.util.ownership import MIN_AGE, PodSetController
 from kube32_controllers.common.util.pod_control import (
     BURST,
     build_pod_creation,
     build_pod_deletion_with_event,
-    compute_available_time,
     compute_template_hash,
     find_earliest_after,
-    get_creation_time,
-    is_available,
     is_namespace_terminating,
     resolve_int_or_percent,
 )
+from kube32_controllers.common.util.pod_summaries import WorkloadPod, list_available_times, summarize_workload_pod
 from kube32_controllers.common.util.status import build_status_patch
 from kube32_controllers.upstream.daemonset.pods import (
     build_daemon_pod,
@@ -38,7 +38,7 @@ from kube32_controllers.upstream.daemonset.pods import (
 from kube32_sim.apimachinery.meta import get_controller_of, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import build_object_ref
-from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
+from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import CONTROLLER_REVISIONS, DAEMONSETS, NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
@@ -81,10 +81,21 @@ class NodeBackoff:
             self.creations = Counter()
 
 
+class DaemonNodes(NamedTuple):
+    """The names of all nodes, and the result of `match_nodes` for one DaemonSet."""
+
+    existing: frozenset[str]
+    matching: dict[str, bool]
+
+
+def find_daemon_nodes(daemonset: JsonObject, nodes: Sequence[JsonObject]) -> DaemonNodes:
+    return DaemonNodes(frozenset(map(get_name, nodes)), match_nodes(daemonset, nodes))
+
+
 def reconcile_daemonset(
     daemonset: JsonObject,
-    pods: Sequence[JsonObject],
-    nodes: Sequence[JsonObject],
+    pods: Sequence[WorkloadPod],
+    nodes: DaemonNodes,
     now: float,
     revision_hash: str | None = None,
     backoff: NodeBackoff | None = None,
@@ -100,8 +111,8 @@ class _DaemonSetSync:
     def __init__(
         self,
         daemonset: JsonObject,
-        pods: Sequence[JsonObject],
-        nodes: Sequence[JsonObject],
+        pods: Sequence[WorkloadPod],
+        nodes: DaemonNodes,
         now: float,
         revision_hash: str,
         backoff: NodeBackoff,
@@ -111,28 +122,31 @@ class _DaemonSetSync:
         self._hash = revision_hash
         self._backoff = backoff
         self._reference = build_object_reference("apps/v1", "DaemonSet", daemonset)
-        self._labels = build_revision_labels(daemonset, revision_hash).items()
-        self._nodes = set(map(get_name, nodes))
-        self._matching = match_nodes(daemonset, nodes)
+        labels = build_revision_labels(daemonset, revision_hash).items()
+        self._updated = {pod.name for key, value in labels for pod in pods if pod.labels.get(key) == value}
+        self._nodes, self._matching = nodes
         self._desired = [node for node, should_run in self._matching.items() if should_run]
-        self._pods: dict[str, list[JsonObject]] = {node: [] for node in self._desired}
+        self._pods: dict[str, list[WorkloadPod]] = {node: [] for node in self._desired}
         # If a node has several pods, the first is kept: a scheduled pod before an unscheduled one, then the oldest.
-        for pod in sorted(pods, key=lambda pod: ("nodeName" not in pod["spec"], get_creation_time(pod), get_name(pod))):
-            if not (is_terminating(pod) and is_finished(pod)):
-                self._pods.setdefault(get_target_node(pod), []).append(pod)
+        for pod in sorted(pods, key=lambda pod: (not pod.node, pod.created, pod.name)):
+            if not (pod.is_terminating and pod.is_finished):
+                self._pods.setdefault(pod.target_node, []).append(pod)
         strategy = daemonset["spec"].get("updateStrategy", {})
         self._rolling = strategy.get("type") != "OnDelete"
         surge = strategy.get("rollingUpdate", {}).get("maxSurge", 0) if self._rolling else 0
         self._max_surge = resolve_int_or_percent(surge, len(self._desired), up=True)
         self._min_ready = daemonset["spec"].get("minReadySeconds", 0)
-        self._due = [compute_available_time(pod, self._min_ready) for pod in pods]
+        self._available = {pod.name for pod in pods if pod.is_available(self._min_ready, now)}
+        self._due = list_available_times(pods, self._min_ready)
         self._to_create: list[str] = []
-        self._to_delete: list[tuple[JsonObject, str]] = []
+        self._to_delete: list[tuple[WorkloadPod, str]] = []
 
     def run(self) -> ReconcileResult:
         self._backoff.expire(self._now)
         for node, pods in self._pods.items():
-            self._manage_node(node, pods)
+            # Nearly every node of a large DaemonSet has the one pod that it should have.
+            if len(pods) != 1 or pods[0].is_terminating or pods[0].is_finished or node not in self._matching:
+                self._manage_node(node, pods)
         # Pending deletions would make the budget of the rollout wrong. They trigger another reconciliation.
         if self._rolling and not self._to_delete:
             self._roll_out()
@@ -142,36 +156,30 @@ class _DaemonSetSync:
             actions.append(status)
         return ReconcileResult(tuple(actions), find_earliest_after(self._now, self._due))
 
-    def _is_updated(self, pod: JsonObject) -> bool:
-        return not self._labels.isdisjoint(pod["metadata"].get("labels", {}).items())
-
-    def _is_available(self, pod: JsonObject) -> bool:
-        return is_available(pod, self._min_ready, self._now)
-
-    def _manage_node(self, node: str, pods: Sequence[JsonObject]) -> None:
-        remaining = [pod for pod in pods if not is_terminating(pod)]
+    def _manage_node(self, node: str, pods: Sequence[WorkloadPod]) -> None:
+        remaining = [pod for pod in pods if not pod.is_terminating]
         if node not in self._matching:
             if node not in self._nodes:  # The pod garbage collector deletes the bound pods.
-                remaining = [pod for pod in remaining if "nodeName" not in pod["spec"]]
+                remaining = [pod for pod in remaining if not pod.node]
             self._to_delete += ((pod, "NotWanted") for pod in remaining)
             return
-        for pod in filter(is_finished, remaining):
+        for pod in (pod for pod in remaining if pod.is_finished):
             self._delete_after_backoff(node, pod)
         # Without surge, a node never has two pods, so a replacement also waits for a terminating pod.
         blocking = remaining if self._max_surge else pods
         if self._matching[node] and not blocking:
             self._to_create.append(node)
-        running = [pod for pod in remaining if not is_finished(pod)]
+        running = [pod for pod in remaining if not pod.is_finished]
         surplus = running[1:]
         if surplus and self._max_surge:
-            new = list(filter(self._is_updated, running))
-            old = [pod for pod in running if not self._is_updated(pod)]
+            new = [pod for pod in running if pod.name in self._updated]
+            old = [pod for pod in running if pod.name not in self._updated]
             surplus = new[1:] + old[1:]  # One old and one new pod may overlap until the new one is available.
-            if new and old and (not is_ready(old[0]) or self._is_available(new[0])):
+            if new and old and (not old[0].is_ready or new[0].name in self._available):
                 self._to_delete.append((old[0], "OldTemplate"))
         self._to_delete += ((pod, "TooMany") for pod in surplus)
 
-    def _delete_after_backoff(self, node: str, pod: JsonObject) -> None:
+    def _delete_after_backoff(self, node: str, pod: WorkloadPod) -> None:
         since, delay = self._backoff.failures.get(node, (0.0, 0.5))  # doubled below, so the first delay is 1s
         if self._now < since + delay:
             self._due.append(since + delay)
@@ -186,39 +194,39 @@ class _DaemonSetSync:
         far as maxSurge or maxUnavailable allows.
         """
         in_progress = 0
-        broken: list[JsonObject] = []
-        candidates: list[JsonObject] = []
+        broken: list[WorkloadPod] = []
+        candidates: list[WorkloadPod] = []
         # Like upstream, count a node against maxUnavailable for as long as it has a pod, even if it should not have
         # one. A pod that stays Terminating on an unreachable node therefore blocks a rollout with the default of 1.
         nodes = self._desired if self._max_surge else [node for node in self._pods if node in self._nodes]
         for node in nodes:
-            pods = [pod for pod in self._pods[node] if not is_terminating(pod)]
-            is_outdated = len(pods) == 1 and not self._is_updated(pods[0])
-            if is_outdated and self._is_available(pods[0]):
+            pods = [pod for pod in self._pods[node] if not pod.is_terminating]
+            is_outdated = len(pods) == 1 and pods[0].name not in self._updated
+            if is_outdated and pods[0].name in self._available:
                 candidates.append(pods[0])
             elif is_outdated:
                 broken.append(pods[0])
             elif self._max_surge:
                 if len(pods) > 1:  # The node is surging.
                     in_progress += 1
-            elif len(pods) != 1 or not self._is_available(pods[0]):  # The node is unavailable.
+            elif len(pods) != 1 or pods[0].name not in self._available:  # The node is unavailable.
                 in_progress += 1
         if self._max_surge:
             budget = max(0, self._max_surge - in_progress)
-            self._to_create += map(get_target_node, broken + candidates[:budget])
+            self._to_create += (pod.target_node for pod in broken + candidates[:budget])
             self._clear_tainted_nodes()
         else:
             max_unavailable = compute_max_unavailable(self._daemonset["spec"], len(self._desired))
             budget = max(0, max_unavailable - in_progress - len(broken))
             for pod in broken + candidates[:budget]:
-                self._to_delete.append((pod, "OldTemplate" if self._matching[get_target_node(pod)] else "NotWanted"))
+                self._to_delete.append((pod, "OldTemplate" if self._matching[pod.target_node] else "NotWanted"))
 
     def _clear_tainted_nodes(self) -> None:
         """Queue the deletion of outdated pods that cannot surge, because of an untolerated NoSchedule taint."""
         tainted_nodes = [node for node, eligible in self._matching.items() if not eligible]
         for node in tainted_nodes:
             for pod in self._pods.get(node, ()):
-                if not is_terminating(pod) and not self._is_updated(pod):
+                if not pod.is_terminating and pod.name not in self._updated:
                     self._to_delete.append((pod, "NotWanted"))
 
     def _build_pod_actions(self) -> list[Action]:
@@ -229,25 +237,26 @@ class _DaemonSetSync:
             if self._backoff.creations[node] > MAX_CREATIONS:
                 self._due.append(self._now + 1)
                 continue
-            pod = build_daemon_pod(self._daemonset, node, self._hash)
+            new_pod = build_daemon_pod(self._daemonset, node, self._hash)
             cause = build_creation_cause(owner, node)
-            actions.append(build_pod_creation(pod, self._reference, COMPONENT, emit_success=True, cause=cause))
+            actions.append(build_pod_creation(new_pod, self._reference, COMPONENT, emit_success=True, cause=cause))
         for pod, reason in self._to_delete[:BURST]:
             if reason == "Finished":
-                phase = pod["status"]["phase"]
+                phase = pod.phase
                 event_type = "Warning" if phase == "Failed" else "Normal"
                 verb = "kill" if phase == "Failed" else "delete"
-                location = f"{owner.namespace}/{get_name(pod)} on node {get_target_node(pod)}"
+                location = f"{owner.namespace}/{pod.name} on node {pod.target_node}"
                 message = f"Found {phase.lower()} daemon pod {location}, will try to {verb} it"
                 actions.append(Emit(self._reference, event_type, f"{phase}DaemonPod", message, COMPONENT))
             cause = build_deletion_cause(owner, reason)
-            actions.append(build_pod_deletion_with_event(pod, self._reference, COMPONENT, cause))
+            actions.append(build_pod_deletion_with_event(pod.to_partial_object(), self._reference, COMPONENT, cause))
         return actions
 
     def _build_status_patch(self) -> Patch:
         # The status counts nodes, each of which is represented by its first pod.
-        oldest = [self._pods[node][0] for node in self._desired if self._pods[node]]
-        available = sum(map(self._is_available, oldest))
+        oldest = [pods[0] for node in self._desired if (pods := self._pods[node])]
+        names = {pod.name for pod in oldest}
+        available = len(names & self._available)
         return build_status_patch(
             DAEMONSETS,
             self._daemonset,
@@ -255,26 +264,26 @@ class _DaemonSetSync:
             desiredNumberScheduled=len(self._desired),
             currentNumberScheduled=len(oldest),
             numberMisscheduled=len(self._nodes.intersection(self._pods)) - len(self._desired),
-            numberReady=sum(map(is_ready, oldest)),
-            updatedNumberScheduled=sum(map(self._is_updated, oldest)) or None,
+            numberReady=sum(pod.is_ready for pod in oldest),
+            updatedNumberScheduled=len(names & self._updated) or None,
             numberAvailable=available or None,
             numberUnavailable=len(self._desired) - available or None,
         )
 
 
-class DaemonSetController(AdoptingController):
+class DaemonSetController(PodSetController):
     """Reconciles DaemonSets when they, their pods, their revisions or the nodes change."""
 
     component = COMPONENT
     resource = DAEMONSETS
-    dependents = PODS
     api_version = "apps/v1"
     kind = "DaemonSet"
+    summarize = staticmethod(partial(summarize_workload_pod, get_target_node=get_target_node))
 
     def __init__(self) -> None:
         super().__init__()
         self.watches += (NODES, CONTROLLER_REVISIONS)
-        self._nodes = NodeTracker(taints=True)
+        self._nodes = NodeTracker(find_daemon_nodes, taints=True)
         self._backoffs: dict[str, NodeBackoff] = {}
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
@@ -292,25 +301,25 @@ class DaemonSetController(AdoptingController):
             return ReconcileResult()
         history = RevisionHistory(DAEMONSETS, self.kind, owner, lister, HASH_LABEL)
         if is_namespace_terminating(lister, namespace):  # Pods can no longer be created, so only update the status.
-            pods = self.list_controlled(owner, lister)
-            nodes = self._nodes.list_nodes(lister)
+            pods = self.list_pods(owner, lister)
+            nodes = self._nodes.match(owner, lister)
             plan = reconcile_daemonset(owner, pods, nodes, now, _get_revision_hash(history.latest))
             patches = (action for action in plan.actions if isinstance(action, Patch))
             return ReconcileResult(tuple(patch for patch in patches if patch.resource == DAEMONSETS))
         # Pods are labeled with the hash of the latest revision, so that revision must exist first.
         if actions := history.sync():
             return ReconcileResult(tuple(actions))
-        pods = self.list_controlled(owner, lister)
-        orphans, mismatched = self.find_ownership_changes(owner, pods, lister)
+        pods = self.list_pods(owner, lister)
+        orphans, mismatched = self.find_pod_ownership_changes(owner, pods, lister)
         if claims := self.build_pod_ownership_patches(owner, orphans, mismatched, now):
             return ReconcileResult(claims)
         backoff = self._backoffs.setdefault(key, NodeBackoff())
         if owner["metadata"].get("generation") != owner.get("status", {}).get("observedGeneration"):
             backoff.failures.clear()  # The new spec may fix the failures.
-        nodes = self._nodes.list_nodes(lister)
+        nodes = self._nodes.match(owner, lister)
         result = reconcile_daemonset(owner, pods, nodes, now, _get_revision_hash(history.latest), backoff)
         result = self.reject_mismatched_creations(owner, result)
-        live = set(map(_get_revision_hash, pods))
+        live = {pod.labels.get(HASH_LABEL, "") for pod in pods}
         pruning = history.truncate(lambda revision: _get_revision_hash(revision) in live, count_live=True)
         requeue_at = now + MIN_AGE if mismatched else result.requeue_at  # Mismatched pods are too new to be released.
         return ReconcileResult((*result.actions, *pruning), requeue_at)

@@ -8,17 +8,15 @@ from dataclasses import replace
 from itertools import islice
 
 from kube32_controllers.common.util.history import RevisionHistory, get_revision_template
-from kube32_controllers.common.util.ownership import MIN_AGE, AdoptingController, is_controlled_by
+from kube32_controllers.common.util.ownership import MIN_AGE, PodSetController, is_controlled_by
 from kube32_controllers.common.util.pod_control import (
     BURST,
     build_pod_deletion,
-    compute_available_time,
     compute_creation_budget,
     find_earliest_after,
-    get_creation_time,
     get_workload,
-    is_available,
 )
+from kube32_controllers.common.util.pod_summaries import WorkloadPod, list_available_times
 from kube32_controllers.common.util.status import build_status_patch
 from kube32_controllers.upstream.statefulset.identity import (
     build_claim,
@@ -31,10 +29,10 @@ from kube32_controllers.upstream.statefulset.identity import (
     get_revision,
     split_name_and_ordinal,
 )
-from kube32_sim.apimachinery.meta import get_controller_of
+from kube32_sim.apimachinery.meta import get_controller_of, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
-from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
+from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import CLAIMS, CONTROLLER_REVISIONS, PODS, STATEFUL_SETS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
@@ -50,12 +48,11 @@ from kube32_sim.client.runtime.controller import (
 COMPONENT = "statefulset-controller"
 
 
-class StatefulSetController(AdoptingController):
+class StatefulSetController(PodSetController):
     """Reconciles StatefulSets when they or their pods, claims or revisions change."""
 
     component = COMPONENT
     resource = STATEFUL_SETS
-    dependents = PODS
     api_version = "apps/v1"
     kind = "StatefulSet"
 
@@ -68,7 +65,7 @@ class StatefulSetController(AdoptingController):
         if resource in (STATEFUL_SETS, PODS) or get_controller_of(obj):
             yield from super().map_to_keys(resource, obj, lister)
         if resource in (PODS, CLAIMS):  # An unowned pod or claim may occupy a name that a StatefulSet needs.
-            name, _ = split_name_and_ordinal(obj)
+            name, _ = split_name_and_ordinal(get_name(obj))
             # A claim is named VOLUME-SET-ORDINAL, and both names may contain dashes, so try every suffix.
             while name:
                 if lister.get(STATEFUL_SETS, namespace, name):
@@ -80,10 +77,10 @@ class StatefulSetController(AdoptingController):
         if owner is None:
             return ReconcileResult()
         name = owner["metadata"]["name"]
-        pods = self.list_controlled(owner, lister)
-        orphans, mismatched = self.find_ownership_changes(owner, pods, lister)
+        pods = self.list_pods(owner, lister)
+        orphans, mismatched = self.find_pod_ownership_changes(owner, pods, lister)
         # Matching labels are not enough: a member is also named after the StatefulSet.
-        adoptable = [pod for pod in orphans if split_name_and_ordinal(pod)[0] == name]
+        adoptable = [pod for pod in orphans if split_name_and_ordinal(get_name(pod))[0] == name]
         if claimed := adoptable + mismatched:
             return ReconcileResult(tuple(self.build_ownership_patch(owner, pod) for pod in claimed[:BURST]))
         history = RevisionHistory(STATEFUL_SETS, self.kind, owner, lister, "controller.kubernetes.io/hash")
@@ -91,7 +88,7 @@ class StatefulSetController(AdoptingController):
             return ReconcileResult(tuple(actions))
         members = {}
         for pod in pods:
-            prefix, ordinal = split_name_and_ordinal(pod)
+            prefix, ordinal = split_name_and_ordinal(pod.name)
             if prefix == name:
                 members[ordinal] = pod
         return _StatefulSetSync(owner, members, history, lister, now).run()
@@ -101,7 +98,7 @@ class _StatefulSetSync:
     """One reconciliation of a StatefulSet, given its pods by ordinal."""
 
     def __init__(
-        self, owner: JsonObject, pods: dict[int, JsonObject], history: RevisionHistory, lister: Lister, now: float
+        self, owner: JsonObject, pods: dict[int, WorkloadPod], history: RevisionHistory, lister: Lister, now: float
     ) -> None:
         self._owner = owner
         self._pods = pods
@@ -115,6 +112,12 @@ class _StatefulSetSync:
         self._ordinals = get_desired_ordinals(owner)
         self._condemned = sorted((ordinal for ordinal in pods if ordinal not in self._ordinals), reverse=True)
         self._min_ready = spec.get("minReadySeconds", 0)
+        self._healthy = {
+            ordinal
+            for ordinal, pod in pods.items()
+            if not pod.is_terminating and not pod.is_finished and pod.is_available(self._min_ready, now)
+        }
+        self._claim_templates = get_claim_templates(owner)
         self._parallel = spec.get("podManagementPolicy") == "Parallel"
         self._rolling = spec["updateStrategy"]["type"] == "RollingUpdate"
         self._partition = spec["updateStrategy"].get("rollingUpdate", {}).get("partition")
@@ -136,8 +139,8 @@ class _StatefulSetSync:
             actions += self._sync_in_parallel() if self._parallel else self._sync_in_order()
             live = {self._current, *map(get_revision, pods)}
             actions += self._history.truncate(lambda revision: revision["metadata"]["name"] in live)
-        due = [compute_available_time(pod, self._min_ready) for pod in pods]
-        due += [get_creation_time(pod) + MIN_AGE for pod in pods if is_finished(pod)]
+        due = list_available_times(pods, self._min_ready)
+        due += [pod.created + MIN_AGE for pod in pods if pod.is_finished]
         return ReconcileResult(tuple(actions), find_earliest_after(self._now, due))
 
     def _list_repairable_ordinals(self) -> Iterable[int]:
@@ -146,26 +149,26 @@ class _StatefulSetSync:
         Under OrderedReady, upstream stops at a pod that is not healthy. So the claims of surplus pods are not yet given
         up, and scaling up again does not save the claims of a pod that is already terminating.
         """
-        if self._parallel or all(map(self._is_healthy, self._ordinals)):
+        if self._parallel or all(ordinal in self._healthy for ordinal in self._ordinals):
             return self._pods
-        return [ordinal for ordinal, pod in self._pods.items() if ordinal in self._ordinals and not is_terminating(pod)]
+        return [ordinal for ordinal, pod in self._pods.items() if ordinal in self._ordinals and not pod.is_terminating]
 
     def _sync_in_order(self) -> Iterable[Action]:
         for ordinal in self._ordinals:
             if ordinal not in self._pods:
                 return self._plan_replica_creation(ordinal)
-            if not self._is_healthy(ordinal):  # Later ordinals wait for this one.
+            if ordinal not in self._healthy:  # Later ordinals wait for this one.
                 return self._delete_if_finished(ordinal)
         if not self._condemned:
             return self._plan_rolling_update()
         highest, *lower = self._condemned
         # As upstream does, delete an unhealthy pod only if it is the lowest unhealthy one.
-        if self._is_healthy(highest) or all(map(self._is_healthy, lower)):
+        if highest in self._healthy or self._healthy.issuperset(lower):
             return self._scale_down(highest)
         return ()
 
     def _sync_in_parallel(self) -> Iterator[Action]:
-        budget = compute_creation_budget(self._owner, len(self._ordinals), list(self._pods.values()))
+        budget = compute_creation_budget(self._owner, len(self._ordinals), [pod.node for pod in self._pods.values()])
         missing = (ordinal for ordinal in self._ordinals if ordinal not in self._pods)  # lazy: the range can be huge
         for ordinal in islice(missing, budget.pods):
             yield from self._plan_replica_creation(ordinal, budget.rejection)
@@ -186,33 +189,24 @@ class _StatefulSetSync:
         for ordinal in reversed(self._ordinals[self._partition :]):
             if ordinal in self._pods and get_revision(self._pods[ordinal]) != self._update:
                 return self._plan_pod_deletion(ordinal, "OldTemplate", "has a new pod template")
-            if not self._is_healthy(ordinal):
+            if ordinal not in self._healthy:
                 break
         return ()
-
-    def _is_healthy(self, ordinal: int) -> bool:
-        pod = self._pods.get(ordinal)
-        return (
-            pod is not None
-            and not is_terminating(pod)
-            and not is_finished(pod)
-            and is_available(pod, self._min_ready, self._now)
-        )
 
     def _scale_down(self, ordinal: int) -> Iterator[Action]:
         return self._plan_pod_deletion(ordinal, "ScaledDown", f"no longer includes ordinal {ordinal}")
 
     def _delete_if_finished(self, ordinal: int) -> Iterator[Action]:
         pod = self._pods[ordinal]
-        if is_finished(pod) and get_creation_time(pod) + MIN_AGE <= self._now:
+        if pod.is_finished and pod.created + MIN_AGE <= self._now:
             yield from self._plan_pod_deletion(ordinal, "Finished", "recreates pods that have finished")
 
     def _plan_pod_deletion(self, ordinal: int, reason: str, message: str) -> Iterator[Delete]:
         pod = self._pods[ordinal]
-        if not is_terminating(pod):
-            succeeded, failed = self._build_events("Delete", f"Pod {pod['metadata']['name']}")
+        if not pod.is_terminating:
+            succeeded, failed = self._build_events("Delete", f"Pod {pod.name}")
             yield replace(
-                build_pod_deletion(pod, self._build_cause(reason, message)),
+                build_pod_deletion(pod.to_partial_object(), self._build_cause(reason, message)),
                 success_event=succeeded,
                 failure_event=failed,
             )
@@ -257,7 +251,7 @@ class _StatefulSetSync:
                 yield Emit(about, "Warning", "ConflictingController", message, COMPONENT)
 
     def _plan_claim_creations(self, pod: str) -> Iterator[Action]:
-        for volume, template in get_claim_templates(self._owner).items():
+        for volume, template in self._claim_templates.items():
             name = f"{volume}-{pod}"
             if self._lister.get(CLAIMS, self._namespace, name) is None:
                 # Upstream words the two events differently.
@@ -269,36 +263,38 @@ class _StatefulSetSync:
                 yield Create(CLAIMS, self._namespace, build_claim(self._owner, template, name), succeeded, failures)
 
     def _list_claims(self, pod: str) -> list[JsonObject]:
-        names = (f"{volume}-{pod}" for volume in get_claim_templates(self._owner))
+        names = (f"{volume}-{pod}" for volume in self._claim_templates)
         return [claim for name in names if (claim := self._lister.get(CLAIMS, self._namespace, name))]
 
-    def _plan_identity_repair(self, ordinal: int, pod: JsonObject) -> Iterator[Action]:
+    def _plan_identity_repair(self, ordinal: int, pod: WorkloadPod) -> Iterator[Action]:
         """Yield the actions that correct a pod's identity labels and the owner references of its claims.
 
         If the pod is pending and still desired, also recreate its missing claims.
         """
-        name = pod["metadata"]["name"]
+        name = pod.name
         labels = build_identity_labels(self._owner, ordinal)
-        spec_changed = self._owner["metadata"].get("generation") != self._status.get("observedGeneration")
-        if not labels.items() <= pod["metadata"].get("labels", {}).items():
+        if not labels.items() <= pod.labels.items():
             yield Patch(PODS, self._namespace, name, {"metadata": {"labels": labels}})
             yield self._build_events("Update", f"Pod {name}")[0]
-        if ordinal in self._ordinals and pod.get("status", {}).get("phase") == "Pending":
+        if not self._claim_templates:
+            return
+        if ordinal in self._ordinals and pod.phase == "Pending":
             yield from self._plan_claim_creations(name)
         for claim in self._list_claims(name):
             metadata = claim["metadata"]
             references = metadata.get("ownerReferences", [])
-            owners = build_claim_owner_references(self._owner, pod, references)
+            owners = build_claim_owner_references(self._owner, pod.to_partial_object(), references)
             if owners != references:
                 changes = {"resourceVersion": metadata["resourceVersion"], "ownerReferences": owners or None}
                 yield Patch(CLAIMS, self._namespace, metadata["name"], {"metadata": changes})
+                spec_changed = self._owner["metadata"].get("generation") != self._status.get("observedGeneration")
                 if spec_changed and ordinal in self._ordinals:
                     yield self._build_events("Update", f"Pod {name}")[0]
 
     def _build_status_patch(self) -> Patch:
         pods = self._pods.values()
-        ready = [pod for pod in pods if is_ready(pod) and not is_finished(pod)]
-        revisions = Counter(get_revision(pod) for pod in pods if not is_terminating(pod))
+        ready = [pod for pod in pods if pod.is_ready and not pod.is_finished]
+        revisions = Counter(get_revision(pod) for pod in pods if not pod.is_terminating)
         complete = self._rolling and revisions[self._update] == len(ready) == len(pods) == len(self._ordinals)
         current = self._update if complete else self._current
         return build_status_patch(
@@ -307,7 +303,7 @@ class _StatefulSetSync:
             observedGeneration=self._owner["metadata"].get("generation"),
             replicas=len(pods),
             readyReplicas=len(ready) or None,
-            availableReplicas=sum(is_available(pod, self._min_ready, self._now) for pod in ready),
+            availableReplicas=sum(pod.is_available(self._min_ready, self._now) for pod in ready),
             currentRevision=current,
             currentReplicas=revisions[current] or None,
             updateRevision=self._update,

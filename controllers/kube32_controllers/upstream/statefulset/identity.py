@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import re
 from copy import deepcopy
+from functools import lru_cache
 
 from kube32_controllers.common.util.ownership import build_controller_reference
 from kube32_controllers.common.util.pod_control import build_pod_from_template
+from kube32_controllers.common.util.pod_summaries import WorkloadPod
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.runtime.controller import build_object_reference
 
@@ -23,14 +25,15 @@ def format_pod_name(owner: JsonObject, ordinal: int) -> str:
     return f"{owner['metadata']['name']}-{ordinal}"
 
 
-def split_name_and_ordinal(obj: JsonObject) -> tuple[str, int]:
+@lru_cache(maxsize=4096)
+def split_name_and_ordinal(name: str) -> tuple[str, int]:
     """Return the prefix and ordinal in an object's name, or ("", -1) if it has no ordinal."""
-    match = _POD_NAME.fullmatch(obj["metadata"]["name"])
+    match = _POD_NAME.fullmatch(name)
     return (match[1], int(match[2])) if match else ("", -1)
 
 
-def get_revision(pod: JsonObject) -> str:
-    return str(pod["metadata"].get("labels", {}).get(REVISION_LABEL, ""))
+def get_revision(pod: WorkloadPod) -> str:
+    return pod.labels.get(REVISION_LABEL, "")
 
 
 def build_identity_labels(owner: JsonObject, ordinal: int) -> dict[str, str]:
@@ -79,7 +82,7 @@ def build_claim_owner_references(owner: JsonObject, pod: JsonObject, references:
     others = [ref for ref in references if ref["uid"] not in (owner["metadata"]["uid"], pod["metadata"]["uid"])]
     if any(ref.get("controller") for ref in others):  # Another controller manages the claim.
         return others
-    _, ordinal = split_name_and_ordinal(pod)
+    _, ordinal = split_name_and_ordinal(pod["metadata"]["name"])
     if policy.get("whenScaled") == "Delete" and ordinal not in get_desired_ordinals(owner):
         # The pod must be the only owner, so that the claim is collected with it.
         return [*others, build_controller_reference("v1", "Pod", pod)]

@@ -188,7 +188,7 @@ def _relabel(objects: Objects, workload: JsonObject, pods: Iterable[JsonObject],
     elif not upstream:
         pod_hash = compute_pod_template_hash(workload) if label == HASH_LABEL else compute_revision_hash(workload)
     for pod in pods:
-        if has_hash(pod, label, pod_hash):
+        if has_hash(get_labels(pod), label, pod_hash):
             continue
         if _is_current(objects, workload, pod):
             _set_label(pod, label, pod_hash)

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 import orjson
-from kube32_controllers.upstream.replicaset import DELETION_COST
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.errors import ApiError
@@ -14,6 +13,7 @@ from kube32_sim.apimachinery.group_resources import NODES, PODS, QUOTAS
 from kube32_sim.apimachinery.meta import get_controller_of, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.prepare import unmerge_label_keys
+from kube32_sim.apis.core.pod.validation.annotations import DELETION_COST
 from kube32_sim.apis.core.quota_usage import compute_scoped_usage
 from kube32_sim.client import PODS as POD_RESOURCE
 from kube32_sim.client import PRIORITY_CLASSES, Resource
