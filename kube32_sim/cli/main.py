@@ -12,12 +12,11 @@ from collections.abc import Sequence
 from importlib import import_module
 from typing import NoReturn
 
-from kube32_sim.apimachinery.util.terminal import print_stderr
 from kube32_sim.cli.arguments import build_parser
+from kube32_sim.cli.failures import report_failure
 from kube32_sim.options import CommandError, OptionError
 
 EXIT_INTERRUPTED = 130  # the shell convention for SIGINT
-MAX_ERROR_LINES = 25  # high enough not to cut error lists that a command has already truncated
 
 
 def main(arguments: Sequence[str] | None = None) -> NoReturn:
@@ -66,21 +65,13 @@ def run(arguments: Sequence[str] | None = None) -> int:
     except OptionError as error:
         return int(parsed.error(str(error)))  # exits with 2
     except CommandError as error:
-        return _report_failure(str(error))
+        return report_failure(str(error))
     except KeyboardInterrupt:
         return EXIT_INTERRUPTED
     except BrokenPipeError:
         return _handle_broken_pipe()
     except OSError as error:
-        return _report_failure(_format_os_error(error))
-
-
-def _report_failure(message: str) -> int:
-    lines = message.splitlines()
-    omitted = len(lines) - MAX_ERROR_LINES
-    for line in [*lines[:MAX_ERROR_LINES], *([f"and {omitted} more"] if omitted > 0 else [])]:
-        print_stderr(f"kube32-sim: {line}")
-    return 1
+        return report_failure(_format_os_error(error))
 
 
 def _handle_broken_pipe() -> int:

@@ -10,15 +10,18 @@ from dataclasses import replace
 
 from kube32_sim.apimachinery.util.terminal import print_stderr
 from kube32_sim.cli.commands.output import write_stdout
+from kube32_sim.cli.failures import report_failure
 from kube32_sim.cli.progress import show_progress_bar
 from kube32_sim.client.manifests import Manifest, read_manifests
 from kube32_sim.features.preview.output.placements import render
+from kube32_sim.features.preview.output.warnings import Verdict, format_warnings, summarize_warnings
 from kube32_sim.features.preview.questions.kestrel.admission import admit_pods, is_kestrel_preview
 from kube32_sim.features.preview.questions.kestrel.placer import place_pods
 from kube32_sim.features.preview.results import MAX_NODE_RESULTS, Prediction, PreviewError
 from kube32_sim.features.preview.scheduling.profiles import detect_profile
 from kube32_sim.features.preview.source.reading import add_board_types, assume_pod_limits, read_cluster, read_file
 from kube32_sim.features.preview.source.state import ClusterState
+from kube32_sim.features.preview.warnings import PreviewWarning
 from kube32_sim.options import ServeOptions
 from kube32_sim.options.nodes import LINUX
 from kube32_sim.options.serve import SchedulerName
@@ -45,8 +48,7 @@ async def read_input(parsed: argparse.Namespace) -> tuple[ClusterState, list[Man
         parsed.namespace = parsed.namespace or access.namespace or DEFAULT_NAMESPACE
         manifests = read_manifests(parsed.filename, parsed.namespace)
         state = await read_cluster(access, manifests, displaces_pods=bool(parsed.drain or parsed.survive))
-    if controllers := state.server_options.get("controllers"):
-        print_warnings([f"the simulator runs with --controllers {controllers}, but the preview assumes the default"])
+    state.warnings.add("OtherControllers", state.server_options.get("controllers") or ())
     parsed.profile = parsed.profile or state.server_scheduler
     if not parsed.profile:
         parsed.profile, reason = detect_profile(state.nodes)
@@ -110,19 +112,23 @@ def check_output_size(parsed: argparse.Namespace, pods: int, nodes: int) -> None
         )
 
 
-def print_warnings(warnings: Iterable[str]) -> None:
-    for warning in dict.fromkeys(warnings):
-        print_stderr(f"Warning: {warning}")
+def print_findings(output: str, verdict: Verdict, problems: Sequence[str], warnings: Iterable[PreviewWarning]) -> int:
+    """Print what follows an answer: the problems that make it no, and then the warnings. Return the exit status."""
+    if problems:
+        report_failure("\n".join(problems))
+        verdict = "no"
+    if output == "table":
+        lines = summarize_warnings(warnings, verdict)
+    else:
+        lines = [f"Warning: {text}" for text in format_warnings(warnings)]
+    for line in lines:
+        print_stderr(line)
+    return 1 if verdict == "no" else 0
 
 
 def print_prediction(parsed: argparse.Namespace, prediction: Prediction) -> int:
-    """Print a prediction and return the exit status. Raise PreviewError if an object would be rejected."""
-    print_warnings(prediction.warnings)
+    """Print a prediction and return the exit status."""
     if prediction.placements or prediction.outcomes or not prediction.rejections:
         write_stdout(render(prediction, parsed.profile, parsed.output))
-    problems = prediction.list_problems()
-    if problems:
-        print_stderr(f"kube32-sim: {'; '.join(problems)}")
-    if prediction.rejections:
-        raise PreviewError("\n".join(prediction.rejections))
-    return 1 if problems else 0
+    problems = [*prediction.rejections, *prediction.list_problems()]
+    return print_findings(parsed.output, "yes", problems, prediction.warnings)

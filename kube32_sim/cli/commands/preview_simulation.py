@@ -9,27 +9,38 @@ from functools import partial
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.group_resources import PODS
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.cli.commands.output import write_stdout
-from kube32_sim.cli.commands.preview_manifests import check_output_size, print_prediction, print_warnings, wants_details
+from kube32_sim.cli.commands.preview_manifests import (
+    check_output_size,
+    print_findings,
+    print_prediction,
+    wants_details,
+)
 from kube32_sim.cli.progress import show_progress_bar
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.cluster.preview import PreviewControlPlane
-from kube32_sim.features.preview.cluster_copy.notes import Notes
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.cluster_copy.running import MAX_PODS, ClusterCopy
 from kube32_sim.features.preview.output import capacity
 from kube32_sim.features.preview.output.explanation import render as render_explanation
+from kube32_sim.features.preview.output.placements import render_document
+from kube32_sim.features.preview.output.warnings import Verdict, format_warnings
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter
 from kube32_sim.features.preview.questions.apply.prediction import check_manifests, count_requested_pods, predict
 from kube32_sim.features.preview.questions.drain import drain_nodes, select_nodes
-from kube32_sim.features.preview.questions.explain.explanation import explain_placement, list_pending_pod_warnings
+from kube32_sim.features.preview.questions.explain.explanation import (
+    audit_pending_pod,
+    explain_placement,
+)
 from kube32_sim.features.preview.questions.how_many.analysis import CapacityAnalysis
 from kube32_sim.features.preview.questions.nodes_needed import count_needed_nodes
 from kube32_sim.features.preview.questions.survive import analyze_failures
 from kube32_sim.features.preview.results import CandidatePod, Placement, Prediction, PreviewError
 from kube32_sim.features.preview.source.state import ClusterState
+from kube32_sim.features.preview.warnings import Warnings
 from kube32_sim.options import ServeOptions
 from kube32_sim.scheduler.cache import get_pod_key
 
@@ -37,11 +48,13 @@ _EXPECTED_TRIALS = 20  # of a search for the number of nodes, for the progress b
 
 
 class Answer(NamedTuple):
-    """The answer to a question. `is_no` makes the command exit with 1."""
+    """The answer to a question. `problems` are those of the manifests, which make any answer no."""
 
     text: str
-    warnings: Sequence[str]
-    is_no: bool
+    document: JsonObject
+    verdict: Verdict
+    warnings: Warnings
+    problems: Sequence[str] = ()
 
 
 async def simulate(
@@ -56,73 +69,69 @@ async def simulate(
     parent = ServeOptions(**{**state.server_options, "profile": state.server_profile}) if state.server_options else None
     async with open_copy(state, parsed.profile, partial(PreviewControlPlane, parent=parent), manifests) as cluster:
         if parsed.how_many:
-            return _print_answer(await _count_pods(parsed, cluster, manifests))
+            return _print_answer(parsed, await _count_pods(parsed, cluster, manifests))
         if parsed.nodes_needed:
-            return _print_answer(await _count_nodes(parsed, cluster, manifests))
+            return _print_answer(parsed, await _count_nodes(parsed, cluster, manifests))
         if parsed.explain is not None and not parsed.filename:
             # Unlike `predict`, this keeps the log that has the decision, if the pod was scheduled in the copy.
             pod = _find_pending_pod(parsed.explain, cluster, parsed.namespace)
-            print_warnings(list_pending_pod_warnings(cluster, pod))
-            return _print_answer(await _explain(parsed, cluster, pod))
-        notes = Notes() if has_question else None  # The question adds its own, and they are printed together.
+            audit_pending_pod(cluster, pod)
+            return _print_answer(parsed, await _explain(parsed, cluster, pod))
         with show_progress_bar(total, "pods") as cluster.on_pod_created:
-            prediction = await predict(cluster, manifests, details=details, limit=parsed.limit, notes=notes)
+            prediction = await predict(cluster, manifests, details=details, limit=parsed.limit)
         cluster.on_pod_created = int
-        if notes is None:
+        if not has_question:
             return print_prediction(parsed, prediction)
         if prediction.rejections:
             raise PreviewError("\n".join(prediction.rejections))
-        answer = await _answer(parsed, cluster, prediction, notes)
-        return _print_answer(answer._replace(warnings=[*prediction.warnings, *answer.warnings, *notes.list_warnings()]))
+        return _print_answer(parsed, await _answer(parsed, cluster, prediction))
 
 
-def _print_answer(answer: Answer) -> int:
-    print_warnings(answer.warnings)
-    write_stdout(answer.text)
-    return 1 if answer.is_no else 0
+def _print_answer(parsed: argparse.Namespace, answer: Answer) -> int:
+    if parsed.output in ("json", "yaml"):
+        if warnings := [*answer.problems, *format_warnings(answer.warnings)]:
+            answer.document["status"]["warnings"] = warnings
+        write_stdout(render_document(answer.document, parsed.output))
+    else:
+        write_stdout(answer.text + "\n")
+    return print_findings(parsed.output, answer.verdict, answer.problems, answer.warnings)
 
 
-async def _answer(parsed: argparse.Namespace, cluster: ClusterCopy, prediction: Prediction, notes: Notes) -> Answer:
+async def _answer(parsed: argparse.Namespace, cluster: ClusterCopy, prediction: Prediction) -> Answer:
     """Answer a question about the cluster as it is after the manifests have been applied."""
     if parsed.explain is not None:
         placement = _find_placement(parsed.explain, prediction.placements, parsed.namespace)
         return await _explain(parsed, cluster, placement, prediction.failures)
     if parsed.drain is not None:
-        return await _check_drain(parsed, cluster, prediction, notes)
-    return await _check_survival(parsed, cluster, prediction, notes)
+        return await _check_drain(parsed, cluster, prediction)
+    return await _check_survival(parsed, cluster, prediction)
 
 
 async def _count_nodes(parsed: argparse.Namespace, cluster: ClusterCopy, manifests: Sequence[Manifest]) -> Answer:
     with show_progress_bar(_EXPECTED_TRIALS, "trials") as progress:
         needed = await count_needed_nodes(cluster, manifests, progress)
-    text = capacity.render_nodes_needed(parsed.profile, needed, parsed.output)
-    return Answer(text, [*needed.failures, *needed.warnings], is_no=bool(needed.unplaced or needed.failures))
+    text, document = capacity.render_nodes_needed(parsed.profile, needed)
+    return Answer(text, document, "no" if needed.unplaced else "number", needed.warnings, needed.failures)
 
 
-async def _check_drain(
-    parsed: argparse.Namespace, cluster: ClusterCopy, prediction: Prediction, notes: Notes
-) -> Answer:
+async def _check_drain(parsed: argparse.Namespace, cluster: ClusterCopy, prediction: Prediction) -> Answer:
     nodes = select_nodes(cluster, parsed.drain)
     with show_progress_bar(len(nodes), "nodes") as progress:
-        drain = await drain_nodes(cluster, nodes, notes, progress)
-    problems = prediction.list_problems()
-    text = capacity.render_drain(parsed.profile, drain, parsed.output)
-    return Answer(text, [*problems, *drain.warnings], is_no=bool(problems or drain.blocked or drain.stranded))
+        drain = await drain_nodes(cluster, nodes, progress)
+    text, document = capacity.render_drain(parsed.profile, drain)
+    verdict: Verdict = "no" if drain.blocked or drain.stranded else "yes"
+    return Answer(text, document, verdict, cluster.warnings, prediction.list_problems())
 
 
-async def _check_survival(
-    parsed: argparse.Namespace, cluster: ClusterCopy, prediction: Prediction, notes: Notes
-) -> Answer:
+async def _check_survival(parsed: argparse.Namespace, cluster: ClusterCopy, prediction: Prediction) -> Answer:
     failing = prediction.list_failing_pods()
     with show_progress_bar(len(cluster.state.nodes), "nodes") as progress:
-        analysis = await analyze_failures(cluster, parsed.survive, notes, progress)
+        analysis = await analyze_failures(cluster, parsed.survive, progress)
     analysis = replace(analysis, unplaced=tuple(failing))
     problems = replace(prediction, placements=(), unstarted=0).list_problems()
-    warnings = [*problems, *analysis.warnings]
-    if pending := set(cluster.scheduler.cache.waiting).difference(failing):
-        warnings.append(f"pods that are pending even without a failure: {format_names(sorted(pending))}")
-    text = capacity.render(parsed.profile, None, analysis, parsed.output)
-    return Answer(text, warnings, is_no=bool(problems) or not analysis.is_survivable)
+    cluster.warnings.add("AlreadyPending", sorted(set(cluster.scheduler.cache.waiting).difference(failing)))
+    text, document = capacity.render(parsed.profile, None, analysis, wide=parsed.output == "wide")
+    return Answer(text, document, "yes" if analysis.is_survivable else "no", cluster.warnings, problems)
 
 
 async def _count_pods(parsed: argparse.Namespace, cluster: ClusterCopy, manifests: Sequence[Manifest]) -> Answer:
@@ -134,19 +143,18 @@ async def _count_pods(parsed: argparse.Namespace, cluster: ClusterCopy, manifest
         estimate, planner = await analysis.estimate(mix=bool(parsed.count))
         if parsed.survive:
             survival = await analysis.estimate_survival(planner, parsed.survive)
-    warnings = [*analysis.warnings, *estimate.warnings, *(survival.warnings if survival else ())]
-    warnings += analysis.notes.list_warnings()
-    text = capacity.render(parsed.profile, estimate, survival, parsed.output)
+    cluster.warnings.extend(planner.scheduler.warnings)
+    text, document = capacity.render(parsed.profile, estimate, survival, wide=parsed.output == "wide")
     is_no = estimate.rounds == 0 or (survival is not None and not survival.rounds and not survival.unbounded)
-    return Answer(text, warnings, is_no)
+    return Answer(text, document, "no" if is_no else "number", cluster.warnings)
 
 
 async def _explain(
     parsed: argparse.Namespace, cluster: ClusterCopy, placement: Placement, failures: Sequence[str] = ()
 ) -> Answer:
     explanation = await explain_placement(cluster, placement)
-    text = render_explanation(explanation, parsed.output)
-    return Answer(text, [*failures, *explanation.warnings], is_no=bool(failures) or not explanation.fits)
+    text, document = render_explanation(explanation, wide=parsed.output == "wide")
+    return Answer(text, document, "yes" if explanation.fits else "no", cluster.warnings, failures)
 
 
 def _parse_pod_name(text: str, namespace: str) -> tuple[str, str]:

@@ -8,6 +8,7 @@ from heapq import nsmallest
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.features.preview.warnings import PreviewWarning
 from kube32_sim.options import CommandError
 
 # One response holds at most this many results, each for one pod on one node. A result takes a few hundred bytes as
@@ -146,7 +147,7 @@ class Prediction:
 
     placements: Sequence[Placement]
     outcomes: Sequence[WorkloadOutcome] = ()
-    warnings: Sequence[str] = ()
+    warnings: Sequence[PreviewWarning] = ()
     rejections: Sequence[str] = ()
     failures: Sequence[str] = ()
     unstarted: int = 0

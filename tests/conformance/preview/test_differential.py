@@ -20,6 +20,7 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import read_access
+from kube32_sim.features.preview.output.warnings import format_warnings
 from kube32_sim.features.preview.source.reading import read_cluster
 from kube32_sim.features.preview.source.state import ClusterState
 from tests.integration.features.preview.helpers import HOSTNAME, simulate, to_manifests
@@ -221,7 +222,7 @@ async def test_no_preview_is_too_optimistic(tmp_path: Path) -> None:
                 if promise != works:
                     print(works, change, prediction.list_problems(), prediction.rejections, prediction.warnings)
                 # Only a controller's backoff after a quota error is beyond what a preview can predict.
-                if promise and not works and not any("quota" in text for text in prediction.warnings):
+                if promise and not works and not any("quota" in text for text in format_warnings(prediction.warnings)):
                     wrong.append(change)
             print(dict(outcomes), flush=True)
     assert not wrong

@@ -11,6 +11,7 @@ import pytest
 
 from kube32_sim.cli import main
 from kube32_sim.cli.arguments import COMMANDS, PROGRAM_ENV_VAR
+from kube32_sim.cli.failures import MAX_ERROR_LINES
 from kube32_sim.cluster.controller_table import CONTROLLERS
 from kube32_sim.version import VERSION
 from tests.support.servers import command_environment
@@ -261,5 +262,5 @@ def test_long_error_output_is_truncated(tmp_path: Path, capsys: pytest.CaptureFi
     file.write_text("---\n".join(["apiVersion: v1\nkind: Pod\nmetadata: {}\n"] * 200), encoding="utf-8")
     assert main.run(["preview", "-f", str(file), "--nodes", str(file)]) == 1
     lines = capsys.readouterr().err.splitlines()
-    assert len(lines) == main.MAX_ERROR_LINES + 1
+    assert len(lines) == MAX_ERROR_LINES + 1
     assert lines[-1].startswith("kube32-sim: and ")

@@ -53,7 +53,7 @@ def test_snapshot_includes_the_overhead_of_a_runtime_class(cluster, preview, tmp
     assert main.run(["snapshot", "save", str(tmp_path / name), "--server", cluster.url]) == 0
     capsys.readouterr()
     code, status, err = preview(json.dumps(app), "--nodes", str(tmp_path / name))
-    assert (code, sum(list_placed(status).values()), "Warning" in err) == (1, 2, False)
+    assert (code, sum(list_placed(status).values()), "was not found" in err) == (1, 2, False)
 
 
 def test_runtime_class_that_the_export_lacks_is_named(cluster, preview, tmp_path):
@@ -70,6 +70,17 @@ def test_explain_suggests_nothing_that_a_daemon_set_would_undo(cluster, preview)
     big = pod_manifest(containers=[container(resources={"requests": {"cpu": "3200m"}})])
     changes = preview(json.dumps(big), "--explain", "p")[1]["changes"]
     assert [change["text"] for change in changes] == ["request 400m less cpu"]
+
+
+def test_explain_evicts_no_other_replica_and_invents_no_lack_of_room(cluster, preview):
+    apply_case(cluster, 87)
+    code, status, err = preview("", "--explain", "db-2")
+    assert (code, [change["kind"] for change in status["changes"]], err) == (1, ["board"], "")
+
+
+def test_how_many_invents_no_lack_of_room(preview):
+    code, status, err = preview(find_case(87).read_text(), "--how-many")
+    assert (code, status["capacity"]["rounds"], "no room" in err) == (0, 2, False)
 
 
 def test_hooks_are_not_placed_next_to_the_release(preview):

@@ -1,30 +1,37 @@
-"""Turn the census of an experiment into warnings, so that no pod changes or is left out without being reported."""
+"""Turn the census of an experiment into warnings about side effects, and about the pods that the copy leaves out."""
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Collection
 
 from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.features.preview.accounting.census import Census, Fate
 from kube32_sim.features.preview.accounting.new_pods import NewPodChecks, list_persistent_volumes
-from kube32_sim.features.preview.accounting.omissions import ON_DOWN_NODE, ON_MISSING_NODE, Risk, list_omitted_pods
-from kube32_sim.features.preview.accounting.room import Shortage, count_shortages, list_future_pods
+from kube32_sim.features.preview.accounting.omissions import (
+    COUNTS_AS_READY,
+    NEEDS_ROOM,
+    list_omitted_pods,
+)
+from kube32_sim.features.preview.accounting.room import count_shortages, list_future_pods
 from kube32_sim.features.preview.accounting.services import (
-    NO_READY_POD,
-    is_changed,
     report_missing_nodes,
-    report_services,
+    report_outages,
+    report_selectors_and_ports,
 )
 from kube32_sim.features.preview.cluster_copy.backends import CSI_CONTROLLER, DNS, PROVISIONER
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
-from kube32_sim.features.preview.cluster_copy.notes import Notes
 from kube32_sim.features.preview.cluster_copy.pod_roles import list_budgets
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.scheduler.cache import get_pod_key
-from kube32_sim.storage.objects import StoredObject
+from kube32_sim.scheduler.interface import SchedulingAlgorithm
+
+_SIDE_EFFECTS: dict[Fate, Kind] = {
+    Fate.NOT_PLACED: "OtherPodNotRunning",
+    Fate.MOVED: "OtherPodReplaced",
+    Fate.LOST: "OtherPodLost",
+}
 
 
 class Audit:
@@ -37,103 +44,69 @@ class Audit:
     def __init__(self, cluster: ClusterCopy, *, expects_room: bool = False, is_partial: bool = False) -> None:
         self._is_partial = is_partial
         self._cluster = cluster
-        self._new_pod_checks = NewPodChecks(cluster)
-        self._was_available = {backend.name: cluster.backends.is_available(backend) for backend in cluster.backends}
-        self._future_pods = list_future_pods(cluster, list_omitted_pods(cluster, Risk.NEEDS_ROOM))
-        self._shortages = Counter[Shortage]() if expects_room else count_shortages(cluster, self._future_pods)
+        self.new_pod_checks = NewPodChecks(cluster)
+        self._earlier_backends = {backend.name for backend in cluster.backends}
+        self._future_pods = [] if expects_room else list_future_pods(cluster, list_omitted_pods(cluster))
+        self._shortages = count_shortages(cluster, self._future_pods, cluster.scheduler.algorithm)
 
-    def report(self, census: Census, reported: Collection[str], notes: Notes) -> None:
-        """Add to `notes` what the user must know beyond the answer, which names the pods whose keys are `reported`."""
-        self._report_backends(census, notes)
+    def report(self, census: Census, reported: Collection[str]) -> None:
+        """Warn about what the user must know beyond the answer, which names the pods whose keys are `reported`."""
+        cluster = self._cluster
+        self._report_backends(census)
         # Do not warn about the replacement of a failed or preempted pod, because the answer names the original pod.
-        replacements = set(self._cluster.experiment.log.replacements.values())
+        replacements = set(cluster.experiment.log.replacements.values())
         for uid, (pod, fate) in census.affected.items():
-            is_reported = uid in replacements or get_pod_key(pod) in reported
-            if fate in (Fate.NOT_PLACED, Fate.MOVED, Fate.LOST) and not is_reported:
-                notes.add(_describe_side_effect(pod, fate), get_pod_key(pod))
-        future_pods = list_future_pods(self._cluster, census.left_out.values())
-        self._report_omissions(census, {future.subject for future in future_pods}, notes)
-        for shortage in count_shortages(self._cluster, future_pods) - self._shortages:
-            notes.add(shortage.text, shortage.subject)
-        for text, subject in self._new_pod_checks.iter_doubts(census):
-            notes.add(text, subject)
+            if fate in _SIDE_EFFECTS and uid not in replacements and get_pod_key(pod) not in reported:
+                is_bare = fate is Fate.LOST and get_controller_of(pod) is None
+                cluster.warnings.add("BarePodDeleted" if is_bare else _SIDE_EFFECTS[fate], get_pod_key(pod))
+        self._future_pods = list_future_pods(cluster, census.left_out.values())
+        self._report_omissions(census)
+        self.report_shortages(cluster.scheduler.algorithm, cluster.warnings)
+        self.new_pod_checks.report(census, cluster.warnings)
 
-    def report_full_cluster(self, census: Census, notes: Notes) -> None:
-        """Add to `notes` what else competes for room, for an answer that uses up all of it."""
-        for shortage in Counter(Shortage(pod.text, pod.subject) for pod in self._future_pods) - self._shortages:
-            notes.add(shortage.text, shortage.subject)
-        for pod, omission in census.left_out.values():
-            if omission.risk is Risk.HOLDS_ROOM:
-                notes.add(omission.text, pod.key)
+    def report_shortages(self, algorithm: SchedulingAlgorithm, warnings: Warnings) -> None:
+        """Warn about the future pods that had room before the change, and for which `algorithm` now finds none."""
+        for shortage in count_shortages(self._cluster, self._future_pods, algorithm) - self._shortages:
+            warnings.add(shortage.kind, shortage.subject)
 
-    def _report_omissions(self, census: Census, checked: Collection[str], notes: Notes) -> None:
-        """Report the pods that are left out. `checked` has the keys of those whose room is checked separately."""
+    def _report_omissions(self, census: Census) -> None:
+        """Warn about the pods that the copy does not follow, apart from their room, which `report_shortages` checks."""
         if not census.left_out:
             return
         store = self._cluster.store
         departed = census.list_pods(Fate.MOVED, Fate.LOST)
         changed = {find_workload(store, pod) for pod in (*departed, *census.list_pods(Fate.PLACED, Fate.NOT_PLACED))}
         budgets = {budget.key for pod in departed for budget in list_budgets(store, pod)}
-        lacks_room = any(not pod["spec"].get("nodeName") for pod in census.list_pods(Fate.NOT_PLACED))
-        takes_room = bool(census.list_pods(Fate.PLACED) or self._cluster.scope.failed_nodes)
+        checked = {future.subject for future in self._future_pods}
 
-        def has_changed_workload(pod: StoredObject) -> bool:
-            return bool(pod.owners) and find_workload(store, pod.get_object()) in changed
+        def is_counted(pod: JsonObject) -> bool:
+            shares_budget = bool(budgets) and any(budget.key in budgets for budget in list_budgets(store, pod))
+            return shares_budget or find_workload(store, pod) in changed
 
-        def shares_budget(pod: StoredObject) -> bool:
-            return bool(budgets) and any(budget.key in budgets for budget in list_budgets(store, pod.get_object()))
-
-        for pod, omission in census.left_out.values():
-            if omission.risk is Risk.COUNTS_AS_READY:
-                matters = has_changed_workload(pod) or shares_budget(pod)
-            elif omission.risk is Risk.HOLDS_ROOM:
-                # Even if there is enough room, a terminating pod matters when its own workload has changed. A
-                # StatefulSet must wait for it, because the replacement needs the same name.
-                matters = lacks_room or (pod.deleting and has_changed_workload(pod))
-            elif omission in (ON_DOWN_NODE, ON_MISSING_NODE):
-                # The status of such a pod is out of date, yet a rollout or a budget relies on it. A failed zone can
-                # also have more pods than are checked for room.
-                matters = (takes_room and pod.key not in checked) or has_changed_workload(pod) or shares_budget(pod)
+        for pod, kind in census.left_out.values():
+            if kind in COUNTS_AS_READY:
+                # A failed zone can have more pods than are checked for room.
+                may_lack_room = kind in NEEDS_ROOM and pod.key not in checked and bool(census.affected)
+                matters = may_lack_room or is_counted(pod.get_object())
             else:
-                # Pods with the risk NEEDS_ROOM get no warning here. `count_shortages` checks whether they still
-                # fit.
-                matters = omission.risk is Risk.ALWAYS
+                matters = kind not in NEEDS_ROOM
             if matters:
-                notes.add(omission.text, pod.key)
+                self._cluster.warnings.add(kind, pod.key)
 
-    def _report_backends(self, census: Census, notes: Notes) -> None:
+    def _report_backends(self, census: Census) -> None:
         cluster = self._cluster
-        new_pods = census.list_pods(Fate.PLACED)
-        failed_nodes = sorted(cluster.scope.failed_nodes)
-        cause = f" after losing {format_names(failed_nodes, 1)}" if failed_nodes else ""
-        for backend in cluster.backends:
-            is_available = cluster.backends.is_available(backend)
-            # A Service that was internal before the change is not on record, but an outage shows that it had a pod.
-            if self._was_available.get(backend.name, backend.name in cluster.experiment.outages):
-                if not is_available:
-                    notes.add_component(NO_READY_POD, f"{backend}{cause}")
-                elif backend.name in cluster.experiment.outages:
-                    notes.add_component(
-                        "until a replacement has started, no pod would be ready for", f"{backend}{cause}"
-                    )
-            elif not is_available and cluster.state.has_listed("Pod"):
-                # A webhook or API that is already down is reported when a request needs it.
-                needs_volumes = any(list_persistent_volumes(cluster.store, pod) for pod in new_pods)
-                provides_volumes = CSI_CONTROLLER in backend.roles or PROVISIONER in backend.roles
-                if (DNS in backend.roles and new_pods) or (provides_volumes and needs_volumes):
-                    notes.add_component("the new pods may not work, because no pod is ready for", str(backend))
-                elif not (self._is_partial or backend.name in self._was_available or is_changed(cluster, backend)):
-                    notes.add_component("traffic would be sent where no pod is ready, to", str(backend))
-        report_missing_nodes(cluster, census, notes)
+        report_outages(cluster)
+        report_missing_nodes(cluster, census)
         if not self._is_partial:
-            report_services(cluster, census, notes, cause)
-
-
-def _describe_side_effect(pod: JsonObject, fate: Fate) -> str:
-    if fate is Fate.NOT_PLACED:
-        return "these pods would also not run:"
-    if fate is Fate.MOVED:
-        return "these pods would also be replaced:"
-    if get_controller_of(pod) is None:
-        return "pods without a controller would be deleted for good:"
-    return "these pods would also be deleted, and nothing would run in their place:"
+            report_selectors_and_ports(cluster, census)
+        new_pods = census.list_pods(Fate.PLACED)
+        for backend in cluster.backends if cluster.state.has_listed("Pod") else ():
+            if backend.name in cluster.experiment.outages or cluster.backends.is_available(backend):
+                continue
+            # This backend was already down. If it serves a webhook or an API, the request that needs it reports that.
+            needs_volumes = any(list_persistent_volumes(cluster.store, pod) for pod in new_pods)
+            provides_volumes = CSI_CONTROLLER in backend.roles or PROVISIONER in backend.roles
+            if (DNS in backend.roles and new_pods) or (provides_volumes and needs_volumes):
+                cluster.warnings.add("DependencyDown", str(backend))
+            elif not (self._is_partial or backend.name in self._earlier_backends):
+                cluster.warnings.add("RouteWithoutPods", str(backend))

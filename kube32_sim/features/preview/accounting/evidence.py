@@ -29,6 +29,7 @@ from kube32_sim.features.preview.cluster_copy.pod_roles import (
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.source.references import iter_references
 from kube32_sim.features.preview.source.state import get_object_key
+from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.scheduler.cache import get_pod_key
 
 _PULL_ERRORS = ("ErrImagePull", "ImagePullBackOff")
@@ -37,9 +38,12 @@ _HARDWARE_REJECTIONS = ("SMTAlignmentError", "TopologyAffinityError", "Unexpecte
 # The volume controller adds this annotation when a claim starts to wait for its provisioner.
 _PROVISIONER_ANNOTATION = "volume.kubernetes.io/storage-provisioner"
 
+Doubt = tuple[Kind, *tuple[str, ...]]
+"""The kind and the details of a warning about a workload."""
+
 
 class FailureEvidence:
-    """What already fails in the real cluster. The `check` methods yield warnings that end before a workload's name."""
+    """What already fails in the real cluster."""
 
     def __init__(self, cluster: ClusterCopy) -> None:
         self._cluster = cluster
@@ -53,36 +57,33 @@ class FailureEvidence:
 
     def iter_failing_peers(
         self, workload: Workload, pod: JsonObject, predecessors: Sequence[JsonObject] = ()
-    ) -> Iterator[tuple[str, str]]:
-        """Yield a warning and its subject for each failing pod of a workload that has the same images as `pod`."""
+    ) -> Iterator[str]:
+        """Yield the key of each failing pod of a workload that has the same images as `pod`."""
         for other in (*filter(_is_failing, predecessors), *self._failing_pods_by_workload.get(workload, ())):
             # A pod on a node that is down is unready because of that node, and not because of its images.
             is_node_up = other["spec"].get("nodeName") not in self._cluster.loaded.down_nodes
             if is_node_up and list_images(other) == list_images(pod):
-                yield "assuming that a replacement becomes ready, unlike", get_pod_key(other)
+                yield get_pod_key(other)
 
-    def check_workload(self, workload: Workload, pod: JsonObject) -> Iterator[str]:
+    def check_workload(self, workload: Workload, pod: JsonObject) -> Iterator[Doubt]:
         for component in self._stopped_components:
-            yield f"{component} has too few ready pods, so the control plane may not create or schedule"
+            yield "ControlPlaneUnready", component
         for image in list_images(pod):
-            # Warn only if the pod that cannot pull the image belongs to another workload. `iter_failing_peers` already
-            # reports the failing pods of this one.
-            if (other := self._pods_by_unpullable_image.get(image)) and find_workload(self._store, other) != workload:
-                yield f"{get_pod_key(other)} cannot pull the image {image}, which is also used by"
+            if other := self._pods_by_unpullable_image.get(image):
+                yield "ImagePullFailing", get_pod_key(other), image
         if message := self._creation_errors.get(workload):
-            yield f"the cluster has refused ({message}) to create pods for"
+            yield "CreationRefused", message
         if other := self._rejected_pods.get(workload):
-            reason = other["status"]["reason"]
-            yield f"a kubelet rejected {get_pod_key(other)} with {reason}, and may also reject the new pods of"
+            yield "KubeletRejected", get_pod_key(other), other["status"]["reason"]
         yield from self._check_claims(pod)
 
-    def check_nodes(self, pod: JsonObject, nodes: Collection[str], drivers: Collection[str]) -> Iterator[str]:
+    def check_nodes(self, pod: JsonObject, nodes: Collection[str], drivers: Collection[str]) -> Iterator[Doubt]:
         """Check the `nodes` on which a pod may land, given the CSI `drivers` of its volumes."""
         for node, problems in self._node_problems.items():
             if node in nodes and (problem := next((item for item in problems if item.affects(pod, drivers)), None)):
-                yield f"node {node} is Ready, but {problem.text}, so it may be unable to run"
+                yield "NodeUnhealthy", node, problem.text
 
-    def _check_claims(self, pod: JsonObject) -> Iterator[str]:
+    def _check_claims(self, pod: JsonObject) -> Iterator[Doubt]:
         namespace = pod["metadata"]["namespace"]
         names = (item.name for item in iter_references(pod["spec"]) if item.kind == "PersistentVolumeClaim")
         for claim in filter(None, (self._store.get(CLAIMS, f"{namespace}/{name}") for name in names)):
@@ -90,9 +91,9 @@ class FailureEvidence:
                 continue
             spec = claim.get_object()["spec"]
             if stuck := self._stuck_claims_by_class.get(spec.get("storageClassName", "")):
-                yield f"the claim {stuck} still waits for its provisioner, which must also create a volume for"
+                yield "ProvisionerStuck", stuck
             if source := spec.get("dataSourceRef") or spec.get("dataSource"):
-                yield f"assuming that {source.get('kind')} {source.get('name')} exists and can fill a new volume of"
+                yield "DataSourceAssumed", source.get("kind"), source.get("name")
 
     @cached_property
     def _failing_pods(self) -> list[JsonObject]:

@@ -22,14 +22,13 @@ from kube32_sim.apimachinery.group_resources import (
 )
 from kube32_sim.apimachinery.meta import get_annotations, get_controller_of, get_labels, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished, is_ready
 from kube32_sim.apiserver.admission.plugins.placement import NODE_SELECTOR, list_resource_tolerations
 from kube32_sim.apiserver.admission.plugins.pod_security import list_forbidden_reasons
 from kube32_sim.features.preview.accounting.addresses import find_small_cidrs, iter_full_nodes
 from kube32_sim.features.preview.accounting.census import Census, Fate
-from kube32_sim.features.preview.accounting.evidence import FailureEvidence
+from kube32_sim.features.preview.accounting.evidence import Doubt, FailureEvidence
 from kube32_sim.features.preview.cluster_copy.admission import (
     OPENSHIFT_NODE_SELECTOR,
     PLUGINS_BY_ANNOTATION,
@@ -46,6 +45,7 @@ from kube32_sim.features.preview.cluster_copy.pod_roles import list_containers, 
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.source.kinds import VERTICAL_AUTOSCALER_KEY
 from kube32_sim.features.preview.source.state import get_object_key
+from kube32_sim.features.preview.warnings import Warnings
 from kube32_sim.storage.interface import Store
 
 _UID_RANGE = "openshift.io/sa.scc.uid-range"
@@ -61,8 +61,8 @@ class NewPodChecks:
         self._store = cluster.store
         self.evidence = FailureEvidence(cluster)
 
-    def iter_doubts(self, census: Census) -> Iterator[tuple[str, str]]:
-        """Yield the start of a warning and its subject for each doubt about the new pods."""
+    def report(self, census: Census, warnings: Warnings) -> None:
+        """Add a warning for each doubt about the new pods."""
         predecessors: dict[Workload, list[JsonObject]] = defaultdict(list)
         for pod in census.list_pods(Fate.MOVED, Fate.LOST):
             predecessors[find_workload(self._store, pod)].append(pod)
@@ -80,30 +80,26 @@ class NewPodChecks:
             pod = next(iter(pods_by_node.values()))
             if self.small_cidrs and not pod["spec"].get("hostNetwork"):
                 needing_addresses.update(pods_by_node, tied_nodes[workload])
-            texts = [*self._check_admission(pod), *self._check_pull_secrets(pod)]
-            texts += self._check_vertical_autoscalers(workload)
-            texts += self._check_recreation(workload, pod, predecessors[workload])
-            texts += self._check_leader_election(workload, pod, predecessors[workload])
-            texts += self.evidence.check_workload(workload, pod)
-            texts += self.evidence.check_nodes(pod, {*pods_by_node, *tied_nodes[workload]}, self._list_drivers(pod))
+            doubts = [*self._check_admission(pod), *self._check_pull_secrets(pod)]
+            doubts += self._check_vertical_autoscalers(workload)
+            doubts += self._check_recreation(workload, pod, predecessors[workload])
+            doubts += self._check_leader_election(workload, pod, predecessors[workload])
+            doubts += self.evidence.check_workload(workload, pod)
+            doubts += self.evidence.check_nodes(pod, {*pods_by_node, *tied_nodes[workload]}, self._list_drivers(pod))
             if down := sorted(tied_nodes[workload] & self._cluster.loaded.down_nodes - pods_by_node.keys()):
-                texts.append(f"the scheduler may equally choose a node that is not Ready ({format_names(down)}) for")
+                doubts.append(("TieWithDownNode", *down))
             for name, pod in pods_by_node.items():
                 if node := self._cluster.registry.lookup.get(NODES, "", name):
-                    texts += self._check_images(pod, node)
-                    texts += self._check_volumes(pod, workload, predecessors[workload])
+                    doubts += self._check_images(pod, node)
+                    doubts += self._check_volumes(pod, workload, predecessors[workload])
                 else:
-                    texts += self._check_resource_taints(pod)
-            # Report what the kubelets assumed in order to start the pods, unless a pod got no node (the key ""). The
-            # workload then fails whether or not those assumptions hold.
-            for placed in () if "" in pods_by_node else pods_by_node.values():
-                assumptions = self._cluster.experiment.log.start_assumptions.get(placed["metadata"]["uid"], ())
-                texts += (f"assuming that {assumption}, for" for assumption in assumptions)
-            yield from ((text, workload[1]) for text in texts)
-            yield from self.evidence.iter_failing_peers(workload, pod, predecessors[workload])
+                    doubts += self._check_resource_taints(pod)
+                doubts += (("StartAssumed", text) for text in log.start_assumptions.get(pod["metadata"]["uid"], ()))
+            for kind, *details in doubts:
+                warnings.add(kind, workload[1], *details)
+            warnings.add("PeerFailing", self.evidence.iter_failing_peers(workload, pod, predecessors[workload]))
         if needing_addresses:
-            for name in iter_full_nodes(self._store, sorted(needing_addresses), self.small_cidrs):
-                yield "new pods may get no IP address, because the pod CIDR would be used up on", name
+            warnings.add("AddressesUsedUp", iter_full_nodes(self._store, sorted(needing_addresses), self.small_cidrs))
 
     @cached_property
     def small_cidrs(self) -> dict[str, int]:
@@ -111,16 +107,14 @@ class NewPodChecks:
 
     # Controllers
 
-    def _check_vertical_autoscalers(self, workload: Workload) -> Iterator[str]:
-        if (VERTICAL_AUTOSCALER_KEY, "") in self._cluster.state.unreadable_hints and not workload[1].startswith("Pod/"):
-            yield "VerticalPodAutoscalers cannot be read, and one may change the requests of"
+    def _check_vertical_autoscalers(self, workload: Workload) -> Iterator[Doubt]:
         for autoscaler in self._cluster.state.objects.get(VERTICAL_AUTOSCALER_KEY, ()):
             namespace, name = get_object_key(autoscaler)
             target = f"{get_nested(autoscaler, 'spec.targetRef.kind')}/{get_nested(autoscaler, 'spec.targetRef.name')}"
             if (namespace, target) == workload and get_nested(autoscaler, "spec.updatePolicy.updateMode") != "Off":
-                yield f"VerticalPodAutoscaler {namespace}/{name} may change the requests, and so the nodes, of"
+                yield "VerticalAutoscaler", f"{namespace}/{name}"
 
-    def _check_recreation(self, workload: Workload, pod: JsonObject, predecessors: list[JsonObject]) -> Iterator[str]:
+    def _check_recreation(self, workload: Workload, pod: JsonObject, predecessors: list[JsonObject]) -> Iterator[Doubt]:
         """Yield a doubt if a `Recreate` rollout may pause after it has stopped the old pods.
 
         The deletion of a pod wakes the real controller only if no pod remains, and a finished pod counts as one.
@@ -133,12 +127,12 @@ class NewPodChecks:
             return
         replica_sets = self._store.list_by_owner(deployment["metadata"]["uid"])
         pods = (stored for replica_set in replica_sets for stored in list_workload_pods(self._store, replica_set))
-        if names := format_names([stored.key for stored in pods if is_finished(stored.get_object())]):
-            yield f"finished pods that remain ({names}) can delay by many minutes the new pods of"
+        if names := [stored.key for stored in pods if is_finished(stored.get_object())]:
+            yield "FinishedPodsRemain", *names
 
     def _check_leader_election(
         self, workload: Workload, pod: JsonObject, predecessors: list[JsonObject]
-    ) -> Iterator[str]:
+    ) -> Iterator[Doubt]:
         """Yield a doubt if a rollout keeps the old leader until the new pod is ready, which may need its Lease.
 
         Most programs are ready without being the leader. A second replica or an earlier rollout proves that.
@@ -153,12 +147,10 @@ class NewPodChecks:
         is_first_rollout = get_annotations(deployment).get("deployment.kubernetes.io/revision") == "2"
         if not is_first_rollout or not _starts_new_pod_first(deployment):
             return
-        if ("Lease", workload[0]) in self._cluster.state.unreadable_hints:
-            yield "Leases cannot be read; if the old pod holds one and only a leader is ready, it blocks the rollout of"
         for lease in self._store.list(LEASES, workload[0]):
             # Leader election libraries use the pod's name as the identity, usually followed by `_` and a random ID.
             if (get_nested(lease.get_object(), "spec.holderIdentity") or "").partition("_")[0] == get_name(old):
-                yield f"the old pod holds the Lease {lease.key}; if only a leader is ready, it blocks the rollout of"
+                yield "LeaderBlocksRollout", lease.key
 
     def _find_deployment(self, workload: Workload) -> JsonObject | None:
         kind, _, name = workload[1].partition("/")
@@ -166,7 +158,7 @@ class NewPodChecks:
 
     # Admission and scheduling
 
-    def _check_admission(self, pod: JsonObject) -> Iterator[str]:
+    def _check_admission(self, pod: JsonObject) -> Iterator[Doubt]:
         cluster = self._cluster
         admission = cluster.admission
         name = pod["metadata"]["namespace"]
@@ -178,27 +170,26 @@ class NewPodChecks:
             annotations = [annotation for annotation in annotations if annotation != NODE_SELECTOR]
         for annotation in annotations:
             plugin = PLUGINS_BY_ANNOTATION[annotation]
-            subject = f"the annotation {annotation} of namespace {name}"
             if plugin in admission.assumed:
-                yield f"assuming that an admission plugin like {plugin} applies {subject} to"
+                yield "NamespaceRuleAssumed", plugin, annotation, name
             elif plugin not in cluster.registry.admission_plugins:
-                yield f"the admission plugin {plugin} is not enabled, so {subject} does not apply to"
+                yield "NamespaceRuleIgnored", plugin, annotation, name
         for plugin in sorted(admission.unsimulated):
-            yield f"the admission plugin {plugin} is not simulated, and may reject the pods of"
+            yield "PluginNotSimulated", plugin
         has_level = "pod-security.kubernetes.io/enforce" in get_labels(namespace)
         if admission.has_config_file and not has_level and list_forbidden_reasons(pod["spec"], "baseline"):
-            yield "a default Pod Security level in the API server's --admission-control-config-file may reject"
+            yield ("DefaultPodSecurity",)
         if (uid_range := get_annotations(namespace).get(_UID_RANGE)) and _needs_privileges(pod["spec"], uid_range):
-            yield "SecurityContextConstraints are not simulated, and may deny the user ID or the privileges of"
+            yield ("SecurityContextConstraints",)
         if self._has_unknown_scheduler_config:
-            yield "kube-scheduler has a --config file; without it as --scheduler-config, the nodes may differ for"
+            yield ("SchedulerConfigUnknown",)
 
     @cached_property
     def _has_unknown_scheduler_config(self) -> bool:
         state = self._cluster.state
         return state.scheduler_config is None and "config" in read_component_flags(state.pods, "kube-scheduler")
 
-    def _check_resource_taints(self, pod: JsonObject) -> Iterator[str]:
+    def _check_resource_taints(self, pod: JsonObject) -> Iterator[Doubt]:
         """Yield a doubt if a pending pod would tolerate more nodes with a plugin that many cloud providers enable."""
         if self._cluster.state.server_profile:
             return
@@ -207,26 +198,26 @@ class NewPodChecks:
             taints = (taint for node in self._cluster.state.nodes for taint in get_nested(node, "spec.taints") or ())
             is_tolerated = any(item.get("key") == key for item in pod["spec"].get("tolerations") or ())
             if not is_tolerated and any(taint.get("key") == key for taint in taints):
-                yield f"if the admission plugin ExtendedResourceToleration is enabled, the taint {key} does not repel"
+                yield "ResourceTaint", key
 
     # Images
 
-    def _check_pull_secrets(self, pod: JsonObject) -> Iterator[str]:
+    def _check_pull_secrets(self, pod: JsonObject) -> Iterator[Doubt]:
         namespace = pod["metadata"]["namespace"]
         state = self._cluster.state
         if state.server_profile or not state.has_listed("Secret", namespace):  # A simulator pulls no images.
             return
         for reference in pod["spec"].get("imagePullSecrets") or ():
             if (name := reference.get("name")) and self._store.get(SECRETS, f"{namespace}/{name}") is None:
-                yield f"the image pull secret {namespace}/{name} does not exist, so a node may be unable to start"
+                yield "PullSecretMissing", f"{namespace}/{name}"
 
-    def _check_images(self, pod: JsonObject, node: JsonObject) -> Iterator[str]:
+    def _check_images(self, pod: JsonObject, node: JsonObject) -> Iterator[Doubt]:
         if reports_free_resources(node):  # A WebAssembly module runs on any board.
             return
         for container in list_containers(pod["spec"]):
             image = container.get("image", "")
             if self._is_unproven_platform(pod, image, platform := _get_platform(node)):
-                yield f"assuming that the images support {platform}, the platform of a node chosen for"
+                yield "PlatformUnproven", platform
 
     def _is_unproven_platform(self, pod: JsonObject, image: str, platform: str) -> bool:
         """Return whether a pod landed by chance on a platform on which its image may not run."""
@@ -258,7 +249,7 @@ class NewPodChecks:
 
     # Volumes
 
-    def _check_volumes(self, pod: JsonObject, workload: Workload, predecessors: list[JsonObject]) -> Iterator[str]:
+    def _check_volumes(self, pod: JsonObject, workload: Workload, predecessors: list[JsonObject]) -> Iterator[Doubt]:
         spec = pod["spec"]
         if not spec.get("volumes"):
             return
@@ -268,12 +259,12 @@ class NewPodChecks:
             path = get_nested(source, "hostPath.path")
             has_moved = old_nodes and spec["nodeName"] not in old_nodes
             if path and has_moved and "nodeAffinity" not in source and not f"{path}/".startswith(_SYSTEM_PATHS):
-                yield f"the files under the hostPath {path} do not move to the new node of"
+                yield "HostPathLost", path
             if (driver := get_nested(source, "csi.driver")) and self._lacks_driver(spec["nodeName"], driver):
-                yield f"the CSI driver {driver} is not registered on a node that must mount a volume of"
+                yield "DriverMissing", driver
         is_attached = any(is_attached_to_one_node(self._store, volume) for volume in persistent)
         if is_attached and self._needs_same_node(workload, bool(predecessors)) and self._has_other_node(pod):
-            yield "the scheduler may choose another node, where a ReadWriteOnce volume cannot be attached, for"
+            yield ("VolumeNeedsSameNode",)
 
     def _lacks_driver(self, node: str, driver: str) -> bool:
         csi_node = self._store.get(CSI_NODES, node)

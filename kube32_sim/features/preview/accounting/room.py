@@ -18,7 +18,7 @@ from kube32_sim.apis.core.quota_usage import ZERO, compute_scoped_usage, parse_h
 from kube32_sim.apiserver.admission.request import CREATE
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client.manifests import Manifest
-from kube32_sim.features.preview.accounting.omissions import Omission, Risk, list_unbound_volumes
+from kube32_sim.features.preview.accounting.omissions import NEEDS_ROOM, list_unbound_volumes
 from kube32_sim.features.preview.cluster_copy.change_log import list_workload_pods
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import build_twin
@@ -26,28 +26,23 @@ from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.decoding import POD, RESOURCE_TYPES, decode_existing
 from kube32_sim.features.preview.source.kinds import SCALED_JOB_KEY
 from kube32_sim.features.preview.source.state import get_object_key
+from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.scheduler.cache import get_pod_key
+from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.storage.objects import StoredObject
 
 # At most this many existing pods are checked for room, and as many that do not exist yet, such as those of a CronJob's
 # next run. Each costs a scheduling cycle, and `--survive` repeats the check for every node.
 MAX_FUTURE_PODS = 100
-_CRON_JOB = "no room would be left for the next run of CronJob"
-_SCALED_JOB = "no room would be left for the next run of ScaledJob"
-_SUSPENDED_JOB = "no room would be left for the pods of the suspended Job"
-_STATEFUL_SET = "no room would be left for the replicas that still wait for their turn in StatefulSet"
-_STOPPING = "the change may have to wait for Terminating pods with a long grace period:"
-_AUTOSCALER = "no room would be left for the next pod of HorizontalPodAutoscaler"
-_IDLE = "no room would be left for an autoscaler to wake workloads that are scaled to zero:"
 
 
 class FuturePod(NamedTuple):
-    """A pod that may need a node later. `text` starts the warning that it lacks room, and `subject` names it there.
+    """A pod that may need a node later. `kind` is the warning that it lacks room, and `subject` names it there.
 
     If the pod `exists`, `subject` is its key, and quotas already count it.
     """
 
-    text: str
+    kind: Kind
     subject: str
     pod: JsonObject
     exists: bool = False
@@ -56,17 +51,17 @@ class FuturePod(NamedTuple):
 class Shortage(NamedTuple):
     """A future pod's lack of room. `victims` has the keys of the pods that it would preempt, if that helps."""
 
-    text: str
+    kind: Kind
     subject: str
     victims: frozenset[str] = frozenset()
 
 
-def list_future_pods(cluster: ClusterCopy, omitted: Iterable[tuple[StoredObject, Omission]]) -> list[FuturePod]:
+def list_future_pods(cluster: ClusterCopy, omitted: Iterable[tuple[StoredObject, Kind]]) -> list[FuturePod]:
     """Return the pods that may need a node later, starting with the `omitted` pods. See `MAX_FUTURE_PODS`."""
     # The order decides which pod lacks room, so it must be the same before and after the change.
-    waiting = sorted((item for item in omitted if item[1].risk is Risk.NEEDS_ROOM), key=lambda item: item[0].key)
+    waiting = sorted((item for item in omitted if item[1] in NEEDS_ROOM), key=lambda item: item[0].key)
     existing = (
-        FuturePod(omission.text, stored.key, _make_schedulable(cluster, stored.get_object()), exists=True)
+        FuturePod(omission, stored.key, _make_schedulable(cluster, stored.get_object()), exists=True)
         for stored, omission in waiting[:MAX_FUTURE_PODS]
     )
     planned = chain(
@@ -79,12 +74,13 @@ def list_future_pods(cluster: ClusterCopy, omitted: Iterable[tuple[StoredObject,
     return [*existing, *islice(planned if cluster.is_upstream else (), MAX_FUTURE_PODS)]
 
 
-def count_shortages(cluster: ClusterCopy, pods: Iterable[FuturePod]) -> Counter[Shortage]:
-    """Count the pods that exceed a quota, or find no free room if all are scheduled in turn.
+def count_shortages(
+    cluster: ClusterCopy, pods: Iterable[FuturePod], algorithm: SchedulingAlgorithm
+) -> Counter[Shortage]:
+    """Count the pods that exceed a quota, or find no free room if `algorithm` schedules all in turn.
 
     The copy is not changed.
     """
-    algorithm = cluster.scheduler.algorithm
     cache = algorithm.cache
     shortages: Counter[Shortage] = Counter()
     with cache.transaction():
@@ -94,7 +90,7 @@ def count_shortages(cluster: ClusterCopy, pods: Iterable[FuturePod]) -> Counter[
                 cache.forget(original)
             spec = cache.model.read_pod(future.pod, None).spec
             if not future.exists and _exceeds_quota(cluster, future.pod):
-                shortages[Shortage(future.text, future.subject)] += 1
+                shortages[Shortage(future.kind, future.subject)] += 1
             elif best := algorithm.select_node(spec):
                 cache.assume(cache.new_pod(spec), best[1].name)
             else:
@@ -105,7 +101,7 @@ def count_shortages(cluster: ClusterCopy, pods: Iterable[FuturePod]) -> Counter[
                 if victims:
                     cache.assume(cache.new_pod(spec), node)
                 # Omit the victims that are future pods themselves, because they have other names in every check.
-                shortages[Shortage(future.text, future.subject, frozenset(cache.pods.keys() & victims))] += 1
+                shortages[Shortage(future.kind, future.subject, frozenset(cache.pods.keys() & victims))] += 1
     return shortages
 
 
@@ -156,7 +152,7 @@ def _iter_stopping_pods(cluster: ClusterCopy) -> Iterator[FuturePod]:
         terms = [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}]
         required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}
         twin["spec"]["affinity"] = {"nodeAffinity": required}
-        yield FuturePod(_STOPPING, get_pod_key(pod), twin)
+        yield FuturePod("LongGracePeriod", get_pod_key(pod), twin)
 
 
 def _iter_waiting_replicas(cluster: ClusterCopy) -> Iterator[FuturePod]:
@@ -167,7 +163,7 @@ def _iter_waiting_replicas(cluster: ClusterCopy) -> Iterator[FuturePod]:
         if any(pod.key in cluster.loaded.unusual_pods and pod.uid in cluster.loaded.frozen_pods for pod in pods):
             spec = stored.get_object()["spec"]
             for _ in range(spec.get("replicas", 1) - len(pods)):
-                yield FuturePod(_STATEFUL_SET, stored.key, _build_pod(cluster, stored.key, spec["template"]))
+                yield FuturePod("NoRoomForStatefulSet", stored.key, _build_pod(cluster, stored.key, spec["template"]))
 
 
 def _iter_job_pods(cluster: ClusterCopy) -> Iterator[FuturePod]:
@@ -179,7 +175,9 @@ def _iter_job_pods(cluster: ClusterCopy) -> Iterator[FuturePod]:
         if is_cron_job == bool(spec.get("suspend")):
             continue
         job_spec = get_nested(spec, "jobTemplate.spec") if is_cron_job else spec
-        yield from _iter_run(cluster, _CRON_JOB if is_cron_job else _SUSPENDED_JOB, stored.key, job_spec)
+        yield from _iter_run(
+            cluster, "NoRoomForCronJob" if is_cron_job else "NoRoomForSuspendedJob", stored.key, job_spec
+        )
 
 
 def _iter_scaled_job_pods(cluster: ClusterCopy) -> Iterator[FuturePod]:
@@ -189,16 +187,16 @@ def _iter_scaled_job_pods(cluster: ClusterCopy) -> Iterator[FuturePod]:
         job = {"metadata": {"name": name}, "spec": get_nested(obj, "spec.jobTargetRef") or {}}
         manifest = Manifest({"apiVersion": "batch/v1", "kind": "Job", **job}, "the cluster", namespace or "default")
         try:
-            spec = decode_existing(manifest, RESOURCE_TYPES["Job"])[0]["spec"]
+            spec = decode_existing(manifest, RESOURCE_TYPES["Job"])["spec"]
         except PreviewError:
             continue  # KEDA could not create such a Job either.
-        yield from _iter_run(cluster, _SCALED_JOB, f"{manifest.namespace}/{name}", spec)
+        yield from _iter_run(cluster, "NoRoomForScaledJob", f"{manifest.namespace}/{name}", spec)
 
 
-def _iter_run(cluster: ClusterCopy, text: str, key: str, job_spec: JsonObject) -> Iterator[FuturePod]:
+def _iter_run(cluster: ClusterCopy, kind: Kind, key: str, job_spec: JsonObject) -> Iterator[FuturePod]:
     if get_nested(job_spec, "template.spec.containers"):
         pod = _build_pod(cluster, key, job_spec["template"])
-        yield from repeat(FuturePod(text, key, pod), job_spec.get("parallelism", 1))
+        yield from repeat(FuturePod(kind, key, pod), job_spec.get("parallelism", 1))
 
 
 def _iter_autoscaled_pods(cluster: ClusterCopy) -> Iterator[FuturePod]:
@@ -212,12 +210,13 @@ def _iter_autoscaled_pods(cluster: ClusterCopy) -> Iterator[FuturePod]:
         if 0 < len(pods) < spec.get("maxReplicas", 0):
             desired = get_nested(stored.get_object(), "status.desiredReplicas") or 0
             for _ in range(max(1, desired - len(pods))):
-                yield FuturePod(_AUTOSCALER, stored.key, _make_schedulable(cluster, pods[0].get_object()))
+                yield FuturePod("NoRoomForAutoscaler", stored.key, _make_schedulable(cluster, pods[0].get_object()))
         elif target and not pods and _scales_from_zero(stored.get_object()):
             template = get_nested(target.get_object(), "spec.template")
             if template and get_nested(target.get_object(), "spec.replicas") == 0:
                 yield from repeat(
-                    FuturePod(_IDLE, key, _build_pod(cluster, key, template)), spec.get("minReplicas") or 1
+                    FuturePod("NoRoomForIdleWorkload", key, _build_pod(cluster, key, template)),
+                    spec.get("minReplicas") or 1,
                 )
 
 

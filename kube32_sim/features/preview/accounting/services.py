@@ -1,4 +1,4 @@
-"""Report the internal Services that a change leaves without endpoints, and the new Services that never get any."""
+"""Report the Services that a change leaves without endpoints, and the new Services that never get any."""
 
 from __future__ import annotations
 
@@ -9,39 +9,78 @@ from kube32_sim.apimachinery.meta import get_labels, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.discovery.endpoints import resolve_target_port
 from kube32_sim.features.preview.accounting.census import Census, Fate
-from kube32_sim.features.preview.accounting.omissions import ON_MISSING_NODE
 from kube32_sim.features.preview.cluster_copy.backends import Backend
-from kube32_sim.features.preview.cluster_copy.notes import Notes
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
-from kube32_sim.features.preview.source.kinds import ROUTE_KINDS, SCHEDULING_KINDS, WORKLOAD_KINDS
+from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS, WORKLOAD_KINDS
+from kube32_sim.features.preview.warnings import Kind
+from kube32_sim.storage.objects import StoredObject
 
-NO_READY_POD = "no ready pod would remain for"
+_POD_SOURCES = (PODS, CRON_JOBS, *(SCHEDULING_KINDS[kind] for kind in WORKLOAD_KINDS))
 
 
-def report_services(cluster: ClusterCopy, census: Census, notes: Notes, cause: str) -> None:
-    """Add the warnings to `notes`. `cause` follows the name of a Service that does not recover."""
-    backends = cluster.backends
-    experiment = cluster.experiment
-    interrupted = [backend for name in sorted(experiment.outages) if (backend := backends.find(name))]
-    # Charts often put a headless or a metrics Service beside the main one. Name only one Service for each selector.
-    seen = {(backend.namespace, *sorted(backend.selector.items())) for backend in interrupted if backend.roles}
-    for backend in interrupted:
-        if (identity := (backend.namespace, *sorted(backend.selector.items()))) in seen:
+def report_outages(cluster: ClusterCopy) -> None:
+    """Warn about the backends that have lost their last ready pod, except those of `iter_service_failures`."""
+    for backend in _iter_outages(cluster):
+        if not cluster.backends.is_available(backend):
+            if not _is_disconnected(cluster, backend):
+                cluster.warnings.add("ServiceDown", str(backend), lost_nodes=cluster.scope.failed_nodes)
+        elif backend.roles:
+            cluster.warnings.add("ServiceInterrupted", str(backend), lost_nodes=cluster.scope.failed_nodes)
+        else:
+            cluster.warnings.add("InternalServiceInterrupted", backend.name.removeprefix("Service "))
+
+
+def iter_service_failures(cluster: ClusterCopy) -> Iterator[str]:
+    """Yield a failure for each Service that was up, and that a changed selector or pod label takes down."""
+    for backend in _iter_outages(cluster):
+        if not cluster.backends.is_available(backend) and _is_disconnected(cluster, backend):
+            selector = ",".join(f"{key}={value}" for key, value in backend.selector.items())
+            yield f"no ready pod would remain for {backend}: check its selector {selector} against the pods' labels"
+
+
+def _iter_outages(cluster: ClusterCopy) -> Iterator[Backend]:
+    return filter(None, map(cluster.backends.find, sorted(cluster.experiment.outages)))
+
+
+def _is_disconnected(cluster: ClusterCopy, backend: Backend) -> bool:
+    """Return whether the manifests have changed a Service's selector, or removed a label that it selects.
+
+    Scaling to zero does not count, because it is deliberate. Nor does the loss of a label that no template has, such as
+    the role of a database's primary, because the program that set it would set it on the new pod too.
+    """
+    for (resource, key), old in cluster.experiment.undo.items():
+        new = cluster.store.get(resource, key) if resource in _POD_SOURCES else None
+        if not old or not new or old.uid != new.uid or old.namespace != backend.namespace:
             continue
-        seen.add(identity)
-        key = backend.name.removeprefix("Service ")
-        if backends.is_available(backend):
-            notes.add_component("internal Services would have no endpoints until a new pod is ready:", key)
-        elif not _is_explained_by_pods(backend, census):
-            notes.add_component(NO_READY_POD, f"{backend}{cause}")
-        elif any((kind, "") in cluster.state.unreadable_hints for kind in ("Ingress", *ROUTE_KINDS)):
-            notes.add("Ingresses or Gateway routes cannot be read, and may lose their backend Service", key)
-    for group_resource, key in experiment.undo:
-        if group_resource == SERVICES and _has_new_unmatched_selector(cluster, key):
-            notes.add("no pod or workload matches the selector of Service", key)
+        if _selects_pods_of(backend, old) and not _selects_pods_of(backend, new):
+            return True
+    return _has_new_selector(cluster, backend)
+
+
+def _has_new_selector(cluster: ClusterCopy, backend: Backend) -> bool:
+    """Return whether the manifests have created the Service of a backend, or changed its selector."""
+    key = (SERVICES, backend.name.removeprefix("Service "))
+    if old := cluster.experiment.undo.get(key):
+        return bool(get_nested(old.get_object(), "spec.selector") != backend.selector)
+    return key in cluster.experiment.undo
+
+
+def _selects_pods_of(backend: Backend, stored: StoredObject) -> bool:
+    """Return whether a backend selects a pod, or the pods that a workload would create."""
+    if stored.group_resource == PODS:
+        return backend.selects(stored.labels)
+    workload = get_nested(stored.get_object(), "spec.jobTemplate") or stored.get_object()
+    return backend.selects(get_nested(workload, "spec.template.metadata.labels") or {})
+
+
+def report_selectors_and_ports(cluster: ClusterCopy, census: Census) -> None:
+    """Warn about the new selectors and the named target ports that match nothing."""
     for key, departed in _find_affected_services(cluster, census).items():
-        for text, port in _check_named_ports(cluster, key, departed):
-            notes.add_component(text, f'{key}:{port["port"]} ("{port["targetPort"]}")')
+        if backend := cluster.backends.find_service(key):
+            if _has_new_selector(cluster, backend) and _matches_nothing(cluster, backend):
+                cluster.warnings.add("SelectorUnmatched", key)
+            for kind, port in _check_named_ports(cluster, key, backend, departed):
+                cluster.warnings.add(kind, f'{key}:{port["port"]} ("{port["targetPort"]}")')
 
 
 def _find_affected_services(cluster: ClusterCopy, census: Census) -> dict[str, list[JsonObject]]:
@@ -60,12 +99,11 @@ def _find_affected_services(cluster: ClusterCopy, census: Census) -> dict[str, l
 
 
 def _check_named_ports(
-    cluster: ClusterCopy, key: str, departed: Sequence[JsonObject]
-) -> Iterator[tuple[str, JsonObject]]:
-    """Yield each port that the change leaves without endpoints despite ready pods, after its warning's start."""
+    cluster: ClusterCopy, key: str, backend: Backend, departed: Sequence[JsonObject]
+) -> Iterator[tuple[Kind, JsonObject]]:
+    """Yield each port that the change leaves without endpoints despite ready pods, after its kind of warning."""
     service = cluster.store.get(SERVICES, key)
-    backend = cluster.backends.find_service(key)
-    if service is None or backend is None:
+    if service is None:
         return
     old = cluster.experiment.undo.get((SERVICES, key), service)
     old_spec = old.get_object()["spec"] if old else {}
@@ -84,55 +122,34 @@ def _check_named_ports(
         was_missing = bool(old_pods) and not _has_port(old_pods, port)
         # Charts often list a port for a feature that is turned off, so ignore one that had no endpoints before either.
         if not is_served and (is_changed or not was_missing):
-            yield "Service ports would have no endpoints, because no ready pod has their named targetPort:", port
+            yield "ServicePortDown", port
         elif is_served and was_missing and port["port"] in old_targets:
-            yield "Service ports would have no endpoints until a pod with their new targetPort is ready:", port
+            yield "ServicePortInterrupted", port
 
 
 def _has_port(pods: Iterable[JsonObject], port: JsonObject) -> bool:
     return any(resolve_target_port(port, pod) is not None for pod in pods)
 
 
-def report_missing_nodes(cluster: ClusterCopy, census: Census, notes: Notes) -> None:
+def report_missing_nodes(cluster: ClusterCopy, census: Census) -> None:
     """Name the backends that the change may need, and whose ready pods are all on nodes that were not found.
 
     The copy treats them as available, because an export may list only some of the nodes.
     """
-    nodes = {pod.get_field_value("spec.nodeName") for pod, why in census.left_out.values() if why is ON_MISSING_NODE}
-    for backend in filter(None, map(cluster.backends.find, sorted(cluster.backends.list_confined_to(nodes)))):
-        if (backend.roles and census.affected) or is_changed(cluster, backend):
-            notes.add_component("assuming that pods whose node was not found still serve", str(backend))
-
-
-def is_changed(cluster: ClusterCopy, backend: Backend) -> bool:
-    """Return whether the current experiment has created or updated the Service of a backend."""
-    return (SERVICES, backend.name.removeprefix("Service ")) in cluster.experiment.undo
-
-
-def _is_explained_by_pods(backend: Backend, census: Census) -> bool:
-    """Return whether a Service is down because its pods are lost or do not run, which the answer already says."""
-    fates = {
-        fate
-        for pod, fate in census.affected.values()
-        if pod["metadata"]["namespace"] == backend.namespace and backend.selects(get_labels(pod))
+    nodes = {
+        pod.get_field_value("spec.nodeName") for pod, why in census.left_out.values() if why == "PodsOnMissingNode"
     }
-    # If a pod has moved and the Service is still down, its replacement has other labels. The answer does not show that.
-    return Fate.MOVED not in fates and not fates.isdisjoint((Fate.LOST, Fate.NOT_PLACED))
+    for backend in filter(None, map(cluster.backends.find, sorted(cluster.backends.list_confined_to(nodes)))):
+        if (backend.roles and census.affected) or _has_new_selector(cluster, backend):
+            cluster.warnings.add("ServiceOnMissingNode", str(backend))
 
 
-def _has_new_unmatched_selector(cluster: ClusterCopy, key: str) -> bool:
-    """Return whether a changed Service got a selector that matches nothing, unless that is reported as an outage."""
-    backend = cluster.backends.find_service(key)
-    old = cluster.experiment.undo[SERVICES, key]
-    if backend is None or (old and get_nested(old.get_object(), "spec.selector") == backend.selector):
+def _matches_nothing(cluster: ClusterCopy, backend: Backend) -> bool:
+    """Return whether a Service has never had a ready pod, and selects no pod or template."""
+    store = cluster.store
+    # If the state has no pods, those of the Service may just not have been exported.
+    knows_pods = cluster.state.has_listed("Pod") or store.list(PODS, backend.namespace)
+    if not knows_pods or cluster.backends.was_ever_available(backend):
         return False
-    if cluster.backends.was_ever_available(backend):
-        return False
-    labels = [pod.labels for pod in cluster.store.list(PODS, backend.namespace)]
-    if not labels and not cluster.state.has_listed("Pod"):  # The Service's pods may just not have been exported.
-        return False
-    for group_resource in (CRON_JOBS, *(SCHEDULING_KINDS[kind] for kind in WORKLOAD_KINDS)):
-        for stored in cluster.store.list(group_resource, backend.namespace):
-            workload = get_nested(stored.get_object(), "spec.jobTemplate") or stored.get_object()
-            labels.append(get_nested(workload, "spec.template.metadata.labels") or {})
-    return not any(map(backend.selects, labels))
+    sources = (stored for resource in _POD_SOURCES for stored in store.list(resource, backend.namespace))
+    return not any(_selects_pods_of(backend, stored) for stored in sources)

@@ -20,6 +20,7 @@ from kube32_sim.features.preview.cluster_copy.owners import Objects
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_running_task
 from kube32_sim.features.preview.source.kinds import WORKLOAD_KINDS, is_custom_group
 from kube32_sim.features.preview.source.state import get_object_key
+from kube32_sim.features.preview.warnings import Warnings
 from kube32_sim.scheduler.cache import get_pod_key, get_scheduled_condition
 
 # A pod counts as stuck once it has been starting, or has been past its grace period, for this many seconds.
@@ -76,7 +77,7 @@ class LoadedState:
     assumed_objects: set[tuple[str, str, str]] = field(default_factory=set)
     working_gates: set[str] = field(default_factory=set)
     samples: dict[tuple[str, str], Sample] = field(default_factory=dict)
-    warnings: list[str] = field(default_factory=list)
+    warnings: Warnings = field(default_factory=Warnings)
 
 
 def inspect_owners(objects: Objects, manifests: Sequence[Manifest], result: LoadedState) -> None:
@@ -105,15 +106,17 @@ def inspect_owners(objects: Objects, manifests: Sequence[Manifest], result: Load
     # which validation rejects.
     updated = {(item.namespace, item.name) for item in manifests if item.kind == "PodDisruptionBudget"}
     for key, budget in objects["PodDisruptionBudget"].items() if orphans else ():
-        if key not in updated and (text := _convert_to_min_available(budget, objects["Pod"].values(), orphans)):
-            result.warnings.append(text)
+        if key not in updated:
+            _convert_to_min_available(budget, objects["Pod"].values(), orphans, result.warnings)
 
 
-def _convert_to_min_available(budget: JsonObject, pods: Iterable[JsonObject], orphans: Sequence[JsonObject]) -> str:
+def _convert_to_min_available(
+    budget: JsonObject, pods: Iterable[JsonObject], orphans: Sequence[JsonObject], warnings: Warnings
+) -> None:
     """If a budget needs the owner of one of `orphans`, make it require a fixed number of pods instead, in place.
 
     `maxUnavailable` and percentages need the owners' replica counts, and would otherwise block every eviction.
-    Return a warning, or "" if the budget's status shows what the real controller computed.
+    Warn unless the budget's status shows what the real controller computed.
     """
     spec = budget.get("spec") or {}
     status = budget.get("status") or {}
@@ -125,19 +128,19 @@ def _convert_to_min_available(budget: JsonObject, pods: Iterable[JsonObject], or
 
     needs_owners = "maxUnavailable" in spec or isinstance(spec.get("minAvailable"), str)
     if not needs_owners or not any(map(is_selected, orphans)):
-        return ""
+        return
     for condition in get_conditions(budget):
         if condition.get("reason") == "SyncFailed":
-            return f"PodDisruptionBudget {namespace}/{name} allows no eviction: {condition.get('message')}"
+            warnings.add("BudgetNotSynced", f"{namespace}/{name}", condition.get("message"))
+            return
     expected = status.get("expectedPods") or sum(is_selected(pod) and is_active(pod) for pod in pods)
     if "maxUnavailable" in spec:
         required = max(0, expected - resolve_int_or_percent(spec["maxUnavailable"], expected, up=True))
     else:
         required = resolve_int_or_percent(spec["minAvailable"], expected, up=True)
     budget["spec"] = {key: value for key, value in spec.items() if key != "maxUnavailable"} | {"minAvailable": required}
-    if status.get("expectedPods"):
-        return ""
-    return f"PodDisruptionBudget {namespace}/{name}: the owner of its pods was not read; assuming {expected} replicas"
+    if not status.get("expectedPods"):
+        warnings.add("BudgetSizeAssumed", f"{namespace}/{name}", expected)
 
 
 def inspect_pods(objects: Objects, now: float, result: LoadedState) -> None:
@@ -187,6 +190,4 @@ def pause_named_controllers(objects: Objects, manifests: Sequence[Manifest], res
             if get_nested(owner, "controller") and get_nested(owner, "kind") in WORKLOAD_KINDS:
                 result.unknown_owners.add(str(owner.get("uid")))
                 result.paused_workloads.add((owner["kind"].lower(), manifest.namespace, str(owner.get("name"))))
-                result.warnings.append(
-                    f"{manifest.display_name}: the reactions of its controller {owner.get('name')} are not simulated"
-                )
+                result.warnings.add("OwnerPaused", f"Pod/{manifest.name}", owner.get("name"))

@@ -38,6 +38,7 @@ from kube32_sim.features.preview.source.decoding import NODE, POD, RESOURCE_TYPE
 from kube32_sim.features.preview.source.kinds import CLUSTER_SCOPED_KINDS, CRD_KIND, WORKLOAD_KINDS, get_kind_key
 from kube32_sim.features.preview.source.references import Reference, find_pod_spec, iter_references
 from kube32_sim.features.preview.source.state import ClusterState, get_object_key
+from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.kestrel.translation.objects import get_binding_sort_key
 from kube32_sim.storage.objects import StoredObject
@@ -48,7 +49,14 @@ YIELD_EVERY = 256
 # ConfigMap or Secret that a manifest may provide. For any other reason, the pod keeps its status.
 _SIMULATED_WAITS = ("ContainerCreating", "PodInitializing", "CreateContainerConfigError")
 _ALWAYS_ACTIVE_KINDS = ("Namespace", "PodDisruptionBudget")
-_ASSUMED_KINDS = ("Namespace", "ServiceAccount", "ConfigMap", "Secret", "RuntimeClass")
+# An object of these kinds is assumed to exist if its kind was not read. The value is the warning that says so.
+_ASSUMED_KINDS: dict[str, Kind] = {
+    "Namespace": "AssumedToExist",
+    "ServiceAccount": "AssumedToExist",
+    "ConfigMap": "AssumedToExist",
+    "Secret": "AssumedToExist",
+    "RuntimeClass": "RuntimeClassAssumed",
+}
 
 
 def find_start_time(state: ClusterState) -> float:
@@ -153,9 +161,9 @@ class StateLoader:
         # The kinds in `RESOURCE_TYPES` were decoded when they were read. The others need the copy's resource table.
         if kind not in RESOURCE_TYPES and resource_type.schema:
             try:
-                obj = decode_existing(Manifest(obj, "the cluster", namespace), resource_type)[0]
+                obj = decode_existing(Manifest(obj, "the cluster", namespace), resource_type)
             except PreviewError as error:
-                self._result.warnings += [f"{line}; the object is ignored" for line in str(error).splitlines()]
+                self._result.warnings.add("InvalidObject", get_name(obj), "; ".join(str(error).splitlines()))
                 return
         if resource_type.namespaced:
             obj = {**obj, "metadata": {**obj["metadata"], "namespace": namespace}}
@@ -279,7 +287,8 @@ class StateLoader:
                 if not self._is_declared(manifest.namespace, reference) and self._is_unknown(
                     manifest.namespace, reference
                 ):
-                    self._result.warnings.append(_describe_assumption(manifest, reference))
+                    warning = _ASSUMED_KINDS.get(reference.kind, "AssumedMissing")
+                    self._result.warnings.add(warning, f'{reference.kind} "{reference.name}"')
                     self._assume(manifest.namespace, reference)
         # Existing pods are running, so what they refer to must exist. Assume those objects without a warning, for the
         # workloads and for the pods whose replacements are built from the running pod itself.
@@ -296,10 +305,7 @@ class StateLoader:
         creates_claims = _is_claim(manifest) or b'"volumeClaimTemplate' in orjson.dumps(manifest.obj, default=str)
         has_class = self._state.has_listed("StorageClass") or any(item.kind == "StorageClass" for item in manifests)
         if creates_claims and not has_class:
-            self._result.warnings.append(
-                f"{manifest.display_name}: no StorageClass was found, so no volume can be provisioned; "
-                "add StorageClasses to the --nodes file"
-            )
+            self._result.warnings.add("NoStorageClass", f"{manifest.kind}/{manifest.name}")
 
     def _is_declared(self, namespace: str, reference: Reference) -> bool:
         return (reference.kind, *_get_key(namespace, reference)) in self._declared
@@ -404,20 +410,12 @@ def _is_claim(manifest: Manifest) -> bool:
     return manifest.kind == "PersistentVolumeClaim"
 
 
-def _describe_assumption(manifest: Manifest, reference: Reference) -> str:
-    assumption = "assuming that it exists" if reference.kind in _ASSUMED_KINDS else "assuming that it does not exist"
-    if reference.kind == "RuntimeClass":
-        assumption += " and has no overhead or scheduling constraints"
-    subject = f'{reference.kind} "{reference.name}"'
-    return f"{manifest.display_name}: {subject} was not found because that kind was not exported or read; {assumption}"
-
-
 def _iter_planned_workloads(manifests: Iterable[Manifest]) -> Iterator[tuple[WorkloadKey, JsonObject]]:
     for manifest in manifests:
         kind = get_kind_key(manifest.api_version, manifest.kind)
         if kind in WORKLOAD_KINDS and manifest.obj["metadata"].get("name") and find_pod_spec(manifest.obj):
             with suppress(PreviewError, ApiError):  # Applying the manifest reports the error.
-                obj = decode_existing(manifest, RESOURCE_TYPES[kind])[0]
+                obj = decode_existing(manifest, RESOURCE_TYPES[kind])
                 type_meta = {"apiVersion": RESOURCE_TYPES[kind].api_version, "kind": kind}
                 yield (kind, manifest.namespace, manifest.name), {**obj, **type_meta}
 

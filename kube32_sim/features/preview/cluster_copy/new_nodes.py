@@ -152,9 +152,8 @@ async def add_nodes(cluster: ClusterCopy, templates: Mapping[str, NodeTemplate])
         )
         for pod in template.pods:
             await _add_running_pod(cluster, pod, f"{get_name(pod).removesuffix(f'-{template.name}')}-{name}", name)
-            cluster.experiment.notes.add("assuming that each new node runs a pod like", get_name(pod))
-        for kind in sorted(template.operator_kinds):
-            cluster.experiment.notes.add("unlike the existing nodes, the new ones are assumed to run no pod of", kind)
+            cluster.warnings.add("NewNodeRunsPods", get_name(pod))
+        cluster.warnings.add("NewNodeLacksPods", sorted(template.operator_kinds))
     await cluster.settle()
     cluster.scheduler.only_daemon_pods = False
     await cluster.settle()

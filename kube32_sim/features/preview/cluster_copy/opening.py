@@ -5,12 +5,17 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 
+from kube32_sim.apimachinery.group_resources import PODS
+from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.admission import infer_admission
 from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneFactory
 from kube32_sim.features.preview.cluster_copy.running import MAX_PODS, ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import StandIns
+from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE
 from kube32_sim.features.preview.source.state import ClusterState
+from kube32_sim.features.preview.warnings import Warnings
 
 
 @asynccontextmanager
@@ -28,6 +33,24 @@ async def open_copy(
         StandIns(cluster).start()
         # Schedule pending pods and finish rollouts first, so that they are not attributed to the previewed change.
         await cluster.settle()
+        _report_initial_state(cluster)
         yield cluster
     finally:
         await cluster.close()
+
+
+def _report_initial_state(cluster: ClusterCopy) -> None:
+    """Warn about the cluster as it was read, and about the pods that were scheduled while the copy first settled."""
+    # The requests so far, such as the updates of nodes, only completed the copy. Real webhooks would not see them.
+    warnings = cluster.experiment.warnings = Warnings(
+        item for item in cluster.warnings if item.kind != "WebhookNotCalled"
+    )
+    warnings.extend((*cluster.state.warnings, *cluster.loaded.warnings))
+    if cluster.profile == DEFAULT_PROFILE and not any(map(reports_free_resources, cluster.state.nodes)):
+        warnings.add("NoBoards", map(get_name, cluster.state.nodes))
+    log = cluster.experiment.log
+    keys = [stored.key for stored in cluster.scope.list_active(PODS) if stored.uid in log.decisions]
+    keys += (record.latest.key for record in log.created.values() if not record.is_deleted)
+    warnings.add("ScheduledFirst", keys)
+    # If the real scheduler has rejected such a pod, either the cluster has changed since or the copy lacks a rule.
+    warnings.add("SchedulerDisagrees", (key for key in keys if key in cluster.loaded.unschedulable_pods))

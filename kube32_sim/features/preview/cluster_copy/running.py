@@ -35,11 +35,11 @@ from kube32_sim.features.preview.cluster_copy.change_log import (
 )
 from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneFactory, ControlPlaneSpec
 from kube32_sim.features.preview.cluster_copy.loading import StateLoader, find_start_time, is_indexed_pod
-from kube32_sim.features.preview.cluster_copy.notes import Notes
 from kube32_sim.features.preview.cluster_copy.scope import RunScope
 from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, select_cluster_profile
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
 from kube32_sim.features.preview.source.state import ClusterState
+from kube32_sim.features.preview.warnings import Warnings
 from kube32_sim.kubelet.state.rejection import CONFIG_ERROR, INSUFFICIENT_MEMORY
 from kube32_sim.scheduler.algorithms import create_algorithm
 from kube32_sim.scheduler.cache import PodInfo, get_pod_key
@@ -65,8 +65,6 @@ STARTUP_PERIOD = 600.0
 # A trial that restarts a pod keeps these parts of its status, because a controller writes them and not the kubelet.
 _CLAIM_STATUS_FIELDS = ("resourceClaimStatuses", "extendedResourceClaimStatus")
 
-UNSETTLED_MESSAGE = f"the simulation did not settle within {format_duration(SETTLE_LIMIT)} of simulated time"
-
 
 @dataclass(slots=True)
 class Experiment:
@@ -82,7 +80,7 @@ class Experiment:
 
     log: ChangeLog
     undo: dict[tuple[GroupResource, str], StoredObject | None] = field(default_factory=dict)
-    notes: Notes = field(default_factory=Notes)
+    warnings: Warnings = field(default_factory=Warnings)
     outages: set[str] = field(default_factory=set)
     failed_pods: Counter[str] = field(default_factory=Counter)
     next_numbers: Counter[tuple[str, str]] = field(default_factory=Counter)
@@ -171,6 +169,11 @@ class ClusterCopy:
         return self._experiments[-1]
 
     @property
+    def warnings(self) -> Warnings:
+        """The warnings for the user. During a trial they are the trial's own, unless it keeps its warnings."""
+        return self.experiment.warnings
+
+    @property
     def is_upstream(self) -> bool:
         """Whether the controllers are those of Kubernetes rather than of kube32."""
         return self.cluster_profile != DEFAULT_PROFILE
@@ -207,32 +210,32 @@ class ClusterCopy:
         # largest part, so that reference counting frees that at once.
         self.state = ClusterState((), ())
 
-    def start_experiment(self, *, details: bool = False, limit: int = 0, notes: Notes | None = None) -> Experiment:
+    def start_experiment(self, *, details: bool = False, limit: int = 0) -> None:
         """Start new bookkeeping for the changes that follow. Unlike those of a trial, they are not undone.
 
-        Pass `notes` to merge the assumptions of several experiments. See `ChangeLog` for the other arguments.
+        The warnings so far are kept. See `ChangeLog` for the arguments.
         """
         previous = self.experiment
         log = ChangeLog(self.store, self.scheduler.algorithm, details, limit)
-        self._experiments[-1] = Experiment(log, previous.undo, notes or Notes(), next_numbers=previous.next_numbers)
-        return self.experiment
+        self._experiments[-1] = Experiment(log, previous.undo, previous.warnings, next_numbers=previous.next_numbers)
 
     @asynccontextmanager
     async def trial(
-        self, failed_nodes: Collection[str] = (), *, watched_pods: Collection[str] = ()
+        self, failed_nodes: Collection[str] = (), *, watched_pods: Collection[str] = (), keep_warnings: bool = False
     ) -> AsyncIterator[Experiment]:
         """Run an experiment, and then restore every object. Trials can be nested.
 
-        See `RunScope` for the arguments. The watched pods start again from the beginning.
+        See `RunScope` for the arguments. The watched pods start again from the beginning. The trial's warnings are
+        discarded with it, unless `keep_warnings` is set.
         """
         await self._stop()
         log = ChangeLog(self.store, self.scheduler.algorithm)
-        experiment = Experiment(log, next_numbers=self.experiment.next_numbers.copy())
+        warnings = self.warnings if keep_warnings else Warnings()
+        experiment = Experiment(log, warnings=warnings, next_numbers=self.experiment.next_numbers.copy())
         active = {group_resource: dict(keys) for group_resource, keys in self.loaded.active.items()}
         outer = self.scope
         self.scope = replace(outer, failed_nodes=failed_nodes, watched_pods=watched_pods)
         self._experiments.append(experiment)
-        experiment.outages.update(backend.name for backend in self.backends if not self.backends.is_available(backend))
         experiment.outages.update(self.backends.list_confined_to(failed_nodes))
         for key in watched_pods:
             if (stored := self.store.get(PODS, key)) is not None:
@@ -327,6 +330,7 @@ class ClusterCopy:
         while not until() and self.clock.now() < self._changed_at + max(quiet_period, self._get_longest_wait()):
             if self.clock.now() >= deadline:
                 self.experiment.is_settled = False
+                self.warnings.add("NotSettled", "the cluster", format_duration(SETTLE_LIMIT))
                 return
             await self.clock.advance(STEP)
 

@@ -25,6 +25,7 @@ from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_w
 from kube32_sim.features.preview.cluster_copy.injection import UNKNOWN_WEBHOOK, repeat_injection
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import MAX_FAILED_PODS, ClusterCopy
+from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
@@ -53,7 +54,6 @@ class StandIns:
         Raises ApiError if the call would fail because no pod of the webhook is ready.
         """
         cluster = self._cluster
-        notes = cluster.experiment.notes
         group_resource = request.resource_type.group_resource
         if request.subresource == "status" or group_resource in (EVENTS, LEASES):
             return None
@@ -66,14 +66,16 @@ class StandIns:
         if not webhook.fail_open and "service" in webhook.client_config:
             self._check_reachable(webhook, subject)
         if webhook.name != UNKNOWN_WEBHOOK:
-            notes.add_skipped_webhook(webhook.name, subject)
+            # Most webhooks admit most requests, but one that matches evictions exists in order to delay them.
+            kind: Kind = "EvictionWebhook" if request.subresource == "eviction" else "WebhookNotCalled"
+            cluster.warnings.add(kind, f'"{webhook.name}"', subject)
         sample = cluster.loaded.samples.get(workload)
         if sample is None or not is_mutating or request.old is not None:
             return None
         spec = repeat_injection(sample, obj["spec"], is_pinned=is_tied_to_node(obj))
         if spec == obj["spec"]:
             return None
-        notes.add_injection(subject)
+        cluster.warnings.add("InjectionRepeated", subject)
         return [{"op": "replace", "path": "/spec", "value": spec}]
 
     def _check_reachable(self, webhook: Webhook, subject: str) -> None:
@@ -86,17 +88,16 @@ class StandIns:
         key = f"{namespace}/{name}"
         backend = cluster.backends.find_service(key)
         if backend is not None and not cluster.backends.is_available(backend):
-            problem = f"its Service {key} has no ready pod"
+            kind: Kind = "WebhookMayBeDown"
             reason = f'no endpoints available for service "{name}"'
             is_known = cluster.backends.was_ever_available(backend) or self._is_known_to_be_down(webhook, namespace)
         elif cluster.store.get(SERVICES, key) is None and state.has_listed("Service", namespace):
-            problem = f"its Service {key} does not exist"
+            kind = "WebhookServiceMissing"
             reason = f'service "{name}" not found'
             is_known = (state.is_live or state.is_complete) and self._is_known_to_be_down(webhook, namespace)
         else:
             return
-        text = f'while {problem}, admission webhook "{webhook.name}" {"would" if is_known else "may"} reject'
-        cluster.experiment.notes.add(text, subject)
+        cluster.warnings.add("WebhookDown" if is_known else kind, subject, key, webhook.name)
         if is_known:
             raise build_webhook_failure_error(webhook.name, reason)
 
@@ -151,9 +152,7 @@ class StandIns:
             if not (is_displaced and cluster.requeues_standalone_pods):
                 return
         elif cluster.has_absent_controller(pod) and not is_tied_to_node(pod):
-            cluster.experiment.notes.add(
-                "assuming that deleted pods are replaced by", f"{owner['kind']}/{owner['name']}"
-            )
+            cluster.warnings.add("OperatorReplacesPods", f"{owner['kind']}/{owner['name']}")
         else:
             return
         cluster.defer("replacement", get_pod_key(pod), partial(self._recreate, pod))
@@ -175,7 +174,7 @@ class StandIns:
                 # The real operator would send its own version of the pod and retry, so this error is only a hint. Warn
                 # about it, and assume that the pod is created anyway.
                 if error.reason != "Invalid":
-                    cluster.experiment.notes.add(f"admission may deny a replacement ({error.message}) for", key)
+                    cluster.warnings.add("ReplacementDenied", key, error.message)
         await cluster.create_unchecked(PODS, build_twin(pod))
 
     async def _set_readiness_gates(self, key: str) -> None:
@@ -187,9 +186,7 @@ class StandIns:
         gates = {gate["conditionType"] for gate in pod["spec"]["readinessGates"]} & cluster.loaded.working_gates - known
         for gate in sorted(gates):
             set_condition(pod["status"], {"type": gate, "status": "True"})
-            cluster.experiment.notes.add(
-                "assuming that a controller sets, as on the running pods, the readiness gate", gate
-            )
+            cluster.warnings.add("ReadinessGateAssumed", gate)
         if gates:
             await cluster.put(PODS, key, pod)
 

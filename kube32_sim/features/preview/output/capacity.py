@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.util.terminal import (
     format_table,
     pluralize,
 )
-from kube32_sim.features.preview.output.placements import NONE, Row, render_document
+from kube32_sim.features.preview.output.placements import NONE, Row
 from kube32_sim.features.preview.questions.drain import DrainResult
 from kube32_sim.features.preview.questions.explain.pod_changes import format_quantity
 from kube32_sim.features.preview.questions.how_many.capacity import MAX_PODS, CapacityEstimate, ResourceUsage
@@ -20,21 +20,17 @@ from kube32_sim.features.preview.questions.nodes_needed import NodesNeeded
 from kube32_sim.features.preview.questions.survive import DomainFailure, FailureAnalysis
 
 
-def render(profile: str, capacity: CapacityEstimate | None, analysis: FailureAnalysis | None, output: str) -> str:
-    """Render a capacity estimate, a node failure analysis or both as text with a trailing newline.
-
-    `output` is `table`, `wide`, `json` or `yaml`.
-    """
-    if output in ("json", "yaml"):
-        return render_document(build_document(profile, capacity, analysis), output)
-    wide = output == "wide"
+def render(
+    profile: str, capacity: CapacityEstimate | None, analysis: FailureAnalysis | None, *, wide: bool
+) -> tuple[str, JsonObject]:
+    """Return a capacity estimate, a node failure analysis or both, as text and as a CapacityPreview object."""
     blocks = [] if capacity is None else list(_format_capacity_sections(capacity, analysis, wide=wide))
     if analysis is not None:
         blocks += _format_failure_sections(analysis, capacity, wide=wide)
-    return "\n\n".join("\n".join(block) for block in blocks if block) + "\n"
+    return "\n\n".join("\n".join(block) for block in blocks if block), build_document(profile, capacity, analysis)
 
 
-def render_drain(profile: str, drain: DrainResult, output: str) -> str:
+def render_drain(profile: str, drain: DrainResult) -> tuple[str, JsonObject]:
     """Render the result of `--drain` like `render`."""
     status = {
         "nodes": list(drain.nodes),
@@ -57,10 +53,10 @@ def render_drain(profile: str, drain: DrainResult, output: str) -> str:
     if drain.blocked:
         rows = [(item.pod, item.node, item.message) for item in drain.blocked]
         lines += ["", *format_table([("POD", "NODE", "BLOCKED BY"), *rows])]
-    return _render_status(profile, {"drain": status}, lines, output)
+    return _render_status(profile, {"drain": status}, lines)
 
 
-def render_nodes_needed(profile: str, result: NodesNeeded, output: str) -> str:
+def render_nodes_needed(profile: str, result: NodesNeeded) -> tuple[str, JsonObject]:
     """Render the result of `--nodes-needed` like `render`."""
     total = sum(addition.count for addition in result.additions)
     status = {
@@ -78,20 +74,18 @@ def render_nodes_needed(profile: str, result: NodesNeeded, output: str) -> str:
             f"More nodes like the existing ones would not help these pods: {format_names(result.unhelped)}."
         )
     if others := [key for key in result.unplaced if key not in result.unhelped]:
-        sentences.append(f"These pods would not run, for the reasons in the warnings: {format_names(others)}.")
+        sentences.append(f"These pods would not run, for the reasons below: {format_names(others)}.")
     if total:
         sentences.append(f"All {'other ' if sentences else ''}pods fit with {pluralize(total, 'more node')}.")
     lines = [escape_unprintable(" ".join(sentences) or "All pods fit: no more nodes are needed.")]
     if total:
         rows = [(addition.like, str(addition.count), str(addition.daemon_pods)) for addition in result.additions]
         lines += ["", *format_table([("LIKE NODE", "ADD", "DAEMONSET PODS"), *rows])]
-    return _render_status(profile, {"nodesNeeded": status}, lines, output)
+    return _render_status(profile, {"nodesNeeded": status}, lines)
 
 
-def _render_status(profile: str, status: JsonObject, lines: Sequence[str], output: str) -> str:
-    if output in ("json", "yaml"):
-        return render_document({**build_document(profile, None, None), "status": status}, output)
-    return "\n".join(lines) + "\n"
+def _render_status(profile: str, status: JsonObject, lines: Sequence[str]) -> tuple[str, JsonObject]:
+    return "\n".join(lines), {**build_document(profile, None, None), "status": status}
 
 
 def _format_capacity_sections(

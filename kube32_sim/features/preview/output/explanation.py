@@ -8,7 +8,7 @@ from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_table
-from kube32_sim.features.preview.output.placements import NONE, Row, abbreviate_names, render_document
+from kube32_sim.features.preview.output.placements import NONE, Row, abbreviate_names
 from kube32_sim.features.preview.questions.explain.explanation import Explanation
 from kube32_sim.features.preview.questions.explain.pod_changes import ProposedChange
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
@@ -17,11 +17,9 @@ _MAX_WIDTH = 40  # longer values are truncated in tables
 _NOT_TRIED = "Not tried: lowering a request by more than 90%, and changing objects other than pods and nodes."
 
 
-def render(explanation: Explanation, output: str) -> str:
-    """Render an explanation as `table`, `wide`, `json` or `yaml`, with a trailing newline."""
-    if output in ("json", "yaml"):
-        return render_document(build_document(explanation), output)
-    return "\n".join(_format_explanation(explanation, wide=output == "wide")) + "\n"
+def render(explanation: Explanation, *, wide: bool) -> tuple[str, JsonObject]:
+    """Return an explanation as text and as a PlacementExplanation object."""
+    return "\n".join(_format_explanation(explanation, wide=wide)), build_document(explanation)
 
 
 def _format_explanation(explanation: Explanation, *, wide: bool) -> list[str]:

@@ -12,14 +12,13 @@ from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_names, format_table, pluralize
+from kube32_sim.features.preview.output.warnings import MAX_NAMES, format_warnings
 from kube32_sim.features.preview.results import NodeResult, Placement, Prediction, WorkloadOutcome
 
 OUTPUTS = ("table", "wide", "json", "yaml")
 NONE = "<none>"
 # The table omits a message with this prefix, because it only repeats the pod and the node.
 ASSIGNED_PREFIX = "Successfully assigned "
-
-MAX_NAMES = 3  # names listed in a message before "and N more"
 
 Row = Sequence[str]
 
@@ -166,7 +165,7 @@ def build_document(prediction: Prediction, profile: str) -> JsonObject:
     status: JsonObject = {"placements": [_serialize_placement(placement, cache) for placement in prediction.placements]}
     if prediction.outcomes:
         status["workloads"] = list(map(_serialize_outcome, prediction.outcomes))
-    if warnings := [*prediction.rejections, *prediction.failures, *prediction.warnings]:
+    if warnings := [*prediction.rejections, *prediction.failures, *format_warnings(prediction.warnings)]:
         status["warnings"] = list(dict.fromkeys(warnings))
     return {
         "apiVersion": "sim.kube32.io/v1alpha1",

@@ -5,30 +5,26 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.features.preview.scheduling.boards import find_node_type, is_running
 from kube32_sim.features.preview.source.state import get_object_key
+from kube32_sim.features.preview.warnings import Warnings
 from kube32_sim.kubelet.board.admission import RUNTIME_OVERHEAD, BoardLedger
 from kube32_sim.kubelet.node_types import KIB
 
 
-def collect_overhead_warnings(
+def check_board_overhead(
     placed: Iterable[tuple[str, JsonObject]],
     get_node: Callable[[str], JsonObject | None],
     pods_on: Callable[[str], Iterable[JsonObject]],
-) -> list[str]:
-    """Return a warning if the pods, which are paired with their nodes, fit only without the runtime's overhead."""
+    warnings: Warnings,
+) -> None:
+    """Warn if the pods, which are paired with their nodes, fit only without the runtime's overhead."""
     by_node: dict[str, list[JsonObject]] = {}
     for node, pod in placed:
         by_node.setdefault(node, []).append(pod)
     full = [name for name, pods in by_node.items() if _lacks_room(get_node(name), pods, pods_on)]
-    if not full:
-        return []
-    return [
-        f"on real boards, not all of these pods would start on {format_names(full)}: each pod needs about "
-        f"{RUNTIME_OVERHEAD // KIB}Ki more for the Wasm runtime, which `serve --strict` counts"
-    ]
+    warnings.add("BoardOverhead", full, RUNTIME_OVERHEAD // KIB)
 
 
 def _lacks_room(

@@ -16,27 +16,22 @@ from kube32_sim.features.preview.cluster_copy.owners import REVISION_LABEL
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.apply.containers import check_replacements
+from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, report_reasons
 from kube32_sim.features.preview.questions.apply.warnings import fits_twice
 from kube32_sim.kestrel.models import PodSpec
 from kube32_sim.scheduler.cache import get_pod_key
 
-_ORDER_WARNING = "replacements may be created in any order, which decides whether there is room for the pods of"
 # At most this many workloads are tried in another position, because each order schedules all new pods.
 _MAX_REORDERED = 8
 
 
 class DisplacementCheck:
-    """The check of one or more experiments that take nodes away. Create it before the first.
-
-    Attributes:
-        warnings: The problems of the replacements' scripts. Other caveats go into the notes of each experiment.
-    """
+    """The check of one or more experiments that take nodes away. Create it before the first."""
 
     def __init__(self, cluster: ClusterCopy) -> None:
         self._cluster = cluster
         self._audit = Audit(cluster)
         self._watched: set[Workload] = set()
-        self.warnings: list[str] = []
 
     async def find_stranded_pods(
         self, displaced: Sequence[JsonObject], nodes: Collection[str], evicted: Collection[str] = ()
@@ -59,11 +54,12 @@ class DisplacementCheck:
             is_replacement = fate is Fate.NOT_PLACED and find_workload(cluster.store, pod) in workloads
             if is_replacement or (is_tied_to_node(pod) and pod["spec"].get("nodeName") in nodes):
                 reported.add(get_pod_key(pod))
-        self._audit.report(census, reported, cluster.experiment.notes)
+        self._audit.report(census, reported)
         _note_caveats(cluster, displaced, nodes)
-        for _, name in _list_order_dependent_workloads(cluster):
-            cluster.experiment.notes.add(_ORDER_WARNING, name)
+        cluster.warnings.add("ReplacementOrder", (name for _, name in _list_order_dependent_workloads(cluster)))
         await self._watch_replacements(census)
+        if stranded:
+            report_reasons(cluster, PlacementReporter(cluster, {}).list_placements())
         return list(map(get_pod_key, stranded))
 
     async def _watch_replacements(self, census: Census) -> None:
@@ -71,25 +67,24 @@ class DisplacementCheck:
         store = self._cluster.store
         pods = [pod for pod in census.list_pods(Fate.PLACED) if find_workload(store, pod) not in self._watched]
         self._watched.update(find_workload(store, pod) for pod in pods)
-        self.warnings += await check_replacements(self._cluster, pods)
+        await check_replacements(self._cluster, pods)
 
 
 def _note_caveats(cluster: ClusterCopy, displaced: Sequence[JsonObject], nodes: Collection[str]) -> None:
     """Note what the user should know about the replacements, beyond whether they run."""
-    notes = cluster.experiment.notes
     for record in cluster.experiment.log.created.values():
         is_back = not record.is_deleted and record.latest.get_field_value("spec.nodeName") in nodes
         if is_back and not is_tied_to_node(record.admitted):
-            notes.add("replacements would return to the same nodes for", record.workload[1])
+            cluster.warnings.add("ReplacementReturns", record.workload[1])
     for pod in displaced:
         key = get_pod_key(pod)
         successor = cluster.store.get(PODS, key)
         if successor is not None and successor.labels.get(REVISION_LABEL) != get_labels(pod).get(REVISION_LABEL):
-            notes.add("assuming that the newer template of its StatefulSet works for the replacement of", key)
+            cluster.warnings.add("NewerTemplate", key)
         owner = cluster.store.get_by_uid((get_controller_of(pod) or {}).get("uid", ""))
         for condition in get_conditions(owner.get_object()) if owner and owner.group_resource == JOBS else ():
             if condition["type"] in ("FailureTarget", "Failed"):
-                notes.add(f"a Job would fail with {condition.get('reason')} on losing", key)
+                cluster.warnings.add("JobFailed", key, condition.get("reason"))
 
 
 def _list_order_dependent_workloads(cluster: ClusterCopy) -> list[Workload]:

@@ -12,10 +12,8 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod.state import is_active, is_finished, is_terminating
 from kube32_sim.client import NODES, PODS
-from kube32_sim.features.preview.cluster_copy.notes import Notes
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_mirror_pod, is_tied_to_node, list_budgets
-from kube32_sim.features.preview.cluster_copy.running import UNSETTLED_MESSAGE, ClusterCopy
-from kube32_sim.features.preview.questions.apply.placements import explain_missing_pods
+from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.displacement import DisplacementCheck
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.scheduler.cache import get_pod_key
@@ -41,7 +39,6 @@ class DrainResult:
     evicted: Sequence[str]
     blocked: Sequence[BlockedPod]
     stranded: Sequence[str]
-    warnings: Sequence[str]
 
     @property
     def completes(self) -> bool:
@@ -66,15 +63,15 @@ def select_nodes(cluster: ClusterCopy, text: str) -> list[str]:
 
 
 async def drain_nodes(
-    cluster: ClusterCopy, nodes: Sequence[str], notes: Notes, progress: Callable[[int], object] = int
+    cluster: ClusterCopy, nodes: Sequence[str], progress: Callable[[int], object] = int
 ) -> DrainResult:
-    """Cordon all nodes, and then drain each in turn. Assumptions are added to `notes`.
+    """Cordon all nodes, and then drain each in turn.
 
     `progress` is called with 1 after each node.
 
     Raises PreviewError if admission rejects a cordon, at which kubectl stops too.
     """
-    experiment = cluster.start_experiment(notes=notes)
+    cluster.start_experiment()
     check = DisplacementCheck(cluster)
     for node in nodes:
         try:
@@ -90,8 +87,7 @@ async def drain_nodes(
         if refused := [pod for pod in pods if not get_controller_of(pod) and not is_finished(pod)]:
             # If a node has a pod without a controller, kubectl evicts nothing from it. Evict the other pods in a trial,
             # which is undone, to show what else would block the drain.
-            async with cluster.trial() as trial:
-                trial.notes = notes
+            async with cluster.trial(keep_warnings=True):
                 others = await _evict_all(cluster, node, [pod for pod in pods if pod not in refused])
             blocked += [*(_describe_refusal(cluster, node, pod) for pod in refused), *others]
         else:
@@ -100,16 +96,10 @@ async def drain_nodes(
             evicted += (pod for pod in pods if get_pod_key(pod) not in remaining)
         progress(1)
     displaced = [pod for pod in evicted if is_active(pod) and not is_tied_to_node(pod)]
-    for pod in filter(_has_local_storage, displaced):
-        notes.add("kubectl drain requires --delete-emptydir-data for", get_pod_key(pod))
+    cluster.warnings.add("EmptyDirData", (get_pod_key(pod) for pod in displaced if _has_local_storage(pod)))
     named = [*map(get_pod_key, evicted), *(item.pod for item in blocked)]
     stranded = await check.find_stranded_pods(displaced, nodes, named)
-    warnings = list(check.warnings)
-    if not experiment.is_settled:
-        warnings.append(UNSETTLED_MESSAGE)
-    if stranded:
-        warnings += explain_missing_pods(cluster)
-    return DrainResult(nodes, list(map(get_pod_key, evicted)), blocked, stranded, warnings)
+    return DrainResult(nodes, list(map(get_pod_key, evicted)), blocked, stranded)
 
 
 def _is_selected(pod: JsonObject) -> bool:

@@ -13,31 +13,25 @@ from kube32_controllers.common.util.unbinding import is_daemon_pod
 
 from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import get_nested
-from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.accounting.new_pods import list_persistent_volumes
 from kube32_sim.features.preview.cluster_copy.change_log import PodRecord
 from kube32_sim.features.preview.cluster_copy.new_nodes import NodeTemplate, add_nodes, list_node_templates
-from kube32_sim.features.preview.cluster_copy.notes import Notes
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
-from kube32_sim.features.preview.questions.apply.containers import find_container_problems
+from kube32_sim.features.preview.questions.apply.containers import check_containers
 from kube32_sim.features.preview.questions.apply.placements import (
     PlacementReporter,
-    list_reasons,
+    report_reasons,
 )
 from kube32_sim.features.preview.questions.apply.prediction import Application, predict
 from kube32_sim.features.preview.results import Placement, PreviewError
+from kube32_sim.features.preview.warnings import Warnings
 from kube32_sim.storage.objects import StoredObject
 
 # The search gives up at this many new nodes.
 MAX_NODES = 2048
-_ADD_NODES_FIRST = "add the nodes before applying the manifests; otherwise the first pods take the wrong nodes, and"
-_ADD_NODES_LAST = (
-    "add the nodes after applying the manifests, or add more; otherwise the scheduler spreads the first pods over them "
-    "and leaves no room for"
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +57,7 @@ class NodesNeeded:
     unplaced: Sequence[str]
     unhelped: Sequence[str]
     failures: Sequence[str]
-    warnings: Sequence[str]
+    warnings: Warnings
 
 
 class _Gain(NamedTuple):
@@ -97,33 +91,30 @@ async def count_needed_nodes(
             # the manifests have not been applied to `fresh`, which therefore lacks their pending pods.
             templates = [template for template in list_node_templates(cluster) if template.name not in new_nodes]
             found = await _NodeSearch(fresh, templates, progress, manifests).run()
-            problem = f"there is no room for {format_names(result.unplaced)}"
+            fresh.warnings.add("AddNodesFirst", result.unplaced)
         else:
             async with fresh.trial():
                 await add_nodes(fresh, new_nodes)
                 failing = (await predict(fresh, manifests, scripts=False)).list_failing_pods()
-            if failing:
-                return replace(result, warnings=[*result.warnings, f"{_ADD_NODES_LAST} {format_names(failing)}"])
-            if not _has_spare_node(cluster, new_nodes):
+            result.warnings.add("AddNodesLast", failing)
+            if failing or not _has_spare_node(cluster, new_nodes):
                 return result
             templates = [template for template in new_nodes.values() if template.name not in new_nodes]
             found = await _NodeSearch(fresh, templates, progress, manifests).reduce(new_nodes)
             if len(found) >= len(new_nodes):
                 return result
-            problem = f"you need {len(new_nodes)}"
+            fresh.warnings.add("FewerNodesIfFirst", found, len(new_nodes))
         better = await _add_nodes_and_apply(fresh, manifests, found) if found else result
-    if better.unplaced or better is result:
-        return result
-    return replace(better, warnings=[f"{_ADD_NODES_FIRST} {problem}", *better.warnings])
+    return result if better.unplaced else better
 
 
 async def _add_nodes_and_apply(
     cluster: ClusterCopy, manifests: Sequence[Manifest], new_nodes: Mapping[str, NodeTemplate]
 ) -> NodesNeeded:
     pending = _list_pending(cluster)
-    notes = cluster.start_experiment().notes
+    cluster.start_experiment()
     await add_nodes(cluster, new_nodes)
-    application = Application(cluster, manifests, notes, expects_room=True)
+    application = Application(cluster, manifests, expects_room=True)
     await application.run()
     return await _describe(cluster, application, pending, new_nodes)
 
@@ -135,9 +126,8 @@ async def _apply_and_add_nodes(
     progress: Callable[[int], object],
 ) -> tuple[Application, list[StoredObject]]:
     """Apply the manifests, and add nodes to the copy and to `new_nodes`. Also return the pods that waited for them."""
-    notes = Notes()
     while True:
-        application = Application(cluster, manifests, notes, expects_room=True)
+        application = Application(cluster, manifests, expects_room=True)
         await application.run()
         if application.rejections:
             raise PreviewError("\n".join(application.rejections))
@@ -171,16 +161,15 @@ async def _describe(
     placements = {item.pod.key: item for item in (*denied, *retried, *prediction.placements)}
     failing = {key: item for key, item in placements.items() if not item.would_run}
     failures = replace(prediction, placements=(), unstarted=0).list_problems()
-    warnings = [*prediction.warnings, *list_reasons(failing.values()), *cluster.experiment.notes.list_warnings()]
-    for problem in await find_container_problems(cluster, [item.pod.obj for item in retried if item.would_run]):
-        (failures if problem.is_fatal else warnings).append(str(problem))
+    failures += await check_containers(cluster, [item.pod.obj for item in retried if item.would_run])
+    report_reasons(cluster, failing.values())
     unhelped = [pod.key for pod in _list_pending(cluster) if _has_movable_pod([pod])]
     if unhelped and len(new_nodes) >= MAX_NODES:
-        warnings.append(f"the search stopped at {len(new_nodes)} nodes")
+        cluster.warnings.add("SearchStopped", unhelped, len(new_nodes))
         unhelped = []
-    if pinned := [key for key in unhelped if key in failing and _has_local_volume(cluster, failing[key])]:
-        warnings.append(f"a node-local volume ties these pods to an existing node: {format_names(pinned)}")
-    return NodesNeeded(_summarize(cluster, new_nodes), list(failing), unhelped, failures, warnings)
+    pinned = (key for key in unhelped if key in failing and _has_local_volume(cluster, failing[key]))
+    cluster.warnings.add("LocalVolume", pinned)
+    return NodesNeeded(_summarize(cluster, new_nodes), list(failing), unhelped, failures, cluster.warnings)
 
 
 def _has_local_volume(cluster: ClusterCopy, placement: Placement) -> bool:

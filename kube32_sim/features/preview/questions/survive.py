@@ -13,18 +13,16 @@ from dataclasses import dataclass
 from kube32_sim.apimachinery.group_resources import BUDGETS, PODS
 from kube32_sim.apimachinery.meta import get_controller_of, get_labels, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod.state import is_active, is_ready
 from kube32_sim.apis.core.taints import compute_tolerated_seconds
 from kube32_sim.features.preview.accounting.control_plane_hosts import ControlPlaneHosts
 from kube32_sim.features.preview.accounting.new_pods import is_attached_to_one_node, list_persistent_volumes
-from kube32_sim.features.preview.cluster_copy.notes import Notes
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_mirror_pod, is_tied_to_node, list_budgets
-from kube32_sim.features.preview.cluster_copy.running import RETRY_PERIOD, UNSETTLED_MESSAGE, ClusterCopy
-from kube32_sim.features.preview.questions.apply.placements import explain_missing_pods
+from kube32_sim.features.preview.cluster_copy.running import RETRY_PERIOD, ClusterCopy
 from kube32_sim.features.preview.questions.displacement import DisplacementCheck
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.state import ClusterState
+from kube32_sim.features.preview.warnings import Warnings
 from kube32_sim.scheduler.cache import ZONE_LABEL, get_pod_key
 
 NODE = "node"
@@ -32,15 +30,6 @@ NODE = "node"
 DETECTION_PERIOD = 120.0
 # A pod that tolerates a failed node for more than this many seconds counts as stranded.
 MAX_TOLERATION = 3600
-_FENCING_WARNING = (
-    "these pods are replaced only after their failed node is deleted or tainted node.kubernetes.io/out-of-service, "
-    "which the preview assumes:"
-)
-_DETACH_WARNING = (
-    "assuming that Kubernetes forces a volume to detach from the failed node, which delays by about 6 minutes the "
-    "replacement of"
-)
-_QUOTA_DELAY_WARNING = "a quota still counts the lost pods at first, which can delay their replacements by minutes"
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,34 +65,29 @@ class FailureAnalysis:
     rounds: int | None = None
     unbounded: bool = False
     unplaced: tuple[str, ...] = ()
-    warnings: tuple[str, ...] = ()
 
     @property
     def is_survivable(self) -> bool:
         return not self.unplaced and not any(failure.stranded for failure in self.failures)
 
 
-def find_failure_domains(state: ClusterState, domain_type: str) -> tuple[dict[str, tuple[str, ...]], list[str]]:
-    """Return the node names by failure domain, and warnings about nodes without a zone.
+def find_failure_domains(state: ClusterState, domain_type: str, warnings: Warnings) -> dict[str, tuple[str, ...]]:
+    """Return the node names by failure domain, and warn about nodes without a zone.
 
     Raises:
         PreviewError: Zones were requested, but no node has a zone label.
     """
     zones = {get_name(node): get_labels(node).get(ZONE_LABEL) for node in state.nodes}
     if domain_type == NODE:
-        return {name: (name,) for name in sorted(zones)}, []
+        return {name: (name,) for name in sorted(zones)}
     by_zone: dict[str, list[str]] = {}
     for name, zone in zones.items():
         if zone:
             by_zone.setdefault(zone, []).append(name)
     if not by_zone:
         raise PreviewError(f"--survive zone: no node has the label {ZONE_LABEL}")
-    warnings = []
-    if unlabeled := [name for name, zone in zones.items() if not zone]:
-        warnings.append(
-            f"nodes without the label {ZONE_LABEL} are excluded from zone failures: {format_names(unlabeled)}"
-        )
-    return {zone: tuple(nodes) for zone, nodes in sorted(by_zone.items())}, warnings
+    warnings.add("NodeWithoutZone", (name for name, zone in zones.items() if not zone))
+    return {zone: tuple(nodes) for zone, nodes in sorted(by_zone.items())}
 
 
 def find_worst_failure(failures: Sequence[DomainFailure]) -> DomainFailure | None:
@@ -111,14 +95,14 @@ def find_worst_failure(failures: Sequence[DomainFailure]) -> DomainFailure | Non
 
 
 async def analyze_failures(
-    cluster: ClusterCopy, domain_type: str, notes: Notes, progress: Callable[[int], object] = int
+    cluster: ClusterCopy, domain_type: str, progress: Callable[[int], object] = int
 ) -> FailureAnalysis:
-    """Fail each node or zone in turn, and add the assumptions of all failures to `notes`.
+    """Fail each node or zone in turn.
 
     `progress` is called with the number of nodes after each failure.
     """
-    domains, warnings = find_failure_domains(cluster.capture_state(), domain_type)
-    cluster.start_experiment(notes=notes)
+    domains = find_failure_domains(cluster.capture_state(), domain_type, cluster.warnings)
+    cluster.start_experiment()
     check = DisplacementCheck(cluster)
     control_plane = ControlPlaneHosts(cluster)
     static_pods = _group_static_pods(cluster.state)
@@ -128,31 +112,25 @@ async def analyze_failures(
         stranded = []
         lost_components = control_plane.list_lost_components(nodes)
         if lost_components:
-            names = ", ".join(lost_components)
-            notes.add(f"the control plane ({names}) would stop, so that no pod is replaced, on losing", domain)
+            cluster.warnings.add("ControlPlaneLost", domain, ", ".join(lost_components))
             stranded = list(map(get_pod_key, pods))
         elif pods or cluster.backends.list_confined_to(nodes):
-            async with cluster.trial(frozenset(nodes)) as experiment:
-                experiment.notes = notes
+            async with cluster.trial(frozenset(nodes), keep_warnings=True):
                 _note_attached_volumes(cluster, pods)
-                warnings += await _wait_for_recovery(cluster, nodes, pods)
+                await _wait_for_recovery(cluster, nodes, pods)
                 stranded = await check.find_stranded_pods(pods, nodes)
-                # Explain only the first failure that strands pods. The others usually repeat its cause.
-                if stranded and not any(failure.stranded for failure in failures):
-                    warnings += explain_missing_pods(cluster)
-        _note_broken_budgets(cluster, pods, domain, notes)
+        _note_broken_budgets(cluster, pods, domain)
         for group in static_pods if not lost_components else ():
             if all(pod["spec"]["nodeName"] in nodes for pod in group):
-                notes.add("static pods that run on no other node would be lost:", get_pod_key(group[0]))
+                cluster.warnings.add("StaticPodLost", get_pod_key(group[0]))
         if not lost_components and control_plane.loses_all_nodes(nodes):
-            notes.add("assuming that the control plane keeps running, although all its nodes are lost with", domain)
+            cluster.warnings.add("ControlPlaneAssumed", domain)
         for pod in pods if cluster.is_upstream else ():
             if get_controller_of(pod) is None and get_pod_key(pod) in stranded:
-                notes.add("pods without a controller are not recreated:", get_pod_key(pod))
+                cluster.warnings.add("PodNotRecreated", get_pod_key(pod))
         failures.append(DomainFailure(domain, nodes, len(pods), tuple(stranded)))
         progress(len(nodes))
-    warnings += check.warnings
-    return FailureAnalysis(domain_type, tuple(failures), find_worst_failure(failures), warnings=tuple(warnings))
+    return FailureAnalysis(domain_type, tuple(failures), find_worst_failure(failures))
 
 
 def _group_static_pods(state: ClusterState) -> list[list[JsonObject]]:
@@ -164,21 +142,19 @@ def _group_static_pods(state: ClusterState) -> list[list[JsonObject]]:
     return list(groups.values())
 
 
-def _note_broken_budgets(cluster: ClusterCopy, pods: Iterable[JsonObject], domain: str, notes: Notes) -> None:
+def _note_broken_budgets(cluster: ClusterCopy, pods: Iterable[JsonObject], domain: str) -> None:
     """Note the budgets that the loss of `pods` violates. A budget cannot stop that, but often stands for a quorum."""
     losses = Counter(budget.key for pod in filter(is_ready, pods) for budget in list_budgets(cluster.store, pod))
     for key, lost in losses.items():
         budget = cluster.store.get(BUDGETS, key)
         if budget and lost > (get_nested(budget.get_object(), "status.disruptionsAllowed") or 0):
-            notes.add(
-                "fewer pods would stay ready than required by PodDisruptionBudget", f"{key} after losing {domain}"
-            )
+            cluster.warnings.add("BudgetViolated", key, lost_nodes=[domain])
 
 
 def _note_attached_volumes(cluster: ClusterCopy, pods: Iterable[JsonObject]) -> None:
     for pod in pods:
         if any(is_attached_to_one_node(cluster.store, item) for item in list_persistent_volumes(cluster.store, pod)):
-            cluster.experiment.notes.add(_DETACH_WARNING, get_pod_key(pod))
+            cluster.warnings.add("VolumeDetach", get_pod_key(pod))
 
 
 def list_movable_pods(cluster: ClusterCopy, nodes: Iterable[str]) -> list[JsonObject]:
@@ -186,18 +162,14 @@ def list_movable_pods(cluster: ClusterCopy, nodes: Iterable[str]) -> list[JsonOb
     return [pod for pod in pods if is_active(pod) and not is_tied_to_node(pod)]
 
 
-async def _wait_for_recovery(cluster: ClusterCopy, nodes: Collection[str], pods: Sequence[JsonObject]) -> list[str]:
-    """Let the controllers evict and replace the `pods` of the failed `nodes`, and return warnings."""
-    experiment = cluster.experiment
-    warnings = []
+async def _wait_for_recovery(cluster: ClusterCopy, nodes: Collection[str], pods: Sequence[JsonObject]) -> None:
+    """Let the controllers evict and replace the `pods` of the failed `nodes`."""
     tolerated = (item.get("tolerationSeconds") or 0 for pod in pods for item in pod["spec"].get("tolerations") or ())
     longest = min(max(tolerated, default=0), MAX_TOLERATION)
     await cluster.settle(DETECTION_PERIOD + longest, until=lambda: not list_movable_pods(cluster, nodes))
     for pod in list_movable_pods(cluster, nodes) if cluster.is_upstream else ():
         if compute_tolerated_seconds(pod, "node.kubernetes.io/unreachable", "") > MAX_TOLERATION:
-            experiment.notes.add(
-                "pods tolerate an unreachable node for over an hour, and stay on it:", get_pod_key(pod)
-            )
+            cluster.warnings.add("FailureTolerated", get_pod_key(pod))
     # An evicted pod on a failed node stays Terminating, because no kubelet confirms that it has stopped. A ReplicaSet
     # replaces it anyway. For the controllers that wait, delete it, as an administrator would.
     for pod in pods:
@@ -205,14 +177,13 @@ async def _wait_for_recovery(cluster: ClusterCopy, nodes: Collection[str], pods:
         if stored is not None and stored.deleting and _waits_for_deletion(cluster, pod):
             await cluster.store.delete(PODS, stored.key, lambda current: None)
             if (get_controller_of(pod) or {}).get("kind") not in (None, "ReplicaSet"):
-                experiment.notes.add(_FENCING_WARNING, stored.key)
-    if experiment.log.denied_by_quota:
+                cluster.warnings.add("FencingAssumed", stored.key)
+    if denied := cluster.experiment.log.denied_by_quota:
         # A quota stops charging for a terminating pod when its grace period ends.
         grace_periods = (pod["spec"].get("terminationGracePeriodSeconds", 30) for pod in pods)
         await cluster.settle(min(max(grace_periods), MAX_TOLERATION) + RETRY_PERIOD)
-        warnings.append(_QUOTA_DELAY_WARNING)
+        cluster.warnings.add("QuotaCountsLostPods", sorted(name for _, name in denied))
     await cluster.settle()
-    return warnings if experiment.is_settled else [*warnings, UNSETTLED_MESSAGE]
 
 
 def _waits_for_deletion(cluster: ClusterCopy, pod: JsonObject) -> bool:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.scheduling.boards import find_node_type, get_revision, is_running
+from kube32_sim.features.preview.warnings import Warnings
 from kube32_sim.kestrel.bindings import Pod
 from kube32_sim.kestrel.filters import find_static_rejection_reason
 from kube32_sim.kestrel.models import PodSpec, Request
@@ -47,7 +48,7 @@ class DryRunScheduler:
 
     Args:
         algorithm: Holds the initial state.
-        warnings: Messages about the parts of the initial state that are ignored.
+        warnings: What the algorithm ignores in the initial state. Searches add their own.
         list_existing: Lists the initially bound pods, oldest first. Called on demand.
         kubelet_nodes: The Nodes whose kubelets can reject a pod, by name.
     """
@@ -55,7 +56,7 @@ class DryRunScheduler:
     def __init__(
         self,
         algorithm: SchedulingAlgorithm,
-        warnings: Iterable[str],
+        warnings: Warnings,
         list_existing: Callable[[], Iterable[BoundPod]],
         kubelet_nodes: Mapping[str, JsonObject],
     ) -> None:
@@ -68,7 +69,7 @@ class DryRunScheduler:
         # The kubernetes algorithm has filters that `policy` does not describe, so callers must ask the algorithm
         # itself.
         self.is_upstream = isinstance(algorithm, KubernetesAlgorithm)
-        self.warnings = tuple(warnings)
+        self.warnings = warnings
         self.list_existing = list_existing
         self._ledgers: dict[str, ResourceLedger | None] = {}
         self._grants: dict[Pod, ResourceGrant] = {}

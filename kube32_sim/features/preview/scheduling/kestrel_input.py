@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from kube32_sim.apimachinery.leniency import UNKNOWN_SUFFIX_MSG
+from kube32_sim.apimachinery.quantity import QuantityError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names, format_noun_and_names
 from kube32_sim.apis.core.pod.state import is_finished
@@ -14,6 +16,7 @@ from kube32_sim.features.preview.results import CandidatePod, PreviewError
 from kube32_sim.features.preview.scheduling.boards import release_pods
 from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler
 from kube32_sim.features.preview.source.state import ClusterState
+from kube32_sim.features.preview.warnings import Warnings
 from kube32_sim.kestrel.models import NODE, ZONE, Node
 from kube32_sim.scheduler.cache import (
     HOSTNAME_LABEL,
@@ -35,7 +38,6 @@ from kube32_sim.scheduler.kestrel.translation.objects import (
 from kube32_sim.scheduler.kestrel.translation.resources import RESOURCES, get_pod_limit
 from kube32_sim.scheduler.kestrel.translation.unsupported import FieldProblem
 
-PREEMPTION_WARNING = "pods would be preempted, and Kestrel ignores PodDisruptionBudgets"
 _VOLUME_PATTERN = re.compile(r"spec\.volumes\[(\d+)\]")
 
 
@@ -58,7 +60,8 @@ def load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod], transl
     """
     # A node's quantity with an unknown suffix was decoded as 0, with a warning. Make that an error, because Kestrel
     # would otherwise treat the node as having none of the resource.
-    if unreadable := [text for text in state.warnings if text.endswith(UNKNOWN_SUFFIX_MSG) and " (Node " in text]:
+    invalid = (f"{item.objects[0]}: {item.details[0]}" for item in state.warnings if item.kind == "InvalidField")
+    if unreadable := [text for text in invalid if text.endswith(UNKNOWN_SUFFIX_MSG) and " (Node " in text]:
         raise PreviewError("\n".join(unreadable))
     if not translator.releases_pods:
         state = release_pods(state, state.pods)
@@ -81,30 +84,33 @@ def load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod], transl
     if lines:
         raise PreviewError("\n".join(dict.fromkeys(lines)))
     nodes = {node.name: node for node, _ in translated_nodes}
-    warnings = [
-        *_collect_node_warnings(state.nodes, nodes.values(), NODE in users),
-        *_collect_pod_warnings(new, bound, nodes),
-    ]
+    warnings = Warnings()
+    _check_nodes(state.nodes, nodes.values(), NODE in users, warnings)
+    for pod in new:
+        for note in pod.translation.notes:
+            warnings.add("FieldIgnored", pod.source, note)
+    warnings.add("PodIgnored", (pod.source for pod in bound if pod.obj["spec"]["nodeName"] not in nodes))
     for pod in bound:
         for problem in pod.translation.accounting_problems:
             if host := nodes.get(pod.obj["spec"]["nodeName"]):
-                warnings.append(f"{_format_problem(pod, problem)}; the node is excluded")
+                warnings.add("NodeExcluded", host.name, _format_problem(pod, problem))
                 reason = UNCOUNTABLE_REASON.format(f"{format_namespaced_name(pod.obj)}: {problem.field}")
                 nodes[host.name] = replace(host, unschedulable_reason=host.unschedulable_reason or reason)
     algorithm = KestrelAlgorithm()
     for node in nodes.values():
         algorithm.cache.set_node(NodeInfo(node))
     existing = list(_assume_bound_pods(algorithm.cache, bound, state.nodes))
-    return DryRunScheduler(algorithm, dict.fromkeys(warnings), lambda: existing, kubelet_nodes={})
+    return DryRunScheduler(algorithm, warnings, lambda: existing, kubelet_nodes={})
 
 
-def iter_pod_limit_warnings(nodes: Iterable[JsonObject], cache: SchedulerCache) -> Iterator[str]:
-    """Yield a warning for each of the nodes that has more pods in the cache than its kubelet would run."""
+def check_pod_limits(nodes: Iterable[JsonObject], cache: SchedulerCache, warnings: Warnings) -> None:
+    """Warn about the nodes that have more pods in the cache than they allow. Only kube-scheduler prevents that."""
     for node in nodes:
         name = node["metadata"]["name"]
-        limit = get_pod_limit(node)
-        if limit is not None and len(cache.bindings.get_pods_on_node(name)) > limit:
-            yield f"node {name} would exceed its pod limit of {limit}, which Kestrel does not enforce"
+        with suppress(QuantityError):
+            limit = get_pod_limit(node)
+            if limit is not None and len(cache.bindings.get_pods_on_node(name)) > limit:
+                warnings.add("PodLimitExceeded", name, limit, cache.model.policy.name)
 
 
 def _translate_candidate(pod: CandidatePod, translator: Translator) -> TranslatedPod:
@@ -214,27 +220,18 @@ def _assume_bound_pods(
         yield BoundPod(pod.obj, node.name, entry, tuple(ignored_constraints), pod.translation.unsupported_terms)
 
 
-def _collect_node_warnings(
-    objects: Sequence[JsonObject], nodes: Collection[Node], uses_hostnames: bool
-) -> Iterator[str]:
-    for taint, names in _group_by_soft_taint(objects).items():
-        location = format_noun_and_names("node", names)
-        yield f"taint {taint} of {location} is ignored: Kestrel does not support soft taints"
+def _check_nodes(
+    objects: Sequence[JsonObject], nodes: Collection[Node], uses_hostnames: bool, warnings: Warnings
+) -> None:
+    for obj in objects:
+        for key, value, effect in list_soft_taints(obj):
+            taint = f"{key}={value}:{effect}" if value else f"{key}:{effect}"
+            warnings.add("SoftTaintIgnored", obj["metadata"]["name"], taint)
     for index, resource in enumerate(RESOURCES):
-        empty = [node.name for node in nodes if node.free[index] <= 0]
-        if empty:
-            yield (
-                f"no allocatable {resource} on {format_noun_and_names('node', empty)}: "
-                f"only pods that do not request it can be placed there"
-            )
-    not_ready = [node["metadata"]["name"] for node in objects if not _is_ready_or_tainted(node)]
-    if not_ready:
-        subject = f"{format_noun_and_names('node', not_ready)} {'is' if len(not_ready) == 1 else 'are'}"
-        yield f"{subject} not Ready: Kestrel checks only taints and may still place pods there"
-    unlabeled = _find_nodes_without_label(objects, HOSTNAME_LABEL)
-    if uses_hostnames and unlabeled:
-        location = format_noun_and_names("node", unlabeled)
-        yield f"no label {HOSTNAME_LABEL} on {location}: affinity terms use the node name instead"
+        warnings.add("NoAllocatable", (node.name for node in nodes if node.free[index] <= 0), resource)
+    warnings.add("NotReadyIgnored", (obj["metadata"]["name"] for obj in objects if not _is_ready_or_tainted(obj)))
+    if uses_hostnames:
+        warnings.add("NoHostnameLabel", _find_nodes_without_label(objects, HOSTNAME_LABEL))
 
 
 def _is_ready_or_tainted(node: JsonObject) -> bool:
@@ -243,23 +240,3 @@ def _is_ready_or_tainted(node: JsonObject) -> bool:
     ready = [condition.get("status") for condition in conditions if condition.get("type") == "Ready"]
     taints = (node.get("spec") or {}).get("taints") or ()
     return ready in ([], ["True"]) or any(taint.get("key", "").startswith("node.kubernetes.io/") for taint in taints)
-
-
-def _group_by_soft_taint(nodes: Iterable[JsonObject]) -> dict[str, list[str]]:
-    groups: dict[str, list[str]] = {}
-    for node in nodes:
-        for key, value, effect in list_soft_taints(node):
-            text = f"{key}={value}:{effect}" if value else f"{key}:{effect}"
-            groups.setdefault(text, []).append(node["metadata"]["name"])
-    return groups
-
-
-def _collect_pod_warnings(
-    new: Iterable[TranslatedPod], bound: Iterable[TranslatedPod], nodes: Collection[str]
-) -> Iterator[str]:
-    for pod in new:
-        for note in pod.translation.notes:
-            yield f"{pod.source}: {note}"
-    for pod in bound:
-        if pod.obj["spec"]["nodeName"] not in nodes:
-            yield f"{pod.source}: the pod is ignored because its node does not exist"

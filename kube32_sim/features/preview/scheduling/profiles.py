@@ -12,6 +12,7 @@ from kube32_sim.features.preview.scheduling.boards import get_revision
 from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler
 from kube32_sim.features.preview.scheduling.kestrel_input import load_kestrel
 from kube32_sim.features.preview.source.state import ClusterState
+from kube32_sim.features.preview.warnings import Warnings
 from kube32_sim.scheduler.algorithms import create_algorithm
 from kube32_sim.scheduler.cache import (
     get_pod_key,
@@ -47,8 +48,7 @@ def create_dry_run(state: ClusterState, profile: str, candidates: Sequence[Candi
             if pod["spec"].get("nodeName") and (entry := cache.get_assigned_pod(get_pod_key(pod))):
                 yield BoundPod(pod, pod["spec"]["nodeName"], entry)
 
-    warnings = collect_kube32_warnings(state.nodes) if profile == DEFAULT_PROFILE else ()
-    return DryRunScheduler(algorithm, warnings, list_existing, {get_name(node): node for node in state.nodes})
+    return DryRunScheduler(algorithm, Warnings(), list_existing, {get_name(node): node for node in state.nodes})
 
 
 def select_cluster_profile(state: ClusterState, profile: str) -> str:
@@ -67,9 +67,3 @@ def detect_profile(nodes: Sequence[JsonObject]) -> tuple[str, str]:
     if any(map(reports_free_resources, nodes)):
         return Kube32Algorithm.name, "the cluster has kube32 boards"
     return KubernetesAlgorithm.name, "the cluster has no kube32 boards"
-
-
-def collect_kube32_warnings(nodes: Sequence[JsonObject]) -> Iterator[str]:
-    """Yield a warning if the kube32 profile is used without boards."""
-    if nodes and not any(map(reports_free_resources, nodes)):
-        yield "no boards found, and the kube32 profile ignores cpu, taints and affinity; use --profile kubernetes"

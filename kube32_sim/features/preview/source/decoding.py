@@ -31,6 +31,7 @@ from kube32_sim.apis.kube32_strategies import KUBE32_STRATEGIES
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.kinds import CLUSTER_SCOPED_KINDS, SCHEDULING_KINDS, is_custom_group
+from kube32_sim.features.preview.warnings import Warnings
 
 _STRATEGIES: Mapping[tuple[str, str], Strategy] = {
     **pods.STRATEGIES,
@@ -96,7 +97,7 @@ def strip_server_fields(manifest: Manifest) -> JsonObject:
 
 
 def decode_strictly(
-    manifest: Manifest, resource_type: ResourceType, warnings: list[str], *, lenient: bool
+    manifest: Manifest, resource_type: ResourceType, warnings: Warnings, *, lenient: bool
 ) -> JsonObject:
     """Decode a manifest of a built-in type, and add to `warnings`.
 
@@ -115,13 +116,13 @@ def select_pod_strategy(lenient: bool) -> Strategy:
     return KUBE32_STRATEGIES[POD.group_resource] if lenient else POD.strategy
 
 
-def decode_existing(manifest: Manifest, resource_type: ResourceType) -> tuple[JsonObject, list[str]]:
-    """Decode and default an existing object, and return it with warnings about unknown fields.
+def decode_existing(manifest: Manifest, resource_type: ResourceType, warnings: Warnings | None = None) -> JsonObject:
+    """Decode and default an existing object, and add its unknown fields to `warnings`.
 
     Raises:
         PreviewError: The object cannot be decoded or has an invalid name.
     """
-    warnings: list[str] = []
+    warnings = warnings or Warnings()
     obj, unknown = _decode(manifest, resource_type, warnings, lenient=True)
     metadata = obj["metadata"]
     if resource_type.namespaced:
@@ -135,9 +136,9 @@ def decode_existing(manifest: Manifest, resource_type: ResourceType) -> tuple[Js
     # Apply kube32's defaults, which do not copy a pod's limits to its requests. If the pod comes from a server that
     # does copy them, it already has those requests.
     (select_pod_strategy(lenient=True) if resource_type is POD else resource_type.strategy).set_defaults(obj)
-    return obj, warnings + [
-        f"{manifest.display_name}: {field_validation.format_unknown_field(field)}" for field in unknown
-    ]
+    for field in unknown:
+        warnings.add("InvalidField", manifest.display_name, field_validation.format_unknown_field(field))
+    return obj
 
 
 def _build_preview_error(title: str, messages: Iterable[str]) -> PreviewError:
@@ -145,7 +146,7 @@ def _build_preview_error(title: str, messages: Iterable[str]) -> PreviewError:
 
 
 def _decode(
-    manifest: Manifest, resource_type: ResourceType, warnings: list[str], *, lenient: bool
+    manifest: Manifest, resource_type: ResourceType, warnings: Warnings, *, lenient: bool
 ) -> tuple[JsonObject, Sequence[str]]:
     """Return the decoded object and the paths of its unknown fields, and add to `warnings`."""
     messages: list[str] = []
@@ -153,7 +154,8 @@ def _decode(
         result = decode_value(manifest.obj, resource_type.schema, lenient=lenient, warnings=messages)
     except DecodeError as error:
         raise _build_preview_error(manifest.display_name, _describe_decode_error(str(error), manifest.obj)) from None
-    warnings += [f"{manifest.display_name}: {message}" for message in messages]
+    for message in messages:
+        warnings.add("InvalidField", manifest.display_name, message)
     return result
 
 

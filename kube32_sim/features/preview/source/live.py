@@ -41,7 +41,7 @@ class CapturedState:
         self.pods = store.list(PODS)
         self._lists: dict[ListRequest, Sequence[StoredObject]] = {}
         self._denied: dict[str, None] = {}
-        self._denied_hints: set[tuple[str, str]] = set()
+        self._denied_hints: list[str] = []
         policies: list[JsonObject] = []
         for request, resource in iter_cluster_wide_lists():
             if resource_type := registry.table.get_by_path(resource.group, resource.version, resource.plural):
@@ -56,7 +56,7 @@ class CapturedState:
                 if may_list(resource_type, namespace):
                     self._capture(registry, resource_type, namespace)
                 else:
-                    self._denied_hints.add((kind, namespace))
+                    self._denied_hints.append(resource_type.plural)
         for request in plan_extra_lists(manifests, policies):
             group, _, version = request.api_version.rpartition("/")
             resource_type = registry.table.get_by_kind(group, version, request.kind)
@@ -76,11 +76,11 @@ class CapturedState:
         """Decode the objects into a `ClusterState`, reusing the decoded nodes and pods of `translations` if given."""
         builder = StateBuilder()
         builder.listed.add(("Pod", ""))
-        builder.unreadable_hints = self._denied_hints
+        builder.warnings.add("RisksNotChecked", self._denied_hints)
         for request, items in self._lists.items():
             builder.add_list(request, map(_decode, items))
         for plural in self._denied:
-            builder.add_failure(plural, "you may not list them")
+            builder.warnings.add("KindUnreadable", plural, "you may not list them")
         if translations is not None:
             return builder.build(translations.nodes, translations.pods)
         return builder.build(list(map(_decode, self.nodes)), list(map(_decode, self.pods)))

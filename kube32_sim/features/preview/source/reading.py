@@ -15,7 +15,6 @@ import orjson
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_labels, get_nested
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import format_noun_and_names
 from kube32_sim.apis import sim
 from kube32_sim.apis.core.node_state import get_node_type_name, reports_free_resources
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
@@ -35,6 +34,7 @@ from kube32_sim.features.preview.source.kinds import (
 from kube32_sim.features.preview.source.references import find_pod_spec, iter_references
 from kube32_sim.features.preview.source.server_options import read_options
 from kube32_sim.features.preview.source.state import ClusterState
+from kube32_sim.features.preview.warnings import Warnings
 from kube32_sim.features.snapshot.files import STDIO
 from kube32_sim.features.snapshot.files import read_file as read_bytes
 from kube32_sim.features.snapshot.reader import split_json_lines
@@ -55,8 +55,6 @@ _RESTRICTING_KINDS = (
     "MutatingWebhookConfiguration",
 )
 LARGE_EXPORT_BYTES = 1 << 20
-# A narrow role lacks dozens of kinds. More failures than this share one warning, so that they do not hide the others.
-_MAX_SEPARATE_FAILURES = 2
 
 
 class ListRequest(NamedTuple):
@@ -125,26 +123,12 @@ class StateBuilder:
     def __init__(self) -> None:
         self.objects: dict[str, list[JsonObject]] = defaultdict(list)
         self.listed: set[tuple[str, str]] = set()
-        self.unreadable_hints: set[tuple[str, str]] = set()
-        self.warnings: list[str] = []
-        self._failures: dict[str, str] = {}  # The error of each list that could not be read, by its resource.
+        self.warnings = Warnings()
 
     def add_list(self, request: ListRequest, items: Iterable[JsonObject]) -> None:
         key = get_kind_key(request.api_version, request.kind)
         self.objects[key] += ({**item, "apiVersion": request.api_version, "kind": request.kind} for item in items)
         self.listed.add((key, request.namespace))
-
-    def add_failure(self, plural: str, message: str) -> None:
-        self._failures[plural] = message
-
-    def _describe_failures(self) -> list[str]:
-        # The lists were requested concurrently, so sort them to make the output reproducible.
-        plurals = sorted(self._failures)
-        if len(plurals) <= _MAX_SEPARATE_FAILURES:
-            return [f"{plural} cannot be read and are ignored: {self._failures[plural]}" for plural in plurals]
-        return [
-            f"{', '.join(plurals)} cannot be read and are ignored; the first error is: {self._failures[plurals[0]]}"
-        ]
 
     def list_policies(self) -> list[JsonObject]:
         return [*self.objects["ValidatingAdmissionPolicy"], *self.objects["MutatingAdmissionPolicy"]]
@@ -153,14 +137,7 @@ class StateBuilder:
         for kind in ("PriorityClass", "RuntimeClass"):
             if (kind, "") not in self.listed:
                 self.objects[kind] = _infer_classes(kind, pods)
-        return ClusterState(
-            nodes,
-            pods,
-            warnings=[*self._describe_failures(), *self.warnings],
-            objects=dict(self.objects),
-            listed=self.listed,
-            unreadable_hints=self.unreadable_hints,
-        )
+        return ClusterState(nodes, pods, self.warnings, objects=dict(self.objects), listed=self.listed)
 
 
 def iter_cluster_wide_lists() -> Iterator[tuple[ListRequest, Resource]]:
@@ -187,6 +164,8 @@ async def read_cluster(
             # A server also answers 403 for a group that it lacks, as every real cluster lacks the simulator's group.
             lists = (item for item in iter_cluster_wide_lists() if not versions or item[1].group in ("", *versions))
             await asyncio.gather(*(_list_if_allowed(client, builder, *entry) for entry in lists))
+            # The responses arrive in any order, so sort their errors to make the output reproducible.
+            builder.warnings = Warnings(sorted(builder.warnings))
             await _read_hints(client, builder, manifests, versions)
             requests = _plan_replacement_lists(pods.items, builder.objects) if displaces_pods else []
             for request in (*requests, *plan_extra_lists(manifests, builder.list_policies())):
@@ -234,7 +213,7 @@ async def _read_hints(
             except ApiError as error:
                 if error.code == 404:  # The kinds of the Gateway API do not all have the same versions.
                     continue
-                builder.unreadable_hints.add((kind, namespace))
+                builder.warnings.add("RisksNotChecked", plural)
             break
 
 
@@ -243,7 +222,7 @@ async def _list_if_allowed(client: HttpClient, builder: StateBuilder, request: L
         builder.add_list(request, (await client.list(resource, request.namespace)).items)
     except ApiError as error:
         if error.code != 404:
-            builder.add_failure(resource.plural, error.message)
+            builder.warnings.add("KindUnreadable", resource.plural, error.message)
         elif request.kind in BETA_KINDS and resource.version == "v1":
             await _list_if_allowed(client, builder, request, Resource(resource.group, "v1beta1", resource.plural))
 
@@ -257,7 +236,7 @@ async def _discover_and_list(client: HttpClient, builder: StateBuilder, request:
         discovery = await client.request("GET", f"/apis/{group}/{version}" if group else f"/api/{version}")
     except ApiError as error:
         if error.code != 404:
-            builder.add_failure(f"the resources of {request.api_version}", error.message)
+            builder.warnings.add("KindUnreadable", f"the resources of {request.api_version}", error.message)
         return
     for entry in discovery.get("resources") or ():
         if entry["kind"] == request.kind and "/" not in entry["name"] and "list" in entry.get("verbs", ()):
@@ -288,11 +267,7 @@ def read_file(path: str) -> ClusterState:
     # have left out. A handwritten file is taken to describe the whole cluster.
     if not is_complete and "uid" in nodes[0]["metadata"]:
         absent = [kind for kind in ("Pod", *_RESTRICTING_KINDS) if (kind, "") not in collector.listed]
-        if absent:
-            collector.warnings.append(
-                f"{path} has no {', '.join(absent)} objects, so any that the cluster has are ignored; "
-                "export the cluster with kube32-sim snapshot save"
-            )
+        collector.warnings.add("KindNotExported", absent, path)
     pods = collector.objects.pop("Pod", [])
     return replace(
         collector.build(nodes, pods),
@@ -353,14 +328,13 @@ def assume_pod_limits(state: ClusterState) -> ClusterState:
     Handwritten Nodes often omit the limit, which kube-scheduler would treat as 0. A warning lists the affected nodes.
     """
     nodes = list(state.nodes)
-    names = []
+    warnings = Warnings(state.warnings)
     for index, node in enumerate(nodes):
         allocatable = get_nested(node, "status.allocatable")
         if allocatable and "pods" not in allocatable and not reports_free_resources(node):
             nodes[index] = {**node, "status": {**node["status"], "allocatable": {**allocatable, "pods": "110"}}}
-            names.append(node["metadata"]["name"])
-    warning = f"no status.allocatable.pods on {format_noun_and_names('node', names)}: assuming 110 pods"
-    return replace(state, nodes=nodes, warnings=[*state.warnings, warning]) if names else state
+            warnings.add("PodLimitAssumed", node["metadata"]["name"])
+    return replace(state, nodes=nodes, warnings=warnings)
 
 
 def add_board_types(state: ClusterState, board_file: Path) -> ClusterState:
@@ -394,7 +368,7 @@ class _FileCollector(StateBuilder):
             if manifest.kind == "Node":
                 self.problems.append(str(error))
             else:
-                self.warnings += [f"{line}; the object is ignored" for line in str(error).splitlines()]
+                self.warnings.add("InvalidObject", manifest.display_name, "; ".join(str(error).splitlines()))
 
     def _add(self, manifest: Manifest) -> None:
         kind = get_kind_key(manifest.api_version, manifest.kind)
@@ -405,9 +379,8 @@ class _FileCollector(StateBuilder):
         if resource_type := RESOURCE_TYPES.get(kind):
             if manifest.api_version != resource_type.api_version:
                 raise PreviewError(f"{manifest.display_name}: {describe_unknown_kind(manifest)}")
-            obj, warnings = decode_existing(manifest, resource_type)
+            obj = decode_existing(manifest, resource_type, self.warnings)
             obj |= {"apiVersion": manifest.api_version, "kind": manifest.kind}
-            self.warnings += warnings
         first = self._seen.setdefault((kind, obj["metadata"].get("namespace", ""), manifest.name), manifest)
         if first is not manifest:
             uid = obj["metadata"].get("uid")

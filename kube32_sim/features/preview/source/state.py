@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.features.preview.warnings import Warnings
 
 if TYPE_CHECKING:
     from kube32_sim.kubelet.node_types import NodeType
@@ -21,7 +22,6 @@ class ClusterState:
         board_types: The user-defined types from `--board-file`.
         objects: The other objects, by the key that `kinds.get_kind_key` returns.
         listed: The (kind key, namespace) pairs of which every object is present. "" means all namespaces.
-        unreadable_hints: The (kind key, namespace) pairs of `HINT_KINDS` that the server has, but refused to list.
         is_complete: Every kind is listed.
         is_live: The lists come from an API server, so none of them is partial, as that of an export may be.
         server_profile, server_scheduler: The settings of the simulator that the state was read from, if any.
@@ -30,11 +30,10 @@ class ClusterState:
 
     nodes: Sequence[JsonObject]
     pods: Sequence[JsonObject]
-    warnings: Sequence[str] = ()
+    warnings: Warnings = field(default_factory=Warnings)
     board_types: Sequence[NodeType] = ()
     objects: Mapping[str, Sequence[JsonObject]] = field(default_factory=dict)
     listed: Collection[tuple[str, str]] = ()
-    unreadable_hints: Collection[tuple[str, str]] = ()
     is_complete: bool = False
     is_live: bool = False
     server_profile: str = ""

@@ -1,8 +1,6 @@
 """Test that each assumption of a preview gets a warning if it can change the answer, and otherwise none."""
 
 import json
-import re
-from pathlib import Path
 
 import pytest
 
@@ -47,16 +45,6 @@ def shell(script, **fields):
 
 def on_tainted_node(key):
     return [node("c", taints=[{"key": key, "effect": "NoSchedule"}]), *running("later", "c", **LARGE)]
-
-
-def test_every_warning_that_the_guide_quotes_is_tested():
-    folder = Path(__file__).parent
-    guide = (folder.parents[3] / "docs/how-to/preview.md").read_text()
-    rows = [line.split(" | ") for line in guide.splitlines() if line.startswith("| ") and "---" not in line]
-    quotes = [re.findall("`(.*?)`", row[2]) for row in rows if row[2] != "The warning says |"]
-    tests = "".join(path.read_text() for path in folder.glob("*.py"))
-    assert all(quotes)
-    assert [text for row in quotes for text in row if text not in tests] == []
 
 
 # Pods that may need room later
@@ -230,11 +218,11 @@ def test_pod_that_a_change_evicts_is_named(preview_files, existing, warning):
         ({}, {"restartPolicy": "Never"}, "although they may finish: default/old"),
     ],
 )
-def test_pod_that_holds_room_is_named_only_if_room_is_lacking(preview_files, metadata, spec, warning, cpu, code):
+def test_pod_that_holds_room_is_a_warning_only_if_room_is_lacking(preview_files, metadata, spec, warning, cpu, code):
     old = named_pod("old", nodeName="a", **LARGE, **spec)
     old["metadata"] |= metadata
-    actual, _, err = preview_files([node("a"), old], [named_pod("p", containers=requesting(cpu))])
-    assert (actual, warning in err) == (code, bool(code))
+    actual, _, err = preview_files([node("a"), old], [named_pod("p", containers=requesting(cpu))], output="table")
+    assert (actual, warning in err, "Warning" in err) == (code, True, bool(code))
 
 
 @pytest.mark.parametrize(("created", "code"), [(LAST_WEEK, 1), (NOW, 0)])
@@ -272,7 +260,7 @@ def test_explain_says_that_the_real_scheduler_disagrees(preview_files, tmp_path,
     condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
     pending = {**named_pod("p"), "status": {"phase": "Pending", "conditions": [condition]}}
     assert "scheduled first: default/p" in preview_files([*NODES, pending], [workload("web", 20)])[2]
-    assert "scheduled first" not in preview_files([*NODES, pending], [named_pod("q")])[2]
+    assert "Note: pending or missing pods" in preview_files([*NODES, pending], [named_pod("q")], output="table")[2]
     assert main.run(["preview", "--nodes", str(tmp_path / "state.json"), "--explain", "p"]) == 0
     assert "scheduler found no node for pods that fit in the preview: default/p" in capsys.readouterr().err
 

@@ -125,10 +125,10 @@ async def test_pod_with_node_name_bypasses_scheduler_and_uses_resources() -> Non
     assert too_large.note.startswith("b0 rejects the pod: OutOfmemory")
 
 
-def test_cluster_without_boards_causes_warning() -> None:
+async def test_cluster_without_boards_causes_warning() -> None:
     node = {"metadata": {"name": "vm"}, "status": {"allocatable": {"memory": "100Mi", "cpu": "1"}}}
-    (warning,) = create_dry_run(ClusterState([node], []), "kube32", []).warnings
-    assert warning.startswith("no boards found")
+    (warning,) = (await simulate(ClusterState([node], []), [])).warnings
+    assert (warning.kind, warning.objects) == ("NoBoards", ("vm",))
 
 
 def test_replaced_pod_does_not_raise_capacity_of_ordinary_node() -> None:

@@ -9,9 +9,8 @@ from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.cluster.preview import PreviewControlPlane
 from kube32_sim.features.preview.accounting import audit
 from kube32_sim.features.preview.accounting.census import Fate
-from kube32_sim.features.preview.accounting.omissions import Risk, find_omission
+from kube32_sim.features.preview.accounting.omissions import find_omission
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
-from kube32_sim.features.preview.cluster_copy.notes import Notes
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, is_tied_to_node
 from kube32_sim.features.preview.questions.apply.prediction import predict
@@ -89,28 +88,18 @@ def generate_cluster(rng):
     return existing + workloads, workloads
 
 
-async def ask(cluster, question, manifests, notes):
+async def ask(cluster, question, manifests):
     """Answer a question, and return the keys of the pods that the answer itself names or stands for."""
     if question == "apply":
-        prediction = await predict(cluster, manifests, notes=notes, scripts=False)
+        prediction = await predict(cluster, manifests, scripts=False)
         named = {item.pod.key for item in prediction.placements}
         named |= {victim.pod for item in prediction.placements for victim in item.victims}
         return named | {get_pod_key(pod) for outcome in prediction.outcomes for pod in outcome.deleted}
     if question == "drain":
-        drain = await drain_nodes(cluster, ["a"], notes)
+        drain = await drain_nodes(cluster, ["a"])
         return {*drain.evicted, *drain.stranded, *(item.pod for item in drain.blocked)}
-    analysis = await analyze_failures(cluster, "node", notes)
+    analysis = await analyze_failures(cluster, "node")
     return {key for failure in analysis.failures for key in failure.stranded}
-
-
-class RecordingNotes(Notes):
-    def __init__(self):
-        super().__init__()
-        self.subjects = set()
-
-    def add(self, text, subject):
-        super().add(text, subject)
-        self.subjects.add(subject)
 
 
 def check_classes(cluster, before, census, lost_nodes):
@@ -150,15 +139,14 @@ async def test_every_pod_ends_in_one_reported_class(tmp_path, monkeypatch, quest
     changes = [workload("new", 2, containers=requesting("2")), node("a", taints=[EVICTING]), *map(restarted, workloads)]
     manifests = to_manifests(*rng.sample(changes, 2)) if question == "apply" else []
     state = read_file(write_export(tmp_path / "export.json", existing))
-    notes = RecordingNotes()
     must_be_named = set()
     failing_workloads = {}
     report = audit.Audit.report
 
-    def check_and_report(self, census, reported, notes):
+    def check_and_report(self, census, reported):
         lost_nodes = ["a"] if question == "drain" else cluster.scope.failed_nodes
         check_classes(cluster, before, census, lost_nodes)
-        must_be_named.update(pod.key for pod, omission in census.left_out.values() if omission.risk is Risk.ALWAYS)
+        must_be_named.update(pod.key for pod, omission in census.left_out.values() if omission == "TolerationExpires")
         for pod, fate in census.affected.values():
             if is_tied_to_node(pod) and pod["spec"].get("nodeName") in lost_nodes:
                 continue
@@ -166,13 +154,14 @@ async def test_every_pod_ends_in_one_reported_class(tmp_path, monkeypatch, quest
                 failing_workloads[get_pod_key(pod)] = find_workload(cluster.store, pod)
             elif fate in (Fate.NOT_PLACED, Fate.LOST):
                 must_be_named.add(get_pod_key(pod))
-        report(self, census, reported, notes)
+        report(self, census, reported)
 
     monkeypatch.setattr(audit.Audit, "report", check_and_report)
     async with open_copy(state, "kubernetes", PreviewControlPlane, manifests) as cluster:
         before = {stored.uid: stored for stored in cluster.store.list(PODS)}
         workloads_by_key = {pod.key: find_workload(cluster.store, pod.get_object()) for pod in before.values()}
-        named = await ask(cluster, question, manifests, notes) | notes.subjects
+        named = await ask(cluster, question, manifests)
+        named.update(name for warning in cluster.warnings for name in warning.objects)
     assert must_be_named <= named
     # A replacement that does not run is reported under the name of the pod that it replaces.
     for key, failing in failing_workloads.items():

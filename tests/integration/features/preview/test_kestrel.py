@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 
+from kube32_sim.features.preview.output.warnings import format_warnings
 from kube32_sim.features.preview.questions.kestrel.placer import PodPlacer
 from kube32_sim.features.preview.results import CandidatePod, NodeResult, PreviewError, Victim
 from kube32_sim.features.preview.source.state import ClusterState
@@ -317,7 +318,7 @@ def place_pods(state, *pods):
 
 
 def warnings_of(state, *pods):
-    return list(place_pods(state, *pods)[0].warnings)
+    return format_warnings(place_pods(state, *pods)[0].warnings)
 
 
 TINY = {"requests": {"cpu": 1, "mem": 1}}
@@ -333,14 +334,16 @@ def test_exceeding_node_pod_limit_warns():
     state.nodes[1]["status"]["allocatable"]["pods"] = "110"
     pods = [pod_object(f"p{number}", {**TINY, "selector": {"kubernetes.io/hostname": "n1"}}) for number in range(3)]
     assert warnings_of(state, *pods[:1]) == []
-    expected = ["node n1 would exceed its pod limit of 2, which Kestrel does not enforce"]
+    expected = ["node n1 would exceed its pod limit of 2, which the kestrel profile does not enforce"]
     assert warnings_of(state, *pods) == expected
     crowd = [pod_object(f"p{number}", {**TINY, "selector": {"kubernetes.io/hostname": "n2"}}) for number in range(2)]
     urgent = pod_object("urgent", {"requests": {"cpu": 10, "mem": 0}, "priority": 1})
     state.nodes[1]["status"]["allocatable"]["pods"] = 2
     placer, actual = place_pods(state, *crowd, urgent)
     assert actual[-1].victims == (Victim("default/there", 0, "n2"),)
-    assert "node n2 would exceed its pod limit of 2, which Kestrel does not enforce" in placer.warnings
+    assert "node n2 would exceed its pod limit of 2, which the kestrel profile does not enforce" in format_warnings(
+        placer.warnings
+    )
 
 
 def test_unsupported_fields_of_bound_pod_warn_only_on_eviction():
@@ -351,11 +354,11 @@ def test_unsupported_fields_of_bound_pod_warn_only_on_eviction():
     assert warnings_of(state, pod_object("p", TINY), pod_object("q", {"requests": {"cpu": 9, "mem": 0}})) == []
     placer, [actual] = place_pods(state, pod_object("p", {"requests": {"cpu": 9, "mem": 0}, "priority": 1}))
     assert actual.victims == (Victim("default/hopeful", 0),)
-    assert list(placer.warnings) == [
+    assert format_warnings(placer.warnings) == [
         "pods would be preempted, and Kestrel ignores PodDisruptionBudgets",
-        "pod default/hopeful is evicted, and rescheduling it ignores spec.topologySpreadConstraints: "
+        "rescheduling pod default/hopeful ignores spec.topologySpreadConstraints: "
         "Kestrel does not support topology spread constraints",
-        "pod default/hopeful is evicted, and rescheduling it ignores "
+        "rescheduling pod default/hopeful ignores "
         "spec.affinity.podAffinity.preferredDuringSchedulingIgnoredDuringExecution: "
         "Kestrel supports only required terms",
     ]
@@ -375,12 +378,12 @@ def test_unsupported_anti_affinity_matters_only_for_pods_it_selects():
     placer, [actual] = place_pods(state, pod_object("p", {"requests": {"cpu": 10, "mem": 0}, "priority": 1}))
     assert actual.victims == (Victim("default/db", 0, "n2"),)
     field = f"spec.affinity.podAntiAffinity.{REQUIRED}[0].labelSelector.matchExpressions of pod default/loner"
-    text = f"pod default/db is evicted, and rescheduling it ignores {field}"
-    assert text in placer.warnings
+    text = f"rescheduling pod default/db ignores {field}"
+    assert text in format_warnings(placer.warnings)
     state.nodes[1]["spec"]["unschedulable"] = True
     placer, [actual] = place_pods(state, pod_object("p", {"requests": {"cpu": 10, "mem": 0}, "priority": 1}))
     assert actual.victims == (Victim("default/db", 0),)
-    assert text not in placer.warnings
+    assert text not in format_warnings(placer.warnings)
     state.nodes[1]["spec"]["unschedulable"] = False
     selected = pod_object("p", {**TINY, "labels": {"app": "db"}})
     with pytest.raises(PreviewError, match=r"^pod default/loner on node n2: spec\.affinity\.podAntiAffinity"):
@@ -392,14 +395,14 @@ def test_pods_with_duplicate_names_are_all_counted():
     duplicate = pod_object("web-0", {"requests": {"cpu": 2, "mem": 0}})
     placer, actual = place_pods(state, duplicate, pod_object("web-1", {"requests": {"cpu": 1, "mem": 0}}))
     assert nodes_of(actual) == ["n1", ""]
-    assert list(placer.warnings) == ["multiple pods are named default/web-0; all of them are counted"]
+    assert format_warnings(placer.warnings) == ["multiple pods are named default/web-0; all of them are counted"]
     urgent = pod_object("urgent", {"requests": {"cpu": 4, "mem": 0}, "priority": 1})
     assert {victim.pod for victim in place_pods(state, duplicate, urgent)[1][-1].victims} == {"default/web-0"}
 
 
 def test_new_placer_has_no_warnings():
     placer = PodPlacer(ClusterState([], []), [])
-    assert not placer.warnings
+    assert not format_warnings(placer.warnings)
 
 
 def test_anti_affinity_shorthand_separates_pods():
@@ -438,7 +441,7 @@ def test_priority_class_resolves_priority_of_existing_pod():
     candidate = unbound_pod("new", "3")
     candidate["spec"]["priority"] = 5
     state = ClusterState([simple_node("n1", 4000)], [existing])
-    assert "unknown PriorityClass 'low'; the node is excluded" in PodPlacer(state).warnings[-1]
+    assert "unknown PriorityClass 'low'; the node is excluded" in format_warnings(PodPlacer(state).warnings)[-1]
     placer = PodPlacer(replace(state, objects={"PriorityClass": [{"metadata": {"name": "low"}, "value": 4}]}), [])
     assert placer.place(CandidatePod(candidate), details=False).victims == (Victim("default/old", 4),)
 
@@ -446,10 +449,10 @@ def test_priority_class_resolves_priority_of_existing_pod():
 def test_unready_nodes_warn():
     unready = simple_node("n1", 4000)
     unready["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
-    warnings = PodPlacer(ClusterState([unready], [unbound_pod("w", "1")]), []).warnings
+    warnings = format_warnings(PodPlacer(ClusterState([unready], [unbound_pod("w", "1")]), []).warnings)
     assert "node n1 is not Ready: Kestrel checks only taints and may still place pods there" in warnings
     unready["spec"] = {"taints": [{"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}]}
-    assert PodPlacer(ClusterState([unready], []), []).warnings == ()
+    assert format_warnings(PodPlacer(ClusterState([unready], []), []).warnings) == []
 
 
 def unbound_pod(name, cpu):

@@ -2,6 +2,7 @@
 
 import pytest
 
+from kube32_sim.features.preview.output.warnings import format_warnings
 from kube32_sim.features.preview.questions.kestrel.placer import PodPlacer
 from kube32_sim.features.preview.results import CandidatePod, PreviewError
 from kube32_sim.features.preview.source.state import ClusterState
@@ -257,12 +258,12 @@ def test_multiple_affinity_selectors_produce_warning():
     both = affinity(term({"a": "1"}), term({"b": "2"}), kind="podAffinity")
     state = ClusterState([node_object("n", NODE_SPEC)], [])
     placer = PodPlacer(state, [CandidatePod(pod(affinity=both), source="app.yaml")])
-    assert list(placer.warnings) == [
+    assert format_warnings(placer.warnings) == [
         "app.yaml: spec.affinity.podAffinity: Kestrel lets different pods satisfy each term, "
         "whereas kube-scheduler counts only pods that match all terms"
     ]
     alike = affinity(term({"a": "1"}), term({"a": "1"}, "zone"), kind="podAffinity")
-    assert PodPlacer(state, [CandidatePod(pod(affinity=alike))]).warnings == ()
+    assert format_warnings(PodPlacer(state, [CandidatePod(pod(affinity=alike))]).warnings) == []
 
 
 def labeled_node(name, **labels):
@@ -283,7 +284,7 @@ def test_zone_terms_require_zone_label_on_every_node():
         "no label topology.kubernetes.io/zone on node n2, but app.yaml has zone affinity terms"
     ]
     placer = PodPlacer(state, [CandidatePod(ONE_PER_NODE)])
-    assert placer.warnings == ()
+    assert format_warnings(placer.warnings) == []
 
 
 def test_hostname_terms_require_unique_hostname_labels():
@@ -293,9 +294,9 @@ def test_hostname_terms_require_unique_hostname_labels():
     assert preview_errors(twins, CandidatePod(ONE_PER_NODE)) == [
         "duplicate label kubernetes.io/hostname=x on nodes n1, n2: pod default/p has hostname affinity terms"
     ]
-    assert PodPlacer(twins, [CandidatePod(pod())]).warnings == ()
+    assert format_warnings(PodPlacer(twins, [CandidatePod(pod())]).warnings) == []
     unnamed = ClusterState([labeled_node("n1"), labeled_node("n2", hostname="other"), labeled_node("n3")], [])
-    assert list(PodPlacer(unnamed, [CandidatePod(ONE_PER_NODE)]).warnings) == [
+    assert format_warnings(PodPlacer(unnamed, [CandidatePod(ONE_PER_NODE)]).warnings) == [
         "no label kubernetes.io/hostname on nodes n1, n3: affinity terms use the node name instead"
     ]
 
@@ -312,11 +313,11 @@ def test_zone_anti_affinity_is_ignored_on_node_without_zone():
 def test_evicting_pod_with_ignored_zone_terms_warns():
     everything = CandidatePod(pod(container({"cpu": "4"}), priority=1))
     evicted = on_node(pod(container({"cpu": "1"}), affinity=ONE_PER_ZONE["spec"]["affinity"]), "n")
-    text = "pod default/p is evicted, and rescheduling it ignores spec.affinity: has zone terms"
+    text = "rescheduling pod default/p ignores spec.affinity: has zone terms"
     for zone, warns in (({}, True), ({"zone": "a"}, False)):
         placer = PodPlacer(ClusterState([labeled_node("n", hostname="n", **zone)], [evicted]), [everything])
         assert len(placer.place(everything, details=False).victims) == 1
-        assert any(warning.startswith(text) for warning in placer.warnings) == warns
+        assert any(warning.startswith(text) for warning in format_warnings(placer.warnings)) == warns
 
 
 def test_soft_taint_warning_lists_nodes():
@@ -325,12 +326,9 @@ def test_soft_taint_warning_lists_nodes():
         for number in range(7)
     ]
     nodes[0]["spec"]["taints"] = [{"key": "k", "value": "v", "effect": "PreferNoSchedule"}]
-    assert list(PodPlacer(ClusterState(nodes, []), []).warnings) == [
+    assert format_warnings(PodPlacer(ClusterState(nodes, []), []).warnings) == [
         "taint k=v:PreferNoSchedule of node n0 is ignored: Kestrel does not support soft taints",
-        (
-            "taint k:PreferNoSchedule of nodes n1, n2, n3, n4, n5 and 1 more is ignored: "
-            "Kestrel does not support soft taints"
-        ),
+        ("taint k:PreferNoSchedule of nodes n1, n2, n3, n4, n5, n6 is ignored: Kestrel does not support soft taints"),
     ]
 
 
@@ -342,13 +340,13 @@ def test_node_without_cpu_accepts_only_pods_without_cpu_requests():
     assert (result.node, result.score, result.node_results[0].percentages) == ("n", 37, (("cpu", 0), ("memory", 75)))
     [unschedulable] = placements(state, pod(container({"cpu": "1m"})))
     assert unschedulable.message == "0/1 nodes are available: 1 Insufficient cpu."
-    assert list(PodPlacer(state, []).warnings) == [
+    assert format_warnings(PodPlacer(state, []).warnings) == [
         "no allocatable cpu on node n: only pods that do not request it can be placed there"
     ]
 
 
 def test_pod_on_missing_node_produces_warning():
     state = ClusterState([node_object("n", NODE_SPEC)], [on_node(pod_object("lost", SMALL), "gone")])
-    assert list(PodPlacer(state, []).warnings) == [
+    assert format_warnings(PodPlacer(state, []).warnings) == [
         "pod default/lost on node gone: the pod is ignored because its node does not exist"
     ]

@@ -16,6 +16,7 @@ from kube32_sim.features.preview.questions.survive import find_failure_domains
 from kube32_sim.features.preview.results import CandidatePod, PreviewError
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
+from kube32_sim.features.preview.warnings import Warnings
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kestrel.translation.objects import get_binding_sort_key
 from tests.integration.features.preview.helpers import create_placer
@@ -67,7 +68,7 @@ def brute_force_survivable_counts(
     state: ClusterState, new: list[JsonObject], domain_type: str, profile: str
 ) -> list[int]:
     """Return every number of new pods with which the cluster survives each single failure."""
-    domains = find_failure_domains(state, domain_type)[0].values()
+    domains = find_failure_domains(state, domain_type, Warnings()).values()
     numbers = range(len(new) + 1)
     return [n for n in numbers if not any(find_stranded(state, new[:n], lost, profile) for lost in domains)]
 
@@ -102,7 +103,7 @@ def test_resilient_capacity_matches_brute_force(profile: str, domain_type: str) 
         planner.fill()
         result = estimate_resilient_capacity(planner, domain_type)
         new = place_until_full(state, pod.pod, profile)
-        domains = find_failure_domains(state, domain_type)[0]
+        domains = find_failure_domains(state, domain_type, Warnings())
         survived = brute_force_survivable_counts(state, new, domain_type, profile)
         assert result.rounds == (survived[-1] if survived else None), seed
         assert result.is_survivable == bool(survived)
@@ -121,7 +122,9 @@ def test_stranded_pods_match_brute_force(profile: str) -> None:
     stranding_failures = 0
     for seed in range(60):
         _, state = random_state(seed, profile, 14)
-        analyzer = NodeFailureAnalyzer(create_dry_run(state, profile, []), find_failure_domains(state, "node")[0], [])
+        analyzer = NodeFailureAnalyzer(
+            create_dry_run(state, profile, []), find_failure_domains(state, "node", Warnings()), []
+        )
         for loss in analyzer.simulate_failures():
             assert list(loss.stranded) == find_stranded(state, [], loss.nodes, profile), seed
             stranding_failures += bool(loss.stranded)
@@ -131,7 +134,9 @@ def test_stranded_pods_match_brute_force(profile: str) -> None:
 def test_zone_analysis_requires_zone_labels() -> None:
     state = StateGenerator(7).state(kestrel=False, nodes=2, pods=0)
     del state.nodes[0]["metadata"]["labels"]["topology.kubernetes.io/zone"]
-    assert "excluded from zone failures" in find_failure_domains(state, "zone")[1][0]
+    warnings = Warnings()
+    find_failure_domains(state, "zone", warnings)
+    assert [warning.kind for warning in warnings] == ["NodeWithoutZone"]
     del state.nodes[1]["metadata"]["labels"]["topology.kubernetes.io/zone"]
     with pytest.raises(PreviewError, match=r"--survive zone: no node has the label topology\.kubernetes\.io/zone"):
-        find_failure_domains(state, "zone")
+        find_failure_domains(state, "zone", Warnings())

@@ -31,6 +31,7 @@ ON_A = {"nodeSelector": {"kubernetes.io/hostname": "a"}}
 GATEWAY = "gateway.networking.k8s.io"
 INTERRUPTED = "internal Services would have no endpoints until a new pod is ready: default/api"
 DOWN = "no ready pod would remain for Service default/api"
+DISCONNECTED = DOWN + ": check its selector {} against the pods' labels"
 
 
 def route(kind="HTTPRoute", version="v1", /, **reference):
@@ -55,8 +56,8 @@ def definition(group, kind, version="v1"):
 
 
 @pytest.mark.parametrize("question", [DRAIN, SURVIVE])
-@pytest.mark.parametrize(("nodes", "expected"), [("aa", [INTERRUPTED]), ("ab", [])])
-def test_internal_service_is_named_once_if_all_its_pods_move(preview_files, question, nodes, expected):
+@pytest.mark.parametrize(("nodes", "expected"), [("aa", [f"{INTERRUPTED}, default/api-metrics"]), ("ab", [])])
+def test_internal_services_are_named_if_all_their_pods_move(preview_files, question, nodes, expected):
     existing = [*NODES, *running("api", nodes), service("api"), service("api-metrics", "api")]
     code, _, err = preview_files(existing, [], *question)
     assert (code, re.findall("Warning: (.*)", err)) == (0, expected)
@@ -73,10 +74,10 @@ def test_internal_service_is_named_if_a_rollout_interrupts_it(preview_files, str
 
 
 @pytest.mark.parametrize(("manifests", "question"), [([workload("api", 0)], ()), ([], DRAIN), ([], SURVIVE)])
-def test_internal_service_is_not_named_if_the_answer_reports_its_lost_pods(preview_files, manifests, question):
-    assert (
-        "Service" not in preview_files([*NODES, *running("api", "a", **ON_A), service("api")], manifests, *question)[2]
-    )
+def test_internal_service_is_named_if_its_pods_are_lost(preview_files, manifests, question):
+    code, _, err = preview_files([*NODES, *running("api", "a", **ON_A), service("api")], manifests, *question)
+    # Scaling to zero is deliberate, so it does not make the answer no.
+    assert (code, f"Warning: {DOWN}" in err) == (1 if question else 0, True)
 
 
 def test_service_of_a_daemon_set_on_one_node_is_named_if_that_node_fails(preview_files):
@@ -85,22 +86,45 @@ def test_service_of_a_daemon_set_on_one_node_is_named_if_that_node_fails(preview
 
 
 @pytest.mark.parametrize(
-    ("app", "warnings"), [("typo", [DOWN]), ("broken", [DOWN]), ("new", [INTERRUPTED]), ("green", None)]
+    ("app", "code", "warnings"),
+    [
+        ("typo", 1, [DISCONNECTED.format("app=typo")]),
+        ("broken", 1, [DISCONNECTED.format("app=broken")]),
+        ("new", 0, [INTERRUPTED]),
+        ("green", 0, None),
+    ],
 )
-def test_changed_selector_is_named_unless_it_matches_a_ready_pod(preview_files, app, warnings):
+def test_changed_selector_fails_unless_it_matches_a_ready_pod(preview_files, app, code, warnings):
     existing = [*NODES, *running("api", "a"), *running("green", "a"), *failing("broken", "a"), service("api")]
-    assert preview_files(existing, [service("api", app), workload("new")])[1].get("warnings") == warnings
+    actual, status, _ = preview_files(existing, [service("api", app), workload("new")])
+    assert (actual, status.get("warnings")) == (code, warnings)
+
+
+@pytest.mark.parametrize("question", [DRAIN, SURVIVE, ("--nodes-needed",), ("--explain", "api-1")])
+def test_selector_typo_fails_with_a_further_question(preview_files, question):
+    api = running("api", "a")
+    code, _, err = preview_files([*NODES, *api, service("api")], [service("api", "typo"), restarted(api[0])], *question)
+    assert (code, f"kube32-sim: {DOWN}" in err) == (1, True)
+
+
+def test_losing_a_label_that_a_program_has_set_is_only_a_warning(preview_files):
+    deployment, pod = running("api", "a")
+    pod["metadata"]["labels"] = {"app": "api", "role": "primary"}
+    existing = [*NODES, deployment, pod, updated(service("api"), "spec", selector={"role": "primary"})]
+    code, status, _ = preview_files(existing, [restarted(deployment)])
+    assert (code, status["warnings"]) == (0, [DOWN])
 
 
 @pytest.mark.parametrize("replicas", [1, 2])
-def test_service_is_named_if_new_pods_lack_its_label(preview_files, replicas):
+def test_rollout_fails_if_new_pods_lack_the_label_of_their_service(preview_files, replicas):
     api = running("api", "ab")
     for pod in (api[0]["spec"]["template"], *api[1:]):
         pod["metadata"]["labels"] = {"app": "api", "version": "1"}
     update = updated(deepcopy(api[0]), "spec", replicas=replicas)
     update["spec"]["template"]["metadata"]["labels"]["version"] = "2"
     existing = [*NODES, *api, updated(service("api"), "spec", selector={"version": "1"})]
-    assert preview_files(existing, [update])[1]["warnings"] == [DOWN]
+    code, status, _ = preview_files(existing, [update])
+    assert (code, status["warnings"]) == (1, [DISCONNECTED.format("version=1")])
 
 
 @pytest.mark.parametrize(
@@ -146,7 +170,7 @@ def test_explain_may_suggest_deleting_the_last_pod_of_an_internal_service(previe
 def test_route_is_named_if_it_sends_traffic_to_a_stopped_service(preview_files, existing, manifests, is_named):
     existing = [*NODES, *running("api", "a"), service("api"), *existing]
     warnings = preview_files(existing, [workload("api", 0), *manifests])[1].get("warnings")
-    assert warnings == ([f"{DOWN} (HTTPRoute shop)"] if is_named else None)
+    assert warnings == [f"{DOWN} (HTTPRoute shop)" if is_named else DOWN]
 
 
 def test_service_that_is_exposed_and_broken_at_once_is_named(preview_files):
@@ -244,19 +268,11 @@ def test_routes_are_read_in_the_version_that_the_cluster_serves(cluster, list_wa
     assert [text.endswith(f"{DOWN} (TCPRoute shop)") for text in list_warnings(STOPPED)] == [True]
 
 
-@pytest.mark.sample(2)
-@pytest.mark.parametrize(
-    ("denied", "affected", "unaffected", "warning"),
-    [
-        ("ingresses", STOPPED, restarted(API), "routes cannot be read"),
-        ("leases", restarted(API), workload("new"), "Leases cannot be read"),
-        ("verticalpodautoscalers", restarted(API), named_pod("p"), "VerticalPodAutoscalers cannot be read"),
-    ],
-)
-def test_unreadable_kind_is_named_only_where_it_matters(cluster, list_warnings, denied, affected, unaffected, warning):
+def test_unreadable_kinds_that_only_show_risks_share_one_note(cluster, list_warnings):
     install(cluster, definition("autoscaling.k8s.io", "VerticalPodAutoscaler"))
-    assert [warning in text for text in list_warnings(affected, denied)] == [True]
-    assert list_warnings(unaffected, denied) == list_warnings(affected) == []
+    (note,) = list_warnings(restarted(API), "ingresses leases verticalpodautoscalers")
+    assert "ingresses, verticalpodautoscalers, leases cannot be read" in note
+    assert list_warnings(restarted(API)) == []
 
 
 @pytest.mark.parametrize("list_warnings", ["command"], indirect=True)

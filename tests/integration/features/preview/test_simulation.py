@@ -85,7 +85,7 @@ async def test_matching_webhook_is_named_and_never_called(manifest):
 def test_custom_resource_with_a_pod_template_is_named(preview_files):
     rollout = {**web(3), "apiVersion": "argoproj.io/v1alpha1", "kind": "Rollout"}
     code, _, err = preview_files(MACHINES, [rollout])
-    assert (code, "(Rollout web): its controller is not simulated" in err) == (0, True)
+    assert (code, "Rollout/web: its controller is not simulated" in err) == (0, True)
 
 
 def test_missing_config_map_fails_only_if_config_maps_are_known(preview_files):
@@ -234,7 +234,7 @@ def test_pod_that_its_owner_would_delete_is_named(preview_files):
     pod = named_pod("extra")
     pod["metadata"]["labels"] = {"app": "web"}
     replica_set = {**web(0), "kind": "ReplicaSet"}
-    assert "(Pod extra): creates no pods: a controller deletes it" in preview_files(MACHINES, [replica_set, pod])[2]
+    assert "Pod/extra: creates no pods: a controller deletes it" in preview_files(MACHINES, [replica_set, pod])[2]
 
 
 def test_idle_autoscaler_restores_its_minimum(preview_files):

@@ -10,6 +10,7 @@ from kube32_sim import Cluster, ServeOptions
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES, PODS
 from kube32_sim.client.http import HttpClient
+from kube32_sim.features.preview.output.warnings import format_warnings
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.reading import read_cluster, read_file
@@ -34,7 +35,7 @@ def test_namespace_is_defaulted_and_quantities_are_normalized(tmp_path: Path) ->
     state = read_file(write_state(tmp_path, node(status={"allocatable": {"cpu": 2}}), pod()))
     assert state.nodes[0]["status"]["allocatable"] == {"cpu": "2"}
     assert state.pods[0]["metadata"]["namespace"] == "default"
-    assert state.warnings == []
+    assert format_warnings(state.warnings) == []
 
 
 def test_unknown_suffix_in_state_is_an_error_only_upstream(tmp_path: Path) -> None:
@@ -68,7 +69,7 @@ def test_duplicate_object_is_rejected(tmp_path: Path) -> None:
 
 
 def test_unknown_fields_produce_warnings(tmp_path: Path) -> None:
-    (warning,) = read_file(write_state(tmp_path, node(status={"allocateable": {"cpu": 2}}))).warnings
+    (warning,) = format_warnings(read_file(write_state(tmp_path, node(status={"allocateable": {"cpu": 2}}))).warnings)
     assert warning == f'{tmp_path}/nodes.yaml, document 1 (Node n1): unknown field "status.allocateable"'
 
 

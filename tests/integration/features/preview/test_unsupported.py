@@ -2,6 +2,7 @@
 
 import pytest
 
+from kube32_sim.features.preview.output.warnings import format_warnings
 from kube32_sim.features.preview.questions.kestrel.placer import PodPlacer
 from kube32_sim.features.preview.results import CandidatePod, PreviewError
 from kube32_sim.features.preview.source.state import ClusterState
@@ -285,7 +286,7 @@ def exclusion_warning(existing):
     placement = placer.place(CandidatePod(pod(namespace="elsewhere")), details=True)
     assert placement.node == "o"
     assert "Kestrel cannot count (default/p: " in placement.node_results[0].reason
-    (warning,) = placer.warnings
+    (warning,) = format_warnings(placer.warnings)
     return warning
 
 

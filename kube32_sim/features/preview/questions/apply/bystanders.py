@@ -11,7 +11,6 @@ from collections.abc import Iterable
 from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_nested
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.admission import list_restricting_annotations
@@ -23,6 +22,7 @@ from kube32_sim.features.preview.questions.apply.manifests import Applier
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter
 from kube32_sim.features.preview.source.kinds import DYNAMIC_ADMISSION_KINDS, get_kind_key
 from kube32_sim.features.preview.source.references import iter_references
+from kube32_sim.features.preview.warnings import PreviewWarning
 from kube32_sim.storage.objects import StoredObject
 
 MAX_REPLACED_PODS = 50
@@ -40,12 +40,12 @@ class BystanderCheck:
         relevant = (item for item in manifests if get_kind_key(item.api_version, item.kind) in _KINDS)
         self._before = [(manifest, applier.find_existing(manifest)) for manifest in relevant]
 
-    async def list_warnings(self) -> list[str]:
-        """Replace one pod of each affected workload in a trial, and describe the problems that the change causes."""
+    async def report(self) -> None:
+        """Replace one pod of each affected workload in a trial, and warn about the problems that the change causes."""
         cluster = self._cluster
         samples = self._select_pods()
         if not samples:
-            return []
+            return
         pods = list(samples.values())[:MAX_REPLACED_PODS]
         async with cluster.trial():
             reasons, warnings = await self._replace(pods)
@@ -54,15 +54,12 @@ class BystanderCheck:
             async with cluster.trial():
                 await self._revert()
                 old_reasons, old_warnings = await self._replace(pods)
-            warnings = [text for text in warnings if text not in old_warnings]
-            if broken := [workload for workload in reasons if workload not in old_reasons]:
-                names = format_names([name for _, name in broken])
-                warnings.append(f"the pods of {names} could not be replaced after the change: {reasons[broken[0]]}")
-        if skipped := [name for _, name in samples][MAX_REPLACED_PODS:]:
-            warnings.append(f"assuming that pods can still be replaced after the change for {format_names(skipped)}")
-        return warnings
+            cluster.warnings.extend(warning for warning in warnings if warning not in old_warnings)
+            for workload in sorted(reasons.keys() - old_reasons.keys()):
+                cluster.warnings.add("PodsNotReplaceable", workload[1], reasons[workload])
+        cluster.warnings.add("ReplacementsNotTried", [name for _, name in samples][MAX_REPLACED_PODS:])
 
-    async def _replace(self, pods: Iterable[StoredObject]) -> tuple[dict[Workload, str], list[str]]:
+    async def _replace(self, pods: Iterable[StoredObject]) -> tuple[dict[Workload, str], list[PreviewWarning]]:
         """Delete pods. Return why each workload's replacement does not run, and warnings about the others' scripts."""
         cluster = self._cluster
         for pod in pods:
@@ -71,7 +68,8 @@ class BystanderCheck:
         await cluster.settle()
         placements = PlacementReporter(cluster, {}).list_placements()
         reasons = {item.pod.workload: item.note or item.message for item in placements if not item.would_run}
-        return reasons, await check_replacements(cluster, [item.pod.obj for item in placements if item.would_run])
+        await check_replacements(cluster, [item.pod.obj for item in placements if item.would_run])
+        return reasons, [warning for warning in cluster.warnings if warning.kind == "ReplacementMayFail"]
 
     async def _revert(self) -> None:
         for manifest, before in self._before:

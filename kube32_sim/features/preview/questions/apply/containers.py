@@ -44,9 +44,6 @@ class ContainerProblem(NamedTuple):
     text: str
     is_fatal: bool
 
-    def __str__(self) -> str:
-        return f"{self.workload[1]}: {self.text}"
-
 
 async def find_container_problems(cluster: ClusterCopy, pods: Iterable[JsonObject]) -> list[ContainerProblem]:
     """Start bound pods again, with their scripts, and watch them for `STARTUP_PERIOD`.
@@ -63,9 +60,7 @@ async def find_container_problems(cluster: ClusterCopy, pods: Iterable[JsonObjec
     for workload, members in by_workload.items():
         keys = _select_distinct_pods(cluster, members)
         watched[workload] = keys[:MAX_WATCHED_PODS]
-        if skipped := keys[MAX_WATCHED_PODS:]:
-            text = f"assuming that its scripts also work in the pods that were not run: {format_names(skipped)}"
-            problems.append(ContainerProblem(workload, text, is_fatal=False))
+        cluster.warnings.add("ScriptsNotRun", keys[MAX_WATCHED_PODS:])
     if not watched:
         return []
 
@@ -76,8 +71,17 @@ async def find_container_problems(cluster: ClusterCopy, pods: Iterable[JsonObjec
     return problems
 
 
-async def check_replacements(cluster: ClusterCopy, pods: Iterable[JsonObject]) -> list[str]:
-    """Return warnings about new pods of existing workloads whose scripts fail, for example with a changed ConfigMap.
+async def check_containers(cluster: ClusterCopy, pods: Iterable[JsonObject]) -> list[str]:
+    """Return the fatal problems that `find_container_problems` finds, and warn about the others."""
+    problems = await find_container_problems(cluster, pods)
+    for problem in problems:
+        if not problem.is_fatal:
+            cluster.warnings.add("ContainerFailed", problem.workload[1], problem.text)
+    return [f"{problem.workload[1]}: {problem.text}" for problem in problems if problem.is_fatal]
+
+
+async def check_replacements(cluster: ClusterCopy, pods: Iterable[JsonObject]) -> None:
+    """Warn about new pods of existing workloads whose scripts fail, for example with a changed ConfigMap.
 
     These are not failures, because the old pods ran the same scripts, perhaps with the help of files that the copy
     lacks. Pods that are known to read such files, from a claim or from an object that was not read, are skipped.
@@ -95,8 +99,8 @@ async def check_replacements(cluster: ClusterCopy, pods: Iterable[JsonObject]) -
     # The trial is expensive, so skip programs that merely get variables or paths as arguments, as those of most
     # charts do. They are not simulated, and would be assumed to work.
     selected = [pod for pod in pods if _runs_shell(cluster, pod["spec"]) and has_known_input(pod)]
-    problems = await find_container_problems(cluster, selected)
-    return [f"a replacement may fail: {problem}" for problem in problems]
+    for problem in await find_container_problems(cluster, selected):
+        cluster.warnings.add("ReplacementMayFail", problem.workload[1], problem.text)
 
 
 def runs_script(cluster: ClusterCopy, spec: JsonObject) -> bool:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -115,7 +115,6 @@ class Applier:
         self._client = cluster.client.with_identity("kubectl-client-side-apply")
         self.applied: list[tuple[Manifest, JsonObject]] = []
         self.rejections: list[str] = []
-        self.warnings: list[str] = []
 
     def find_type(self, manifest: Manifest) -> ResourceType | None:
         resource_type = self._cluster.registry.table.get_by_kind(manifest.group, manifest.version, manifest.kind)
@@ -148,7 +147,8 @@ class Applier:
             if manifest.namespace in unprepared or (CRD_KIND in unprepared and is_custom_group(manifest.group)):
                 await self._cluster.catch_up()
                 unprepared.clear()
-            self.warnings += [f"{manifest.source}: {text}" for text in manifest.warnings]
+            for text in manifest.warnings:
+                self._cluster.warnings.add("InvalidField", manifest.source, text)
             try:
                 await self._apply(manifest)
             except PreviewError as error:
@@ -165,9 +165,10 @@ class Applier:
         resource_type = self.find_type(manifest)
         api_service = self._cluster.store.get(API_SERVICES, f"{manifest.version}.{manifest.group}")
         if resource_type is None and api_service is not None and get_nested(api_service.get_object(), "spec.service"):
-            self.warnings.append(f"{manifest.display_name}: not checked, because an aggregated API server handles it")
+            self._cluster.warnings.add("AggregatedAPI", f"{manifest.kind}/{manifest.name}")
             return
-        self.warnings += self._iter_custom_resource_warnings(manifest, resource_type)
+        if is_custom_group(manifest.group):
+            self._check_custom_resource(manifest, resource_type)
         if resource_type is None:
             if is_custom_group(manifest.group) and not self._cluster.state.has_listed(CRD_KIND):
                 return
@@ -191,7 +192,7 @@ class Applier:
         obj = strip_server_fields(manifest)
         if resource_type.schema:
             lenient = not self._cluster.is_upstream
-            decode_strictly(replace(manifest, obj=obj), resource_type, self.warnings, lenient=lenient)
+            decode_strictly(replace(manifest, obj=obj), resource_type, self._cluster.warnings, lenient=lenient)
         else:
             content = {name: value for name, value in obj.items() if name not in ("apiVersion", "kind")}
             unknown = decode_custom_resource(orjson.loads(orjson.dumps(content)), manifest.kind, resource_type)[1]
@@ -233,20 +234,19 @@ class Applier:
         owned = chain(state.pods, *(state.objects.get(kind, ()) for kind in WORKLOAD_KINDS))
         return {owner.get("kind", "") for obj in owned for owner in obj["metadata"].get("ownerReferences") or ()}
 
-    def _iter_custom_resource_warnings(self, manifest: Manifest, resource_type: ResourceType | None) -> Iterator[str]:
-        if not is_custom_group(manifest.group):
-            return
+    def _check_custom_resource(self, manifest: Manifest, resource_type: ResourceType | None) -> None:
+        name = f"{manifest.kind}/{manifest.name}"
         state = self._cluster.state
         if resource_type is None and not state.has_listed(CRD_KIND):
-            yield f"{manifest.display_name}: not checked, because its {CRD_KIND} was not exported or read"
+            self._cluster.warnings.add("DefinitionNotRead", name)
         if _has_any_key(manifest.obj.get("spec"), _POD_FIELDS) or manifest.kind in self._pod_owner_kinds:
-            yield f"{manifest.display_name}: its controller is not simulated, so any pods that it creates are ignored"
+            self._cluster.warnings.add("OperatorNotRun", name)
         for crd in state.objects.get(CRD_KIND, ()) if resource_type is not None else ():
             is_own = (
                 get_nested(crd, "spec.group") == manifest.group and get_nested(crd, "spec.names.kind") == manifest.kind
             )
             if is_own and without_conversion_webhook(crd) is not crd:
-                yield f"{manifest.display_name}: the conversion webhook of its {CRD_KIND} was not called"
+                self._cluster.warnings.add("ConversionNotCalled", name)
 
 
 def _to_resource(resource_type: ResourceType) -> Resource:

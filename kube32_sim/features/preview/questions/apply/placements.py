@@ -10,7 +10,7 @@ from itertools import count, islice
 from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.meta import get_labels, get_nested
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import format_names, pluralize
+from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.change_log import (
@@ -30,7 +30,6 @@ from kube32_sim.scheduler.cache import get_pod_key, get_scheduled_condition
 from kube32_sim.storage.objects import StoredObject
 
 _KINDS_BY_RESOURCE = {resource_type.group_resource: kind for kind, resource_type in RESOURCE_TYPES.items()}
-_MAX_REASONS = 5
 _POD_NAME = re.compile(r'(?<=pods ")[^"]*')
 
 
@@ -54,7 +53,6 @@ class PlacementReporter:
         self._workloads = workloads
         self._ignored_failures = ignored_failures
         self.unstarted = 0
-        self.warnings: list[str] = []
 
     def list_placements(self) -> list[Placement]:
         """Return a placement for each pod that needed a node, followed by those that could not be created."""
@@ -71,8 +69,7 @@ class PlacementReporter:
             if self._cluster.experiment.failed_pods[uid] < MAX_FAILED_PODS:
                 placements += self._iter_denied(uid, message, denied)
         stranded = [victim.pod for placement in placements for victim in placement.victims if not victim.node]
-        if stranded:
-            self.warnings.append(f"preempted pods would get no new node: {format_names(stranded)}")
+        self._cluster.warnings.add("VictimStranded", stranded)
         return placements
 
     def describe_existing(self, pod: StoredObject) -> Placement:
@@ -135,9 +132,9 @@ class PlacementReporter:
         info = scheduler.cache.waiting.get(key)
         if info is None:
             if gates := [gate["name"] for gate in pod["spec"].get("schedulingGates") or ()]:
-                self.warnings.append(f"no simulated controller removes the scheduling gates {', '.join(gates)}")
+                self._cluster.warnings.add("SchedulingGate", gates)
             elif is_active(pod):
-                self.warnings.append(f"the scheduler {pod['spec'].get('schedulerName')} is not simulated")
+                self._cluster.warnings.add("OtherScheduler", pod["spec"].get("schedulerName", ""))
             return SchedulingRecord("", None, get_skip_reason(pod, scheduler.cache.model))
         message = scheduler.algorithm.schedule(info).message or get_scheduled_condition(pod).get("message", "")
         # If the scheduler has no complaint, a node fits. The pod is then pending because its binding is rejected,
@@ -212,7 +209,7 @@ class PlacementReporter:
         # The workload has all its replicas, so the denied pod was an extra one for a rolling update. It has no row of
         # its own, and gets a warning instead.
         if missing <= 0 and kind in ("DaemonSet", "Deployment"):
-            self.warnings.append(f"{workload[1]} could not create a pod: {message}")
+            self._cluster.warnings.add("PodNotCreated", workload[1], message)
         prefix = workload[1].partition("/")[2] + (
             "-old" if has_old_template(self._store, {"metadata": metadata}) else ""
         )
@@ -228,16 +225,10 @@ class PlacementReporter:
             yield Placement(self._build_candidate(pod, workload), "", None, _POD_NAME.sub(name, message, count=1))
 
 
-def explain_missing_pods(cluster: ClusterCopy) -> list[str]:
-    """Return warnings that say why new pods of the current experiment do not run."""
-    reporter = PlacementReporter(cluster, {})
-    return [*list_reasons(reporter.list_placements()), *reporter.warnings]
-
-
-def list_reasons(placements: Iterable[Placement]) -> list[str]:
-    """Return why the pods of each workload would not run, for answers that do not show the placements."""
-    reasons = {item.pod.workload: item.note or item.message for item in placements if not item.would_run}
-    return [f"a pod of {name} would not run: {reason}" for (_, name), reason in islice(reasons.items(), _MAX_REASONS)]
+def report_reasons(cluster: ClusterCopy, placements: Iterable[Placement]) -> None:
+    """Record why the pods of each workload would not run, for answers that do not show the placements."""
+    for item in {item.pod.workload: item for item in placements if not item.would_run}.values():
+        cluster.warnings.add("PodNotRunning", item.pod.workload[1], item.note or item.message)
 
 
 def _count_desired_pods(kind: str, workload: JsonObject) -> int:

@@ -12,12 +12,12 @@ from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.accounting.audit import Audit
 from kube32_sim.features.preview.accounting.census import take_census
+from kube32_sim.features.preview.accounting.services import iter_service_failures
 from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload, list_workload_pods
 from kube32_sim.features.preview.cluster_copy.loading import remove_deadline
-from kube32_sim.features.preview.cluster_copy.notes import Notes
-from kube32_sim.features.preview.cluster_copy.running import UNSETTLED_MESSAGE, ClusterCopy
+from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.apply.bystanders import BystanderCheck
-from kube32_sim.features.preview.questions.apply.containers import find_container_problems
+from kube32_sim.features.preview.questions.apply.containers import check_containers
 from kube32_sim.features.preview.questions.apply.manifests import (
     Applier,
     identify,
@@ -28,18 +28,16 @@ from kube32_sim.features.preview.questions.apply.manifests import (
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter
 from kube32_sim.features.preview.questions.apply.warnings import (
     UPSTREAM_ONLY_KINDS,
-    collect_scheduler_warnings,
+    check_applied_objects,
+    check_kestrel,
+    check_placements,
+    check_unready_pods,
     find_rollout_hold,
-    iter_initial_warnings,
-    iter_manifest_warnings,
-    iter_placement_warnings,
-    iter_scheduled_first_warnings,
-    iter_unready_warnings,
-    list_pods_scheduled_first,
 )
 from kube32_sim.features.preview.results import Placement, Prediction, PreviewError, WorkloadOutcome
 from kube32_sim.features.preview.source.kinds import CRD_KIND, SCHEDULING_KINDS
 from kube32_sim.scheduler.cache import get_pod_key
+from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.storage.objects import StoredObject
 
 _QUOTA_DELAY_MESSAGE = (
@@ -93,20 +91,18 @@ async def predict(
     details: bool = False,
     limit: int = 0,
     scripts: bool = True,
-    notes: Notes | None = None,
     is_partial: bool = False,
 ) -> Prediction:
     """Apply manifests to the copy, which keeps the result, and describe what happened.
 
     With `details`, each placement has the results of all nodes, or of the best `limit` nodes if that is not 0.
     With `scripts`, the containers of the new pods are run to see whether they fail, and `BystanderCheck` runs.
-    With `notes`, the assumptions are added to them instead of to the warnings, for an answer that has further steps.
     See `Audit` for `is_partial`.
 
     Raises:
         PreviewError: The scheduling algorithm does not support a node or pod.
     """
-    application = Application(cluster, manifests, notes, is_partial=is_partial)
+    application = Application(cluster, manifests, is_partial=is_partial)
     await application.run(details=details, limit=limit)
     return await application.describe(scripts=scripts)
 
@@ -124,17 +120,12 @@ class Application:
         self,
         cluster: ClusterCopy,
         manifests: Sequence[Manifest],
-        notes: Notes | None = None,
         *,
         expects_room: bool = False,
         is_partial: bool = False,
     ) -> None:
-        """See `predict` for `notes`, and `Audit` for `expects_room` and `is_partial`."""
-        self._notes = notes
+        """See `Audit` for `expects_room` and `is_partial`."""
         self._cluster = cluster
-        self._initial_warnings = list(iter_initial_warnings(cluster))
-        self._scheduled_first = list_pods_scheduled_first(cluster)
-        self._has_earlier_victims = bool(cluster.experiment.log.preemptors)
         self._audit = Audit(cluster, expects_room=expects_room, is_partial=is_partial)
         self._manifests = manifests
         self._applier = Applier(cluster)
@@ -156,7 +147,7 @@ class Application:
     async def run(self, *, details: bool = False, limit: int = 0) -> None:
         """Start an experiment, and apply the manifests between their hooks. See `predict` for the arguments."""
         cluster = self._cluster
-        cluster.start_experiment(details=details, limit=limit, notes=self._notes)
+        cluster.start_experiment(details=details, limit=limit)
         applier = self._applier
         own_objects = (item for item in self._manifests if item.kind not in ("Namespace", CRD_KIND))
         release = plan_release(self._manifests, is_upgrade=any(map(applier.find_existing, own_objects)))
@@ -182,53 +173,34 @@ class Application:
         placements = reporter.list_placements()
         updated = [item for item in self._existing if item.manifest in workloads.values()]
         outcomes = [_summarize_update(cluster, item, placements) for item in updated]
-        quota_stalls, quota_delays = _describe_quota_delays(cluster, outcomes)
-        self._audit.report(take_census(cluster), _list_reported_pods(placements, outcomes), cluster.experiment.notes)
-        warnings = [
-            *self._initial_warnings,
-            *iter_scheduled_first_warnings(self._select_competing_pods(placements, workloads)),
-            *await collect_scheduler_warnings(cluster, placements),
-            *applier.warnings,
-            *iter_manifest_warnings(cluster, applier.applied, placements, [item.manifest for item in updated]),
-            *iter_placement_warnings(cluster, placements, workloads),
-            *reporter.warnings,
-            *(() if self._notes else cluster.experiment.notes.list_warnings()),
-            *iter_unready_warnings(cluster, outcomes),
-            *quota_delays,
-        ]
-        failures = list(self._hook_failures)
+        self._audit.report(take_census(cluster), _list_reported_pods(placements, outcomes))
+        if cluster.profile == KestrelAlgorithm.name:
+            await check_kestrel(cluster, placements)
+        check_applied_objects(cluster, applier.applied, placements, [item.manifest for item in updated])
+        check_placements(cluster, placements, workloads)
+        check_unready_pods(cluster, outcomes)
+        failures = [*self._hook_failures, *iter_service_failures(cluster)]
         if not cluster.experiment.is_settled:
-            failures.append(UNSETTLED_MESSAGE)
+            failures.append("the change would not finish")
         # A controller that keeps failing may not have created all its pods, so the placements could wrongly look
         # complete. If a pod is already reported as not placed, its message gives the cause.
         if all(placement.node for placement in placements):
             failures += _iter_controller_errors(cluster, workloads.values(), self._earlier_errors)
         failures += _iter_missing_controllers(cluster, workloads.values())
-        failures += quota_stalls
+        failures += _check_quota_delays(cluster, outcomes)
         if cluster.is_upstream and not any(outcome.stuck for outcome in outcomes):
             failures += _iter_rollout_races(cluster)
-        for problem in (
-            await find_container_problems(cluster, _list_started_pods(cluster, placements)) if scripts else ()
-        ):
-            (failures if problem.is_fatal else warnings).append(str(problem))
         if scripts:
-            warnings += await self._bystanders.list_warnings()
+            failures += await check_containers(cluster, _list_started_pods(cluster, placements))
+            await self._bystanders.report()
         return Prediction(
             placements,
             outcomes=outcomes,
-            warnings=list(dict.fromkeys(warnings)),
+            warnings=list(cluster.warnings),
             rejections=applier.rejections,
             failures=failures,
             unstarted=reporter.unstarted,
         )
-
-    def _select_competing_pods(self, placements: Sequence[Placement], workloads: Collection[Workload]) -> list[str]:
-        """Return the keys of the pods that were scheduled before the change, if they can have changed the answer."""
-        has_further_question = self._notes is not None
-        lacks_room = self.rejections or any(item.victims or not item.would_run for item in placements)
-        if has_further_question or lacks_room or self._has_earlier_victims:
-            return list(self._scheduled_first)
-        return [key for key, workload in self._scheduled_first.items() if workload in workloads]
 
 
 def _list_reported_pods(placements: Sequence[Placement], outcomes: Iterable[WorkloadOutcome]) -> set[str]:
@@ -239,8 +211,8 @@ def _list_reported_pods(placements: Sequence[Placement], outcomes: Iterable[Work
     return keys
 
 
-def _describe_quota_delays(cluster: ClusterCopy, outcomes: Sequence[WorkloadOutcome]) -> tuple[list[str], list[str]]:
-    """Describe the workloads that had to wait for a quota: first the rollouts that count as stalled, then the rest.
+def _check_quota_delays(cluster: ClusterCopy, outcomes: Sequence[WorkloadOutcome]) -> list[str]:
+    """Return a failure for each rollout that a quota stalls, and warn about the other workloads that wait for one.
 
     A simulated controller retries within a minute, whereas a real one doubles its delay up to 1,000 seconds.
     """
@@ -248,14 +220,13 @@ def _describe_quota_delays(cluster: ClusterCopy, outcomes: Sequence[WorkloadOutc
     rollouts = log.denied_by_quota & {(item.namespace, item.name) for item in outcomes if item.deleted}
     stuck = {(item.namespace, item.name) for item in outcomes if item.stuck}
     stalls: list[str] = []
-    delays: list[str] = []
     for workload in log.delayed_by_quota if cluster.is_upstream else ():
         if workload in stuck:
             continue
         namespace, name = workload
         message = f"{name} {_QUOTA_DELAY_MESSAGE}"
         if workload not in rollouts:
-            delays.append(message)
+            cluster.warnings.add("QuotaDelay", name)
             continue
         kind, _, short_name = name.partition("/")
         obj = cluster.registry.lookup.get(SCHEDULING_KINDS[kind], namespace, short_name)
@@ -267,8 +238,8 @@ def _describe_quota_delays(cluster: ClusterCopy, outcomes: Sequence[WorkloadOutc
         elif any(other[0] == namespace and other != workload for other in _iter_workloads_of_deleted_pods(cluster)):
             # This controller creates a pod only after the old one is gone. The quota's status then lags for just a
             # moment, so a longer wait is possible only if the pods of another workload have to stop too.
-            delays.append(message)
-    return stalls, delays
+            cluster.warnings.add("QuotaDelay", name)
+    return stalls
 
 
 def _iter_workloads_of_deleted_pods(cluster: ClusterCopy) -> Iterator[Workload]:
@@ -336,8 +307,7 @@ async def _run_hooks(cluster: ClusterCopy, applier: Applier, hooks: Iterable[Man
         pods = [pod.get_object() for pod in list_workload_pods(cluster.store, stored)]
         # The hook has completed, so any failed pod was followed by a successful retry and can be ignored.
         pods = [pod for pod in pods if pod["status"].get("phase") != "Failed"]
-        problems = await find_container_problems(cluster, pods)
-        if fatal := [str(problem) for problem in problems if problem.is_fatal]:
+        if fatal := await check_containers(cluster, pods):
             return [*fatal, message]
     return []
 

@@ -9,7 +9,6 @@ from kube32_sim.apimachinery.group_resources import NODES, PODS, SERVICES
 from kube32_sim.apimachinery.meta import get_controller_of, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import offload
-from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload
@@ -21,24 +20,21 @@ from kube32_sim.features.preview.questions.apply.manifests import (
     identify,
     is_workload,
 )
-from kube32_sim.features.preview.questions.board_overhead import collect_overhead_warnings
+from kube32_sim.features.preview.questions.board_overhead import check_board_overhead
 from kube32_sim.features.preview.results import Placement, WorkloadOutcome
-from kube32_sim.features.preview.scheduling.kestrel_input import PREEMPTION_WARNING, iter_pod_limit_warnings
-from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, collect_kube32_warnings, create_dry_run
+from kube32_sim.features.preview.scheduling.kestrel_input import (
+    check_pod_limits,
+)
+from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.kinds import DYNAMIC_ADMISSION_KINDS
-from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
+from kube32_sim.scheduler.cache import get_pod_key
 
 UPSTREAM_ONLY_KINDS = ("StatefulSet", "ReplicaSet", "ReplicationController", "HorizontalPodAutoscaler")
-_CRON_JOB_WARNING = "CronJobs are skipped; to preview one, create a Job manifest from its spec.jobTemplate"
 
 
-async def collect_scheduler_warnings(cluster: ClusterCopy, placements: Sequence[Placement]) -> Sequence[str]:
-    """Return warnings about what the scheduler ignores. Raise PreviewError for what Kestrel does not support."""
+async def check_kestrel(cluster: ClusterCopy, placements: Sequence[Placement]) -> None:
+    """Warn about what Kestrel ignores, and raise PreviewError for what it does not support."""
     state = cluster.state
-    if cluster.profile == DEFAULT_PROFILE:
-        return list(collect_kube32_warnings(state.nodes))
-    if cluster.profile != KestrelAlgorithm.name:
-        return ()
     # Leave out the DaemonSet pods that their controller has bound itself, because Kestrel never sees them.
     pods = [
         item.pod
@@ -46,66 +42,41 @@ async def collect_scheduler_warnings(cluster: ClusterCopy, placements: Sequence[
         if "DaemonSet/" not in item.pod.owner or not item.pod.obj["spec"].get("nodeName")
     ]
     scheduler = await offload(create_dry_run, state, cluster.profile, pods)
-    warnings = list(scheduler.warnings)
-    if any(placement.victims for placement in placements):
-        warnings.append(PREEMPTION_WARNING)
+    cluster.warnings.extend(scheduler.warnings)
+    cluster.warnings.add("BudgetsIgnored", (victim.pod for item in placements for victim in item.victims))
     used = {placement.node for placement in placements}
     nodes = (node for node in state.nodes if node["metadata"]["name"] in used)
-    warnings += iter_pod_limit_warnings(nodes, cluster.scheduler.cache)
-    return warnings
+    check_pod_limits(nodes, cluster.scheduler.cache, cluster.warnings)
 
 
-def iter_initial_warnings(cluster: ClusterCopy) -> Iterator[str]:
-    """Yield the warnings about the cluster as it was read. Call this before starting another experiment."""
-    yield from cluster.state.warnings
-    yield from cluster.loaded.warnings
-    first = list_pods_scheduled_first(cluster)
-    # If the real scheduler has rejected such a pod, either the cluster has changed since or the copy lacks a rule.
-    if rejected := [key for key in first if key in cluster.loaded.unschedulable_pods]:
-        yield f"the cluster's scheduler found no node for pods that fit in the preview: {format_names(rejected)}"
-
-
-def list_pods_scheduled_first(cluster: ClusterCopy) -> dict[str, Workload]:
-    """Return the workload of each pod, by key, that was created or got a node while the copy first settled."""
-    log = cluster.experiment.log
-    scheduled = (stored for stored in cluster.scope.list_active(PODS) if stored.uid in log.decisions)
-    pods = {stored.key: find_workload(cluster.store, stored.get_object()) for stored in scheduled}
-    return pods | {record.latest.key: record.workload for record in log.created.values() if not record.is_deleted}
-
-
-def iter_scheduled_first_warnings(keys: Sequence[str]) -> Iterator[str]:
-    if keys:
-        yield f"pending or missing pods of existing workloads are scheduled first: {format_names(keys)}"
-
-
-def iter_manifest_warnings(
+def check_applied_objects(
     cluster: ClusterCopy,
     applied: Sequence[tuple[Manifest, JsonObject]],
     placements: Sequence[Placement],
     updated: Collection[Manifest],
-) -> Iterator[str]:
-    """Yield warnings about manifests that do less than expected. `updated` are those of existing workloads."""
+) -> None:
+    """Warn about manifests that do less than expected. `updated` are those of existing workloads."""
     pod_counts = Counter(placement.pod.source for placement in placements)
     for manifest, obj in applied:
+        name = f"{manifest.kind}/{manifest.name}"
         if manifest.kind == "CronJob":
-            yield f"{manifest.display_name}: {_CRON_JOB_WARNING}"
+            cluster.warnings.add("CronJobSkipped", name)
         elif manifest.kind in UPSTREAM_ONLY_KINDS and not cluster.is_upstream:
-            yield f"{manifest.display_name}: kube32 has no controller for this kind; use --profile kubernetes"
+            cluster.warnings.add("NoController", name)
         elif is_workload(manifest) and not pod_counts[manifest.display_name] and manifest not in updated:
-            yield f"{manifest.display_name}: creates no pods{_explain_no_pods(obj)}"
+            cluster.warnings.add("NoPods", name, _explain_no_pods(obj))
         elif manifest in updated and cluster.is_upstream and (reason := find_rollout_hold(obj["spec"])):
-            yield f"{manifest.display_name}: existing pods keep their template and a new one is not tried: {reason}"
+            cluster.warnings.add("RolloutHeld", name, reason)
         if manifest.kind == "Job" and _has_later_indexes(cluster, obj, pod_counts[manifest.display_name]):
-            yield f"{manifest.display_name}: assuming that its scripts also work for the indexes that start later"
-        for name, service in _iter_unserved_webhooks(cluster, obj):
-            yield f'{manifest.display_name}: webhook "{name}" rejects requests until Service {service} has a ready pod'
+            cluster.warnings.add("IndexesNotRun", name)
+        for webhook, service in _iter_unserved_webhooks(cluster, obj):
+            cluster.warnings.add("WebhookWithoutPods", service, webhook)
         if manifest in updated and manifest.kind != "Pod" and (owner := get_controller_of(obj)):
-            controller = f"{owner.get('kind')}/{owner.get('name')}"
-            yield f"{manifest.display_name}: its controller {controller} may undo the change"
+            cluster.warnings.add("OperatorMayUndo", name, f"{owner.get('kind')}/{owner.get('name')}")
     workloads = {identify(obj) for manifest, obj in applied if is_workload(manifest)}
     workloads |= {placement.pod.workload for placement in placements}
     for workload in sorted(workloads):
-        yield from _iter_autoscaler_warnings(cluster, workload)
+        _check_autoscalers(cluster, workload)
 
 
 def _has_later_indexes(cluster: ClusterCopy, job: JsonObject, started: int) -> bool:
@@ -127,19 +98,16 @@ def _iter_unserved_webhooks(cluster: ClusterCopy, obj: JsonObject) -> Iterator[t
                 yield webhook["name"], key
 
 
-def iter_placement_warnings(
-    cluster: ClusterCopy, placements: Sequence[Placement], workloads: Collection[Workload]
-) -> Iterator[str]:
-    """Yield warnings about the order and the nodes of the new pods. `workloads` are those of the manifests."""
-    for record in cluster.experiment.log.created.values():
-        if record.is_outdated:
-            yield f"{record.workload[1]} scales up with its old template before the rollout starts"
+def check_placements(cluster: ClusterCopy, placements: Sequence[Placement], workloads: Collection[Workload]) -> None:
+    """Warn about the order and the nodes of the new pods. `workloads` are those of the manifests."""
+    records = cluster.experiment.log.created.values()
+    cluster.warnings.add("OldTemplateScaled", (record.workload[1] for record in records if record.is_outdated))
     competing = [item for item in placements if item.pod.workload in workloads and item.pod.owner]
     competing = [item for item in competing if item.pod.workload not in cluster.scope.hooks]
     kinds = list(dict.fromkeys(item.pod.owner.partition("/")[0] for item in competing))
     if len(kinds) > 1 and _may_depend_on_order(cluster, competing):
-        yield f"controllers may create pods in any order; this preview assumes the order {', '.join(kinds)}"
-    yield from _collect_board_warnings(cluster, placements)
+        cluster.warnings.add("ControllerOrder", kinds)
+    _check_boards(cluster, placements)
 
 
 def _may_depend_on_order(cluster: ClusterCopy, placements: Sequence[Placement]) -> bool:
@@ -175,30 +143,35 @@ def find_rollout_hold(spec: JsonObject) -> str:
 
 def _explain_no_pods(workload: JsonObject) -> str:
     if workload["kind"] == "Pod":
-        return ": a controller deletes it, because it is one replica too many or its owner does not exist"
+        return "a controller deletes it, because it is one replica too many or its owner does not exist"
     spec = workload["spec"]
     for field, value in (("replicas", 0), ("parallelism", 0), ("completions", 0), ("paused", True), ("suspend", True)):
         if spec.get(field) == value:
-            return f": spec.{field} is {str(value).lower()}"
-    return ": no node matches its nodeSelector and tolerations" if workload["kind"] == "DaemonSet" else ""
+            return f"spec.{field} is {str(value).lower()}"
+    return (
+        "no node matches its nodeSelector and tolerations"
+        if workload["kind"] == "DaemonSet"
+        else "its controller asks for none"
+    )
 
 
-def _iter_autoscaler_warnings(cluster: ClusterCopy, workload: Workload) -> Iterator[str]:
+def _check_autoscalers(cluster: ClusterCopy, workload: Workload) -> None:
     for stored in list_autoscalers(cluster.store, workload):
         autoscaler = stored.get_object()
         spec = autoscaler["spec"]
         replicas = get_nested(autoscaler, "status.desiredReplicas") or 0
         maximum = spec["maxReplicas"]
         if maximum > max(replicas, spec.get("minReplicas", 1)):
-            yield f"HorizontalPodAutoscaler {stored.key} may scale {workload[1]} up to {maximum} pods under load"
+            cluster.warnings.add("AutoscalerMayScale", stored.key, workload[1], maximum)
 
 
-def iter_unready_warnings(cluster: ClusterCopy, outcomes: Iterable[WorkloadOutcome]) -> Iterator[str]:
+def check_unready_pods(cluster: ClusterCopy, outcomes: Iterable[WorkloadOutcome]) -> None:
     for outcome in outcomes:
-        if outcome.stuck and (nodes := _list_blocking_nodes(cluster, (outcome.namespace, outcome.name))):
-            yield f"{outcome.name} waits for pods to stop on nodes that are not Ready: {format_names(nodes)}"
-        if unready := [pod["metadata"]["name"] for pod in outcome.kept if describe_startup_problem(pod)]:
-            yield f"{outcome.name} keeps pods that are not ready: {format_names(unready)}"
+        if outcome.stuck:
+            nodes = _list_blocking_nodes(cluster, (outcome.namespace, outcome.name))
+            cluster.warnings.add("RolloutWaitsForNode", nodes, outcome.name)
+        unready = [pod["metadata"]["name"] for pod in outcome.kept if describe_startup_problem(pod)]
+        cluster.warnings.add("UnreadyPodsKept", unready, outcome.name)
 
 
 def _list_blocking_nodes(cluster: ClusterCopy, workload: Workload) -> list[str]:
@@ -212,7 +185,7 @@ def _list_blocking_nodes(cluster: ClusterCopy, workload: Workload) -> list[str]:
     return nodes
 
 
-def _collect_board_warnings(cluster: ClusterCopy, placements: Sequence[Placement]) -> list[str]:
+def _check_boards(cluster: ClusterCopy, placements: Sequence[Placement]) -> None:
     store = cluster.store
 
     def pods_on(node: str) -> Iterator[JsonObject]:
@@ -223,5 +196,6 @@ def _collect_board_warnings(cluster: ClusterCopy, placements: Sequence[Placement
 
     stuck = [item.pod.obj for item in placements if not item.would_run]
     started = [(item.node, item.pod.obj) for item in placements if item.would_run]
-    hints = collect_hints(cluster.state.nodes, stuck, cluster.state.server_profile)
-    return [*hints, *collect_overhead_warnings(started, get_node, pods_on)]
+    for hint in collect_hints(cluster.state.nodes, stuck, cluster.state.server_profile):
+        cluster.warnings.add("TooLargeForBoards", map(get_pod_key, stuck), hint)
+    check_board_overhead(started, get_node, pods_on, cluster.warnings)

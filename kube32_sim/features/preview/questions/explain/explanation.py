@@ -18,11 +18,6 @@ from kube32_sim.features.preview.accounting.census import take_census
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods
 from kube32_sim.features.preview.cluster_copy.owners import REVISION_LABEL
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
-from kube32_sim.features.preview.questions.apply.warnings import (
-    iter_initial_warnings,
-    iter_scheduled_first_warnings,
-    list_pods_scheduled_first,
-)
 from kube32_sim.features.preview.questions.explain.node_changes import (
     propose_node_additions,
     propose_node_fixes,
@@ -80,7 +75,6 @@ class Explanation:
     changes: tuple[ProposedChange, ...] = ()
     change_pair: tuple[ProposedChange, ...] = ()
     limits: tuple[RequestHeadroom, ...] = ()
-    warnings: tuple[str, ...] = ()
     is_created: bool = True
 
     @property
@@ -106,18 +100,19 @@ async def explain_placement(cluster: ClusterCopy, placement: Placement) -> Expla
     # If the pod runs on a board, add its requests back to the free resources that the board reports.
     state = release_pods(state, [stored.get_object()])
     scheduler = create_dry_run(state, cluster.profile, [replace(candidate, obj=pod)])
-    explanation = Explanation(placement, cluster.profile, warnings=scheduler.warnings)
+    cluster.warnings.extend(scheduler.warnings)
     if placement.would_run:
-        return replace(explanation, limits=tuple(iter_headroom(scheduler, pod)))
+        return Explanation(placement, cluster.profile, limits=tuple(iter_headroom(scheduler, pod)))
     search = _ChangeSearch(cluster, state, scheduler, pod)
     changes = sorted(await search.find_single_changes(), key=lambda change: change.sort_key)
     pair = () if changes else await search.find_pair()
-    warnings = (*explanation.warnings, *(_iter_replica_warnings(cluster, pod) if changes or pair else ()))
-    return replace(explanation, changes=tuple(changes), change_pair=pair, warnings=warnings)
+    if changes or pair:
+        _check_other_replicas(cluster, pod)
+    return Explanation(placement, cluster.profile, changes=tuple(changes), change_pair=pair)
 
 
-def _iter_replica_warnings(cluster: ClusterCopy, pod: JsonObject) -> Iterator[str]:
-    """Yield a warning if other pods of the workload are pending, missing or still to be updated."""
+def _check_other_replicas(cluster: ClusterCopy, pod: JsonObject) -> None:
+    """Warn if other pods of the workload are pending, missing or still to be updated."""
     namespace, workload = find_workload(cluster.store, pod)
     kind, _, name = workload.partition("/")
     owner = cluster.store.get(SCHEDULING_KINDS[kind], f"{namespace}/{name}") if kind in WORKLOAD_KINDS else None
@@ -128,21 +123,12 @@ def _iter_replica_warnings(cluster: ClusterCopy, pod: JsonObject) -> Iterator[st
     updated = (other for other in pods if all(other.labels.get(label) == value for label, value in revision.items()))
     placed = sum(bool(other.get_field_value("spec.nodeName")) for other in updated)
     if (get_nested(owner.get_object(), "spec.replicas") or len(pods)) - placed > 1:
-        yield f"the changes were tried only for this pod; other pods of {workload} may still not fit"
+        cluster.warnings.add("OtherReplicas", workload)
 
 
-def list_pending_pod_warnings(cluster: ClusterCopy, placement: Placement) -> list[str]:
-    """Return what the explanation of an existing pending pod leaves out, given a copy that has only settled."""
-    notes = cluster.experiment.notes
-    census = take_census(cluster)
-    audit = Audit(cluster)
-    audit.report(census, {placement.pod.key, *(victim.pod for victim in placement.victims)}, notes)
-    # The pod has no node, so the explanation will suggest ways to fit it in. Warn about other pods that may need the
-    # same room later, or that may soon free some.
-    if not placement.node:
-        audit.report_full_cluster(census, notes)
-    others = [key for key in list_pods_scheduled_first(cluster) if key != placement.pod.key]
-    return [*iter_initial_warnings(cluster), *iter_scheduled_first_warnings(others), *notes.list_warnings()]
+def audit_pending_pod(cluster: ClusterCopy, placement: Placement) -> None:
+    """Warn about what the explanation of an existing pending pod leaves out, given a copy that has only settled."""
+    Audit(cluster).report(take_census(cluster), {placement.pod.key, *(victim.pod for victim in placement.victims)})
 
 
 def iter_headroom(scheduler: DryRunScheduler, pod: JsonObject) -> Iterator[RequestHeadroom]:

@@ -46,20 +46,20 @@ class SuggestionTrials:
     async def run(self, changes: Sequence[ProposedChange]) -> Placement | None:
         """Return the pod's placement after the changes, or None if it does not run or the changes do harm.
 
-        They do harm if another new pod stays pending, or if a backend such as the cluster's DNS loses its last pod.
+        They do harm if they evict another replica, if another new pod stays pending, or if a backend such as the
+        cluster's DNS loses its last pod.
         """
         cluster = self._cluster
         down_nodes = set(cluster.loaded.down_nodes)
         async with cluster.trial() as experiment:
-            earlier_outages = set(experiment.outages)
             # If admission rejects a change, the pod does not run, and the check below discards the suggestion.
             with suppress(ApiError):
                 await self._make_changes(changes)
             await cluster.settle()
             stored = cluster.store.get(PODS, get_pod_key(self._pod))
             placement = stored and PlacementReporter(cluster, {}).describe_existing(stored)
-            outages = experiment.outages - earlier_outages
-            has_side_effects = self._has_side_effects(changes) or any(item.name in outages for item in cluster.backends)
+            has_outage = any(backend.name in experiment.outages for backend in cluster.backends)
+            has_side_effects = has_outage or self._has_side_effects(changes)
         cluster.loaded.down_nodes |= down_nodes
         return placement if placement and placement.would_run and not has_side_effects else None
 
@@ -70,9 +70,14 @@ class SuggestionTrials:
         # last pod, and a ReplicaSet prefers one that is not ready.
         if any(change.deleted_pod and cluster.store.get(PODS, get_pod_key(change.deleted_pod)) for change in changes):
             return True
+        # Taking the place of another replica of the same workload only changes which of them is pending.
+        own = find_workload(cluster.store, self._pod)
+        victims = [pod for uid, pod in log.deleted.items() if log.preemptors.get(uid) == get_pod_key(self._pod)]
+        victims += (change.deleted_pod for change in changes if change.deleted_pod)
+        if any(find_workload(cluster.store, victim) == own for victim in victims):
+            return True
         # Look for new pods that are left pending. Two kinds do not count: further pods of the explained pod's own
         # workload, and the replacements of preempted pods, which the suggestion already names.
-        own = find_workload(cluster.store, self._pod)
         return any(
             record.latest.key in cluster.scheduler.cache.waiting
             for uid, record in log.created.items()

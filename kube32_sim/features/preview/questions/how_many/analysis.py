@@ -15,10 +15,9 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.accounting.audit import Audit
 from kube32_sim.features.preview.accounting.census import take_census
-from kube32_sim.features.preview.accounting.new_pods import NewPodChecks
-from kube32_sim.features.preview.cluster_copy.notes import Notes
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import get_scale_target, list_autoscalers
+from kube32_sim.features.preview.output.warnings import format_warnings
 from kube32_sim.features.preview.questions.apply.containers import find_container_problems, runs_script
 from kube32_sim.features.preview.questions.apply.manifests import Applier, is_workload, list_hook_events
 from kube32_sim.features.preview.questions.apply.prediction import count_requested_pods, predict
@@ -34,6 +33,7 @@ from kube32_sim.features.preview.questions.survive import FailureAnalysis, analy
 from kube32_sim.features.preview.results import CandidatePod, Placement, Prediction, PreviewError
 from kube32_sim.features.preview.source.decoding import POD, decode_existing
 from kube32_sim.features.preview.source.kinds import DYNAMIC_ADMISSION_KINDS
+from kube32_sim.features.preview.warnings import Warnings
 
 # Up to this many pods are always created in the copy to confirm the count. More are created only if something besides
 # the scheduler, such as a quota, may limit them.
@@ -45,11 +45,7 @@ _QUOTA_ERROR = "exceeded quota"
 
 
 class CapacityAnalysis:
-    """The analysis of how many more pods of the manifests' workloads fit. Call `prepare` first.
-
-    Attributes:
-        warnings, notes: What the user must know about the count.
-    """
+    """The analysis of how many more pods of the manifests' workloads fit. Call `prepare` first."""
 
     def __init__(self, cluster: ClusterCopy, progress: Callable[[int], object] = int) -> None:
         self._cluster = cluster
@@ -58,10 +54,9 @@ class CapacityAnalysis:
         self._templates: list[Template] = []
         self._has_other_limits = False
         self._has_run_scripts = False
-        self._new_pod_checks = NewPodChecks(cluster)
-        self.notes = Notes()
         self._state = cluster.state
-        self.warnings: list[str] = []
+        # These are the warnings of the answer, even while `cluster.warnings` are those of a trial.
+        self._warnings = cluster.warnings
 
     async def prepare(self, manifests: Sequence[Manifest], counts: Mapping[str, int]) -> None:
         """Apply the manifests other than workloads, and create one pod of each workload to see it admitted.
@@ -78,16 +73,17 @@ class CapacityAnalysis:
         self._workloads = list(filter(is_workload, manifests))
         requested = _resolve_counts(self._workloads, counts)
         supporting = [item for item in manifests if not is_workload(item)]
-        others = await predict(self._cluster, supporting, notes=self.notes, is_partial=True)
+        others = await predict(self._cluster, supporting, is_partial=True)
         if others.rejections:
             raise PreviewError("\n".join(others.rejections))
-        self.warnings += others.warnings
-        Audit(self._cluster).report_full_cluster(take_census(self._cluster), self.notes)
+        for failure in others.failures:
+            self._warnings.add("TrialFailed", (item.source for item in supporting), failure)
+        self._audit = Audit(self._cluster)
         self._state = self._cluster.capture_state()
         for manifest, count in zip(self._workloads, requested, strict=True):
             self._templates.append(Template(_get_template_name(manifest), await self._create_sample(manifest), count))
         self._has_other_limits |= any(self._cluster.state.objects.get(kind) for kind in DYNAMIC_ADMISSION_KINDS)
-        self._has_other_limits |= bool(self._new_pod_checks.small_cidrs)
+        self._has_other_limits |= bool(self._audit.new_pod_checks.small_cidrs)
 
     def _warn_about_autoscalers(self, manifests: Sequence[Manifest]) -> None:
         for workload in filter(is_workload, manifests):
@@ -98,27 +94,27 @@ class CapacityAnalysis:
             ]
             for autoscaler in autoscalers:
                 maximum = get_nested(autoscaler, "spec.maxReplicas")
-                self.warnings.append(f"the count ignores that an autoscaler limits {name} to {maximum} replicas")
+                self._warnings.add("AutoscalerIgnored", name, maximum)
 
     async def _create_sample(self, manifest: Manifest) -> CandidatePod:
         (sample,) = self._scale(manifest, 1)
-        async with self._cluster.trial():
-            prediction = await predict(self._cluster, [sample], notes=self.notes)
+        async with self._cluster.trial(keep_warnings=True):
+            prediction = await predict(self._cluster, [sample])
         if any(_QUOTA_ERROR not in line for line in prediction.rejections):
             raise PreviewError("\n".join(prediction.rejections))
-        self.warnings += [*prediction.failures, *prediction.warnings]
+        for failure in prediction.failures:
+            self._warnings.add("TrialFailed", _get_template_name(manifest), failure)
         placement = next((item for item in prediction.placements if item.pod.source == sample.display_name), None)
         if placement is not None:
             pod = placement.pod
         elif prediction.rejections and manifest.kind == "Pod":
-            pod = CandidatePod(decode_existing(manifest, POD)[0], source=manifest.display_name)
+            pod = CandidatePod(decode_existing(manifest, POD), source=manifest.display_name)
         else:
-            raise PreviewError("\n".join(prediction.rejections or prediction.warnings))
+            raise PreviewError("\n".join(prediction.rejections or format_warnings(prediction.warnings)))
         # Warn if existing pods of this workload are failing. `predict` could not find them, because `_scale` gives the
         # sample's workload a different name.
         workload = (manifest.namespace, f"{manifest.kind}/{manifest.name}")
-        for text, subject in self._new_pod_checks.evidence.iter_failing_peers(workload, pod.obj):
-            self.notes.add(text, subject)
+        self._warnings.add("PeerFailing", self._audit.new_pod_checks.evidence.iter_failing_peers(workload, pod.obj))
         spec = pod.obj["spec"]
         volumes = spec.get("volumes") or []
         # Remove the claims from the pod that the scheduler-only search repeats. Each real replica may get its own
@@ -170,11 +166,14 @@ class CapacityAnalysis:
         if has_identities and not self._has_run_scripts:
             self._has_run_scripts = True
             pods = [item.pod.obj for item in prediction.placements if item.would_run]
-            self.warnings += map(str, await find_container_problems(self._cluster, pods))
+            for problem in await find_container_problems(self._cluster, pods):
+                self._warnings.add("ContainerFailed", problem.workload[1], problem.text)
+            self._warnings.extend(item for item in self._cluster.warnings if item.kind == "ScriptsNotRun")
         # Check the new pods on all of their nodes. `_create_sample` placed only one pod, and the other nodes may lack
         # something that the pods need, such as a CSI driver.
-        for text, subject in self._new_pod_checks.iter_doubts(take_census(self._cluster)):
-            self.notes.add(text, subject)
+        self._audit.new_pod_checks.report(take_census(self._cluster), self._warnings)
+        # Only the copy shows whether the pods use up a quota that future pods need.
+        self._audit.report_shortages(self._cluster.scheduler.algorithm, self._warnings)
         running = []
         reason = None
         for template, manifests, count in zip(self._templates, scaled, counts, strict=True):
@@ -207,6 +206,7 @@ class CapacityAnalysis:
                 estimate = planner.estimate(mix=mix)
         if mix and self._has_other_limits and sum(estimate.fits) <= MAX_CONFIRMED:
             estimate = replace(estimate, fits=tuple((await self._try(estimate.fits))[0]))
+        self._audit.report_shortages(planner.scheduler.algorithm, self._warnings)
         return estimate, planner
 
     async def _confirm(self, per_round: Sequence[int], upper: int) -> tuple[int, StopReason | None]:
@@ -228,7 +228,7 @@ class CapacityAnalysis:
                 reason = problem
             rounds = min(limit, 4 * works) if reason is None else (works + fails) // 2
         if reason is None and limit < upper:
-            self.warnings.append(f"quotas, volumes and admission policies were checked only up to {limit * size} pods")
+            self._warnings.add("CountNotConfirmed", (item.name for item in self._templates), limit * size)
         return works, reason
 
     async def estimate_survival(self, planner: CapacityPlanner, domain_type: str) -> FailureAnalysis:
@@ -236,19 +236,20 @@ class CapacityAnalysis:
         found = estimate_resilient_capacity(planner, domain_type, self._progress)
         upper = min(found.rounds or 0, max(1, MAX_CONFIRMED // sum(planner.per_round)))
         if upper < (found.rounds or 0):
-            self.warnings.append(f"failures were simulated only with {upper * sum(planner.per_round)} more pods")
+            names = (item.name for item in self._templates)
+            self._warnings.add("SurvivalNotConfirmed", names, upper * sum(planner.per_round))
+        # Each attempt gets its own warnings, because the user should see only those of the attempt that is returned.
+        warnings: dict[int, Warnings] = {}
 
         async def simulate(rounds: int) -> FailureAnalysis:
-            # Each attempt gets its own notes, because the user should see only those of the attempt that is returned.
-            notes = Notes()
             async with self._cluster.trial():
                 await self._create([rounds * count for count in planner.per_round])
-                analysis = await analyze_failures(self._cluster, domain_type, notes, self._progress)
-            warnings = (*found.warnings, *analysis.warnings, *notes.list_warnings())
-            return replace(analysis, rounds=rounds, warnings=warnings)
+                warnings[rounds] = self._cluster.experiment.warnings = Warnings()
+                return replace(await analyze_failures(self._cluster, domain_type, self._progress), rounds=rounds)
 
         failing = await simulate(upper)
         if failing.is_survivable:
+            self._warnings.extend(warnings[upper])
             worst = failing.worst if found.rounds is None else found.worst
             return replace(failing, rounds=found.rounds or 0, unbounded=found.unbounded, worst=worst)
         surviving = None
@@ -262,6 +263,7 @@ class CapacityAnalysis:
             else:
                 upper = middle
                 failing = analysis
+        self._warnings.extend(warnings[max(low, 0)])
         return replace(failing, rounds=None) if surviving is None else replace(surviving, worst=failing.worst)
 
 

@@ -12,16 +12,13 @@ from dataclasses import dataclass
 from math import gcd
 
 from kube32_sim.apimachinery.meta import get_name
-from kube32_sim.apimachinery.quantity import QuantityError
-from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import format_noun_and_names
-from kube32_sim.features.preview.questions.board_overhead import collect_overhead_warnings
+from kube32_sim.features.preview.questions.board_overhead import check_board_overhead
 from kube32_sim.features.preview.results import CandidatePod
 from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler, count_shortages
+from kube32_sim.features.preview.scheduling.kestrel_input import check_pod_limits
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel.models import Amounts
-from kube32_sim.scheduler.kestrel.translation.resources import get_pod_limit
 
 MAX_PODS = 50_000  # if this many pods fit, no limit is reported
 # The search stops after this many rounds that consume no resources, because any number of such pods would fit.
@@ -100,7 +97,6 @@ class CapacityEstimate:
     usage: tuple[ResourceUsage, ...]
     by_node: Mapping[str, tuple[ResourceUsage, ...]]
     tried: int
-    warnings: tuple[str, ...] = ()
 
     @property
     def additional_pods(self) -> tuple[int, ...] | None:
@@ -154,6 +150,7 @@ class CapacityPlanner:
         if not mix:
             summary = self._summarize(counted)
         nodes, usage, by_node = summary
+        self._check_nodes(counted or bound_pods)
         return CapacityEstimate(
             self.scheduler.policy.name,
             self.templates,
@@ -166,11 +163,6 @@ class CapacityPlanner:
             usage,
             by_node,
             sum(map(len, self.rounds)),
-            (
-                *self.scheduler.warnings,
-                *self._collect_pod_limit_warnings(nodes),
-                *self._collect_overhead_warnings(counted or bound_pods),
-            ),
         )
 
     def _place_candidates(self) -> tuple[list[BoundPod], tuple[int, ...]]:
@@ -264,38 +256,20 @@ class CapacityPlanner:
             for index, resource in enumerate(self.scheduler.resources)
         )
 
-    def _collect_overhead_warnings(self, bound_pods: Sequence[BoundPod]) -> list[str]:
+    def _check_nodes(self, bound_pods: Sequence[BoundPod]) -> None:
+        """Warn about the nodes whose real kubelets would not run all the pods that the scheduler gave them."""
         scheduler = self.scheduler
-        placed = ((bound_pod.node, bound_pod.obj) for bound_pod in bound_pods)
-        return collect_overhead_warnings(
-            placed, scheduler.kubelet_nodes.get, lambda node: (pod.obj for pod in scheduler.existing_pods.get(node, ()))
+        used = {bound_pod.node for bound_pod in bound_pods}
+        check_pod_limits(
+            (node for node in self.state.nodes if get_name(node) in used), scheduler.cache, scheduler.warnings
         )
-
-    def _collect_pod_limit_warnings(self, nodes: Mapping[str, tuple[int, ...]]) -> list[str]:
-        """Return a warning if any node would exceed its pod limit, and an empty list otherwise.
-
-        Only the kubernetes profile enforces that limit during scheduling.
-        """
-        limits = {get_name(node): _get_pod_limit(node) for node in self.state.nodes}
-        existing = {name: len(bound_pods) for name, bound_pods in self.scheduler.existing_pods.items()}
-        exceeded = [
-            name
-            for name, counts in nodes.items()
-            if (maximum := limits.get(name)) is not None and sum(counts) + existing.get(name, 0) > maximum
-        ]
-        if not exceeded:
-            return []
-        subject = f"{format_noun_and_names('node', exceeded)} would exceed {'its' if len(exceeded) == 1 else 'their'}"
-        profile = self.scheduler.policy.name
-        return [f"{subject} pod limit, which the {profile} profile does not enforce"]
+        check_board_overhead(
+            ((bound_pod.node, bound_pod.obj) for bound_pod in bound_pods),
+            scheduler.kubelet_nodes.get,
+            lambda node: (pod.obj for pod in scheduler.existing_pods.get(node, ())),
+            scheduler.warnings,
+        )
 
 
 def _compute_free_by_node(scheduler: DryRunScheduler) -> dict[str, Amounts]:
     return {name: tuple(max(0, amount) for amount in node.free) for name, node in scheduler.table.nodes.items()}
-
-
-def _get_pod_limit(node: JsonObject) -> int | None:
-    try:
-        return get_pod_limit(node)
-    except QuantityError:
-        return None

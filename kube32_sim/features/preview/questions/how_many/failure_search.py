@@ -13,7 +13,6 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from kube32_sim.apimachinery.util.terminal import format_noun_and_names
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.questions.how_many.capacity import CapacityPlanner
 from kube32_sim.features.preview.questions.survive import (
@@ -36,7 +35,7 @@ def estimate_resilient_capacity(
     `domain_type` selects node or zone failures. Call `planner.fill` first. Its rounds of pods are then removed
     until the pods of any failed domain can be rescheduled, so the planner is of no further use.
     """
-    domains, warnings = find_failure_domains(planner.state, domain_type)
+    domains = find_failure_domains(planner.state, domain_type, planner.scheduler.warnings)
     analyzer = NodeFailureAnalyzer(
         planner.scheduler, domains, [bound_pod for bound_pods in planner.rounds for bound_pod in bound_pods]
     )
@@ -45,9 +44,9 @@ def estimate_resilient_capacity(
         progress(1)
         last_round = planner.rounds.pop()
         analyzer.remove_pods(last_round)
-    warnings += analyzer.iter_ignored_constraint_warnings()
+    analyzer.report_ignored_constraints()
     failures = analyzer.simulate_failures()
-    analysis = FailureAnalysis(domain_type, failures, find_worst_failure(failures), warnings=tuple(warnings))
+    analysis = FailureAnalysis(domain_type, failures, find_worst_failure(failures))
     if strands_pods:
         return analysis
     if last_round is None:
@@ -130,14 +129,11 @@ class NodeFailureAnalyzer:
         for node in nodes:
             yield from filter(_is_movable, self._new_pods.get(node, ()))
 
-    def iter_ignored_constraint_warnings(self) -> Iterator[str]:
-        """Yield warnings about constraints that Kestrel ignores when it reschedules existing pods."""
-        by_problem: dict[str, list[str]] = {}
+    def report_ignored_constraints(self) -> None:
+        """Warn about constraints that Kestrel ignores when it reschedules existing pods."""
         for bound_pod in self._list_movable_pods([node for nodes in self._domains.values() for node in nodes]):
-            for problem in map(str, bound_pod.ignored):
-                by_problem.setdefault(problem, []).append(format_namespaced_name(bound_pod.obj))
-        for problem, names in by_problem.items():
-            yield f"rescheduling {format_noun_and_names('pod', names)} ignores {problem}"
+            for problem in bound_pod.ignored:
+                self._scheduler.warnings.add("ConstraintIgnored", format_namespaced_name(bound_pod.obj), problem)
 
 
 class CapacityPrecheck:

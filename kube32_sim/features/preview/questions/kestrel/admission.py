@@ -26,6 +26,7 @@ from kube32_sim.features.preview.source.kinds import CLUSTER_SCOPED_KINDS, DYNAM
 from kube32_sim.features.preview.source.references import iter_references
 from kube32_sim.features.preview.source.server_options import INHERITED_OPTIONS
 from kube32_sim.features.preview.source.state import ClusterState, get_object_key
+from kube32_sim.features.preview.warnings import Warnings
 from kube32_sim.kubelet.linux.images import check_image_name
 from kube32_sim.scheduler.cache import needs_scheduling
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
@@ -89,7 +90,7 @@ def _admit(
     manifest: Manifest, state: ClusterState, names: set[tuple[str, str]], config: AdmissionConfig, *, lenient: bool
 ) -> JsonObject | None:
     namespace = manifest.namespace
-    warnings = list(manifest.warnings)
+    warnings = Warnings()
     pod = decode_strictly(replace(manifest, obj=strip_server_fields(manifest)), POD, warnings, lenient=lenient)
     metadata = pod["metadata"]
     metadata["namespace"] = namespace
@@ -97,7 +98,7 @@ def _admit(
         generated = (f"{metadata['generateName']}{number}" for number in count())
         metadata["name"] = next(name for name in generated if (namespace, name) not in names)
     has_quota = any(key[0] == namespace for key in state.index_objects("ResourceQuota"))
-    if warnings or has_quota or get_object_key(pod) in names or _needs_simulation(pod):
+    if manifest.warnings or any(warnings) or has_quota or get_object_key(pod) in names or _needs_simulation(pod):
         return None
     if not _has_references(pod, state, lenient=lenient):
         return None

@@ -12,8 +12,7 @@ from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.preview.results import CandidatePod, Placement, Prediction, Victim, limit_results
 from kube32_sim.features.preview.scheduling.dry_run import BoundPod
 from kube32_sim.features.preview.scheduling.kestrel_input import (
-    PREEMPTION_WARNING,
-    iter_pod_limit_warnings,
+    check_pod_limits,
     load_kestrel,
 )
 from kube32_sim.features.preview.scheduling.node_results import NodeEvaluator
@@ -73,8 +72,7 @@ class PodPlacer:
                 self._cache.assume(victim, selected[1].name)
         victims = tuple(self._record_victim(victim, name) for victim in evicted)
         filled = sorted({node, *(victim.node for victim in victims if victim.node)})
-        for warning in iter_pod_limit_warnings(map(self._nodes.__getitem__, filled), self._cache):
-            self._warn(warning)
+        check_pod_limits(map(self._nodes.__getitem__, filled), self._cache, self.warnings)
         message = f"Successfully assigned {name} to {node}"
         if victims:
             message += f" after evicting {pluralize(len(victims), 'pod')}"
@@ -103,19 +101,15 @@ class PodPlacer:
         name = self._names[entry] = format_namespaced_name(obj)
         # Warn about a duplicate name, because the list of victims could not tell the two pods apart.
         if name in self._used_names:
-            self._warn(f"multiple pods are named {name}; all of them are counted")
+            self.warnings.add("DuplicatePodName", name)
         return name
-
-    def _warn(self, text: str) -> None:
-        if text not in self.warnings:
-            self.warnings = (*self.warnings, text)
 
     def _record_victim(self, pod: Pod, preemptor: str) -> Victim:
         self._preemptors[pod] = preemptor
         if pod in self._existing:
-            self._warn(PREEMPTION_WARNING)
+            self.warnings.add("BudgetsIgnored", self._names[pod])
             for constraint in self._find_ignored_constraints(self._existing[pod]):
-                self._warn(f"pod {self._names[pod]} is evicted, and rescheduling it ignores {constraint}")
+                self.warnings.add("ConstraintIgnored", self._names[pod], constraint)
         return Victim(self._names[pod], pod.spec.priority, pod.node.name if pod.node is not None else "")
 
     def _find_ignored_constraints(self, victim: BoundPod) -> Iterator[str]:
@@ -148,5 +142,6 @@ def place_pods(
         progress(1)
     placements = placer.finalize(placements)
     unplaced = [placement.pod.obj for placement in placements if not placement.would_run]
-    hints = collect_hints(state.nodes, unplaced, state.server_profile)
-    return Prediction(placements, warnings=[*state.warnings, *placer.warnings, *hints])
+    for hint in collect_hints(state.nodes, unplaced, state.server_profile):
+        placer.warnings.add("TooLargeForBoards", map(format_namespaced_name, unplaced), hint)
+    return Prediction(placements, warnings=[*state.warnings, *placer.warnings])
