@@ -6,8 +6,7 @@ a POST, such as snapshots, register a `PostHandler`. Kubernetes' review APIs are
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Collection, Iterable
-from itertools import count
+from collections.abc import Awaitable, Callable, Iterable
 from typing import Protocol, cast, runtime_checkable
 
 from kube32_sim.apimachinery import errors
@@ -17,7 +16,6 @@ from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import yield_to_loop
-from kube32_sim.apimachinery.validation import names
 from kube32_sim.apiserver.registry.deletion import check_preconditions
 from kube32_sim.apiserver.registry.identity import ensure_no_resource_version
 from kube32_sim.apiserver.registry.interfaces import WriteRequest, WriteResult
@@ -27,7 +25,6 @@ from kube32_sim.storage.objects import DecodeCache, StoredObject
 from kube32_sim.storage.watch import Selection
 
 YIELD_EVERY = 8  # listed objects between yields to the event loop; a node's metrics require decoding all of its pods
-_USER_METADATA_FIELDS = ("labels", "annotations")  # the metadata that a client can set, besides the name
 
 
 class VirtualResource(Protocol):
@@ -44,20 +41,17 @@ class VirtualResource(Protocol):
 class CreatableResource(Protocol):
     """A virtual resource that supports create and delete.
 
-    `VirtualRegistry` checks names and preconditions first. Both verbs may raise ApiError.
+    `VirtualRegistry` checks for duplicates and preconditions first. Both verbs may raise ApiError.
     """
 
     async def create(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         """Create an object, unless this is a dry run, and return it without apiVersion and kind.
 
-        `obj` has a valid, unused name. Its metadata contains only the name, labels and annotations.
+        `obj` has an unused name, which the resource must validate.
         """
 
     async def delete(self, request: WriteRequest) -> None:
         """Delete an object that is known to exist."""
-
-    def get_pending_names(self) -> Collection[str]:
-        """Return the names of objects still being created, which generated names must avoid."""
 
 
 class UpdatableResource(VirtualResource, Protocol):
@@ -139,17 +133,7 @@ class VirtualRegistry:
         resource = self._require_creatable(resource_type, "create")
         metadata = obj.setdefault("metadata", {})
         ensure_no_resource_version(request, metadata)
-        name = metadata.get("name") or ""
-        prefix = "" if name else metadata.get("generateName") or ""
-        problems = names.validate_dns1123_subdomain(name or prefix, prefix=not name) if name or prefix else []
-        field_errors = [errors.invalid_value("metadata.name", name or prefix, reason) for reason in problems]
-        if not name and not prefix:
-            field_errors = [errors.required("metadata.name", "name or generateName is required")]
-        if field_errors:
-            raise errors.invalid(resource_type.group, resource_type.kind, name, field_errors)
-        obj["metadata"] = {field: metadata[field] for field in _USER_METADATA_FIELDS if metadata.get(field)}
-        request = request._replace(name=name or self._generate_name(request, prefix, resource.get_pending_names()))
-        obj["metadata"]["name"] = request.name
+        request = request._replace(name=metadata.setdefault("name", ""))
         if any(stored.key == request.key for stored in self._iter_objects(resource_type)):
             raise errors.already_exists(resource_type.group, resource_type.plural, request.name)
         return WriteResult(None, await resource.create(request, obj), created=True)
@@ -170,14 +154,6 @@ class VirtualRegistry:
                 resource_type.group, resource_type.plural, verb, "the resource is read-only"
             )
         return resource
-
-    def _generate_name(self, request: WriteRequest, prefix: str, pending: Collection[str]) -> str:
-        """Return `prefix` followed by the lowest positive integer that makes the name unique.
-
-        Names in `pending` count as used.
-        """
-        used = {stored.name for stored in self._iter_objects(request.resource_type)} | set(pending)
-        return next(name for number in count(1) if (name := f"{prefix}{number}") not in used)
 
     async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         self.get(request)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import hashlib
 from collections import deque
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from itertools import count
 from typing import TYPE_CHECKING, NamedTuple
@@ -224,9 +224,6 @@ class FaultScenarioResource:
 
     async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         raise errors.path_not_found()
-
-    def get_pending_names(self) -> Collection[str]:
-        return ()
 
     async def create(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         created = self._write(request, obj)
