@@ -38,14 +38,9 @@ STALL_THRESHOLD = 5.0
 
 
 class LocalLease(Protocol):
-    """The Lease renewals of an in-process kubelet. See `kube32_sim.kubelet.node.heartbeats.LeaseRenewer`.
-
-    Attributes:
-        is_inherited: The kubelet continues its parent cluster's in a fork, so no renewal can have gone unobserved.
-    """
+    """The Lease renewals of an in-process kubelet. See `kube32_sim.kubelet.node.heartbeats.LeaseRenewer`."""
 
     interval: float
-    is_inherited: bool
 
     @property
     def is_routine(self) -> bool: ...
@@ -261,12 +256,7 @@ class NodeMonitorBase(Controller):
             self._renewals[name] = old._replace(duration=duration)
         else:
             at = self._get_renewal_time(parse_optional_time(time))
-            self._renewals[name] = LeaseRenewal(time=time, duration=duration, at=at, fresh=self._is_running)
-
-    @property
-    def _is_running(self) -> bool:
-        """Whether this controller has reconciled a node, or has inherited one that its parent cluster's did."""
-        return self._has_reconciled or bool(self._nodes)
+            self._renewals[name] = LeaseRenewal(time=time, duration=duration, at=at, fresh=self._has_reconciled)
 
     def _get_renewal_time(self, reported: float | None) -> float:
         """Return the Unix time to record for a Lease renewal.
@@ -304,7 +294,7 @@ class NodeMonitorBase(Controller):
             self._observe_lease(name, stored.get_object())
         else:  # A heartbeat changes only renewTime, so the Lease need not be decoded.
             self._renewals[name] = LeaseRenewal(
-                time=event.heartbeat, duration=old.duration, at=event.time, fresh=self._is_running
+                time=event.heartbeat, duration=old.duration, at=event.time, fresh=self._has_reconciled
             )
         health = self._nodes.get(name)
         return health is None or health.watched
@@ -406,12 +396,6 @@ class NodeMonitorBase(Controller):
             if health.grace_start > now or (stalled and self._get_next_renewal_time(name) != inf):
                 health.grace_start = now
             times.append(health.grace_start)
-            # A fork inherits `grace_start`. If it has replaced an external kubelet, whose Lease can look expired on a
-            # ticking clock, the new kubelet needs time for its first renewal.
-            lease = self._timeouts.find_local_lease(name)
-            if lease is not None and not lease.is_inherited:
-                self._started = min(self._started, now)  # The clock may have been set back.
-                times.append(self._started)
         if renewal is not None and renewal.time and renewal.at <= now and (renewal.fresh or not unknown):
             times.append(renewal.at)
         if self._timeouts.external is not None:

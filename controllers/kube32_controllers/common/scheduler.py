@@ -279,9 +279,8 @@ class Scheduler(SweepingController):
 
         The previous pass's nodes are checked too, because the cache omits finished pods.
         """
-        previous = self._known_nodes.copy()
-        self._known_nodes.clear()
-        self._known_nodes |= self.cache.collect_referenced_nodes()
+        previous = self._known_nodes
+        self._known_nodes = self.cache.collect_referenced_nodes()
         missing = sorted((previous | self._known_nodes).difference(self.cache.table.nodes))
         return [get_pod_key(pod) for node in missing for pod in lister.list_by_field(PODS, "spec.nodeName", node)]
 

@@ -67,8 +67,7 @@ class FirmwareRolloutController(Controller):
         if stale:  # Keep the old digests until these patches have succeeded.
             releases = tuple(_build_firmware_target_patch(name, None) for name in stale)
             return ReconcileResult(releases, requeue_at=now)
-        self._digests.clear()
-        self._digests.update(digests)
+        self._digests = digests
         if not active:
             return ReconcileResult()
         rollout = active[0]
@@ -105,9 +104,7 @@ class FirmwareRolloutController(Controller):
         annotations = get_annotations(node)
         timeout = rollout["spec"]["nodeTimeoutSeconds"]
         attempt = rollout["metadata"]["uid"], name
-        if attempt not in self._started_at:
-            self._started_at.clear()
-            self._started_at[attempt] = now
+        self._started_at = {attempt: self._started_at.get(attempt, now)}
         deadline = self._started_at[attempt] + timeout
         failed = annotations.get(kube32.FIRMWARE_FAILED) == digest
         problem = ""

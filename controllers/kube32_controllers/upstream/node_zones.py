@@ -26,7 +26,7 @@ class ZoneRateLimiter:
         self._interval = interval
         self._nodes: dict[str, tuple[str, bool]] = {}  # zone and readiness by node name
         self._counts = Counter[tuple[str, bool]]()
-        self.last_tainted: dict[str, tuple[str, float]] = {}  # node name and time by zone
+        self._last_tainted: dict[str, tuple[str, float]] = {}  # node name and time by zone
 
     @property
     def has_ready_node(self) -> bool:
@@ -61,9 +61,9 @@ class ZoneRateLimiter:
         interval = self._compute_interval(self._counts[zone, True], self._counts[zone, False])
         if interval == inf:
             return now + self._interval
-        last_node, at = self.last_tainted.get(zone, ("", -inf))
+        last_node, at = self._last_tainted.get(zone, ("", -inf))
         if last_node != name and at <= now < at + interval:  # The retry of a conflicting write is not delayed.
             # Check again after the normal interval, in case the zone has recovered.
             return min(at + interval, now + self._interval)
-        self.last_tainted[zone] = name, now
+        self._last_tainted[zone] = name, now
         return None

@@ -50,13 +50,13 @@ class NodeTracker(Generic[T]):
         self._match = match
         self._last_match: tuple[JsonObject, T] | None = None  # with the pod template
         self._taints = taints
-        self.seen: dict[str, JsonObject] = {}
+        self._seen: dict[str, JsonObject] = {}
 
     def match(self, daemonset: JsonObject, lister: Lister) -> T:
         """Return the result of `match` for the existing nodes. The steps of a rollout share one result."""
         template = daemonset["spec"]["template"]
         if self._last_match is None or self._last_match[0] != template:
-            nodes = [node for name, node in self.seen.items() if lister.exists(NODES, "", name)]
+            nodes = [node for name, node in self._seen.items() if lister.exists(NODES, "", name)]
             self._last_match = template, self._match(daemonset, nodes)
         return self._last_match[1]
 
@@ -66,13 +66,13 @@ class NodeTracker(Generic[T]):
         Return the keys of all DaemonSets if the node was added or deleted or a tracked field changed, and [] otherwise.
         """
         name = node["metadata"]["name"]
-        before = self.seen.pop(name, None)
+        before = self._seen.pop(name, None)
         if (latest := lister.get(NODES, "", name)) is not None:
-            self.seen[name] = {
+            self._seen[name] = {
                 "metadata": {"name": name, "labels": latest["metadata"].get("labels", {})},
                 "spec": {"taints": latest.get("spec", {}).get("taints")} if self._taints else {},
             }
-        if before == self.seen.get(name):
+        if before == self._seen.get(name):
             return []
         self._last_match = None
         return [f"{obj['metadata']['namespace']}/{obj['metadata']['name']}" for obj in lister.list(DAEMONSETS)]
