@@ -1,15 +1,13 @@
 """Run the kubelet of one simulated node.
 
 Two tasks watch the Node and its pods, and a third renews the Lease. `_run` does all other work sequentially, in rounds
-whose steps `_ROUND` lists. All API access goes through a `Client`, either in process or over HTTP.
-
-A kubelet has no state other than its `KubeletState`. Given a copy, another kubelet continues from the same point.
+whose steps `_run_round` lists. All API access goes through a `Client`, either in process or over HTTP.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Coroutine, Sequence
+from collections.abc import Coroutine
 from math import inf
 from typing import Any
 
@@ -33,10 +31,10 @@ from kube32_sim.kubelet.pod_manager import PodManager, get_namespace_and_name
 from kube32_sim.kubelet.pods.admission_retry import AdmissionRetries
 from kube32_sim.kubelet.pods.table import PodTable
 from kube32_sim.kubelet.publish import PodPublisher
-from kube32_sim.kubelet.retry import INITIAL_RETRY_DELAY, MAX_RETRY_DELAY, list_and_watch, sleep_until, try_call
+from kube32_sim.kubelet.retry import INITIAL_RETRY_DELAY, MAX_RETRY_DELAY, list_and_watch, try_call
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.runtime.timers import call_after_scripts
-from kube32_sim.kubelet.state.kubelet import KubeletState, PodKey, Step
+from kube32_sim.kubelet.state.kubelet import KubeletState, PodKey
 from kube32_sim.kubelet.sync import PodSyncer
 from kube32_sim.kubelet.wait_events import WaitEvents
 from kube32_sim.options import DEFAULT_KUBELET_RULES, HeartbeatConfig, KubeletRules
@@ -46,26 +44,12 @@ YIELD_EVERY = 8  # pods synced before yielding to the event loop; thousands may 
 
 BOOT_SECONDS = 3.0  # time from reset to first request: ESP-IDF startup, Wi-Fi, DHCP and TLS
 
-# The steps of one iteration of the kubelet's loop. A step can insert further steps after itself. The node's status
-# comes last, so that it only counts pods whose own statuses are already stored.
-_ROUND = (
-    Step("apply-fault"),
-    Step("check-power"),
-    Step("before-pods"),
-    Step("list-pods"),
-    Step("report-fault"),
-    Step("after-pods"),
-    Step("check-status"),
-)
-
 
 class Kubelet:
     """A simulated kubelet.
 
     Args:
         throttle: Limits how many syncs all kubelets start per event loop iteration. Lease renewals are exempt.
-        state: The state to continue from, which a fork has copied from its parent. `runtime` must hold the fork's
-            copies of the same pods' records.
 
     Attributes:
         lease: Renews the node's Lease.
@@ -85,10 +69,9 @@ class Kubelet:
         rules: KubeletRules = DEFAULT_KUBELET_RULES,
         throttle: WriteThrottle | None = None,
         runtime: ContainerRuntime | None = None,
-        state: KubeletState | None = None,
     ) -> None:
         self.name = name
-        self.state = state = state or KubeletState(node_type)
+        self.state = state = KubeletState()
         self.registered = asyncio.Event()
         self.registration_attempted = asyncio.Event()
         self.registration_error = ""
@@ -100,10 +83,9 @@ class Kubelet:
         self._pod_selector = f"spec.nodeName={name}"
         self._signal = clock.new_signal()
         self._tasks: list[asyncio.Task[None]] = []
-        self._synced_in_round = 0
 
         self._platform = platform = select_platform(node_type, rules)
-        self._recorder = EventRecorder(client, clock, host=name, history=state.events)
+        self._recorder = EventRecorder(client, clock, host=name)
         self._node = NodeStatusManager(
             client,
             clock,
@@ -112,23 +94,23 @@ class Kubelet:
             platform.node_builder,
             state.node,
             state.power,
-            self._wake,
+            self._signal.set,
             heartbeat.lease_seconds,
             rules.node_ttl,
         )
         self.lease = LeaseRenewer(self._node, clock, heartbeat.renew_interval, state.renewals)
         self._status = StatusReporter(
-            self._node, clock, heartbeat.report_interval, state.reports, self._wake, self._is_work_due
+            self._node, clock, heartbeat.report_interval, state.reports, self._signal.set, self._is_work_due
         )
 
         runtime = runtime or ContainerRuntime(clock, LogStore())
         host_ip = node_type.host_ip or addresses.format_node_ip(addresses.compute_node_cidr_index(name))
         self._pods = PodTable(
-            state, platform.create_ledger(), runtime, client, host_ip, platform.runtime_features, self._wake
+            state, platform.create_ledger(), runtime, client, host_ip, platform.runtime_features, self._signal.set
         )
         self._context = context = NodeContext(name, client, clock, rules, state, self._node, self._pods, self._reboot)
         self._manager = PodManager(platform, context)
-        self._retries = AdmissionRetries(runtime, self._wake)
+        self._retries = AdmissionRetries(runtime, self._signal.set)
         self._wait_events = WaitEvents(platform, context, self._recorder)
         publisher = PodPublisher(platform, context, self._recorder)
         self._syncer = PodSyncer(platform, context, self._manager, publisher, self._retries, runtime.is_frozen)
@@ -163,31 +145,21 @@ class Kubelet:
         self._tasks.append(self._clock.spawn(coroutine, f"kubelet {self.name}: {task_name}"))
 
     async def _run(self, *, resume: bool) -> None:
-        is_inherited = self.state.is_registered
-        if is_inherited:
-            await self._reattach()
-        else:
-            await self._join(resume=resume)
+        await self._join(resume=resume)
         self.registered.set()
         self.registration_attempted.set()
         self._status.start()
         self._spawn(self.lease.run(), "lease")
         self._spawn(self._node.watch(self._register), "node")
-        self._spawn(self._watch_pods(is_inherited=is_inherited), "pods")
+        pods = list_and_watch(
+            self._client, self._clock, PODS, self._pod_selector, self._on_pod_list, self._on_pod_event
+        )
+        self._spawn(pods, "pods")
         while True:
+            await self._wait_for_work()
             await self._run_round()
 
     # Starting.
-
-    async def _reattach(self) -> None:
-        """Continue in a fork. The timers follow from the state, so only the containers and the Node need attention."""
-        for worker in self._pods:
-            # Paused admission retries wait for a write. A fork's kubelets start only after its first write, so they may
-            # have missed the one that the pod needs.
-            self._retries.resume(worker.entry)
-        self._wait_events.schedule()
-        self._pods.reattach_containers()
-        await try_call(self._node.reattach, f"reading node {self.name}")
 
     async def _join(self, *, resume: bool) -> None:
         """Register the node or take it over, retrying until that succeeds, and schedule its first heartbeats."""
@@ -212,7 +184,6 @@ class Kubelet:
             delay = min(MAX_RETRY_DELAY, delay * 2)
         self.registration_error = ""
         self._schedule_heartbeats(last)
-        self.state.is_registered = True
 
     async def _register(self) -> None:
         await self._node.register(await self._restore_pods())
@@ -250,30 +221,10 @@ class Kubelet:
 
     # Watching the pods.
 
-    async def _watch_pods(self, *, is_inherited: bool) -> None:
-        async def on_list(pods: list[JsonObject]) -> None:
-            nonlocal is_inherited
-            if is_inherited:
-                is_inherited = False
-                self._catch_up(pods)
-                return
-            self.state.missed_events.clear()
-            self._manager.replace_all(pods)
-            self._wake()
-
-        await list_and_watch(self._client, self._clock, PODS, self._pod_selector, on_list, self._on_pod_event)
-
-    def _catch_up(self, pods: list[JsonObject]) -> None:
-        """Handle the changes since the fork was made as watch events, so that a partition holds them back too."""
-        listed = {pod["metadata"]["uid"] for pod in pods}
-        known = {worker.runtime.uid: worker.entry.cached.resource_version for worker in self._pods}
-        gone = [worker.pod for worker in self._pods if worker.runtime.uid not in listed]
-        gone += [event.object for uid, event in self.state.missed_events.items() if uid not in listed]
-        for pod in gone:
-            self._on_pod_event(WatchEvent("DELETED", pod))
-        for pod in sorted(pods, key=lambda pod: int(pod["metadata"]["resourceVersion"])):
-            if known.get(pod["metadata"]["uid"]) != pod["metadata"]["resourceVersion"]:
-                self._on_pod_event(WatchEvent("MODIFIED", pod))
+    async def _on_pod_list(self, pods: list[JsonObject]) -> None:
+        self.state.missed_events.clear()
+        self._manager.replace_all(pods)
+        self._signal.set()
 
     def _on_pod_event(self, event: WatchEvent) -> None:
         self._status.note_activity()
@@ -283,88 +234,55 @@ class Kubelet:
             if event.type != "DELETED":
                 return
         if self._manager.on_event(event):
-            self._wake()
+            self._signal.set()
 
     # The loop.
-
-    def _wake(self) -> None:
-        self.state.is_woken = True
-        self._signal.set()
 
     def _is_work_due(self) -> bool:
         return self.state.get_next_deadline() <= self._clock.now()
 
     async def _run_round(self) -> None:
-        """Wait for work and run the steps of a round, or finish the round that the state shows in progress."""
-        steps = self.state.steps
-        if not steps:
-            await self._wait_for_work()
-            steps += _ROUND
+        """Apply faults and resets, sync the pods that are due, and report the node's status."""
         await self._throttle.acquire()
-        self._synced_in_round = 0
-        while steps:
-            step = steps[0]
-            if step.not_before is not None:
-                await sleep_until(self._clock, step.not_before)
-            steps[:1] = await self._run_step(step)
+        if self._node.fault != self.state.fault:
+            self._apply_fault(self._node.fault)
+            await self._renew_lease()
+        if self._process_due_resets():
+            await self._renew_lease()
+        await self._platform.before_pods(self._context)
+        if self.state.is_running:
+            await self._sync_due_pods()
+        if self.state.fault.kind in LINUX_FAULT_KINDS:
+            # Report the fault's condition before any pod is ended, so that the replacements go to other nodes.
+            await self._status.report_if_due(self._pods.compute_allocatable())
+        await self._platform.after_pods(self._context)
+        # The node's status comes last, so that it only counts pods whose own statuses are already stored.
+        await self._status.report_if_due(self._pods.compute_allocatable())
 
     async def _wait_for_work(self) -> None:
-        state = self.state
-        if not state.is_woken:
-            deadline = state.get_next_deadline()
-            cancel_timer = do_nothing if deadline == inf else call_after_scripts(self._clock, deadline, self._wake)
-            try:
-                while not state.is_woken:
-                    await self._signal.wait()
-            finally:
-                cancel_timer()
-        state.is_woken = False
+        deadline = self.state.get_next_deadline()
+        cancel_timer = do_nothing if deadline == inf else call_after_scripts(self._clock, deadline, self._signal.set)
+        try:
+            await self._signal.wait()
+        finally:
+            cancel_timer()
 
-    async def _run_step(self, step: Step) -> Sequence[Step]:
-        """Run a step, and return the steps that must follow it."""
-        match step.kind:
-            case "apply-fault" if self._node.fault != self.state.fault:
-                self._apply_fault(self._node.fault)
-                return self._after_latency(Step("renew-lease"))
-            case "check-power" if self._process_due_resets():
-                return self._after_latency(Step("renew-lease"))
-            case "renew-lease":
-                await try_call(self._node.renew, f"renewing the lease of {self.name}")
-            case "before-pods":
-                await self._platform.before_pods(self._context)
-            case "list-pods" if self.state.is_running:
-                return [Step("queue-pod", key) for key in self.state.list_due_pods(self._clock.now())]
-            case "queue-pod":
-                await self._wait_for_turn()
-                # If the node's injected fault has changed since this round began, skip the pod. It stays due, and is
-                # synced after the next round's "apply-fault" step.
-                if self._node.fault == self.state.fault:
-                    return self._after_latency(Step("sync-pod", step.pod))
-            case "sync-pod":
-                await self._sync_pod(step.pod)
-            case "report-fault" if self.state.fault.kind in LINUX_FAULT_KINDS:
-                # Report the fault's condition before any pod is ended, so that the replacements go to other nodes.
-                return (Step("check-status"),)
-            case "after-pods":
-                await self._platform.after_pods(self._context)
-            case "check-status" if self._status.prepare(self._pods.compute_allocatable()):
-                return self._after_latency(Step("send-status"))
-            case "send-status":
-                await self._status.send()
-        return ()
+    async def _renew_lease(self) -> None:
+        await self._node.wait_for_latency()
+        await try_call(self._node.renew, f"renewing the lease of {self.name}")
 
-    def _after_latency(self, step: Step) -> Sequence[Step]:
-        """Schedule a step that makes requests, which the `slow` fault delays."""
-        latency = self._node.latency
-        return (step._replace(not_before=self._clock.now() + latency) if latency else step,)
-
-    async def _wait_for_turn(self) -> None:
-        """Let other kubelets and API requests run between the syncs of one round."""
-        if self._synced_in_round:
-            if self._synced_in_round % YIELD_EVERY == 0:
-                await yield_to_loop()
-            await self._throttle.acquire()
-        self._synced_in_round += 1
+    async def _sync_due_pods(self) -> None:
+        for number, key in enumerate(self.state.list_due_pods(self._clock.now())):
+            # Let other kubelets and API requests run between two syncs.
+            if number:
+                if number % YIELD_EVERY == 0:
+                    await yield_to_loop()
+                await self._throttle.acquire()
+            # If the node's injected fault has changed since this round began, skip the pod. It stays due, and is synced
+            # once the next round has applied the fault.
+            if self._node.fault == self.state.fault:
+                await self._node.wait_for_latency()
+                await self._sync_pod(key)
 
     async def _sync_pod(self, key: PodKey) -> None:
         worker = self._pods.get(key)

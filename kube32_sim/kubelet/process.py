@@ -20,7 +20,6 @@ from kube32_sim.kubelet.node_types import NodeType, get_builtin_node_types
 from kube32_sim.kubelet.retry import list_and_watch
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
-from kube32_sim.kubelet.state.kubelet import KubeletState
 from kube32_sim.kubelet.takeover.imported_nodes import get_annotated_node_type
 from kube32_sim.options import DEFAULT_KUBELET_RULES, RENEWALS_PER_LEASE, HeartbeatConfig, KubeletRules
 from kube32_sim.storage.logs import LogStore
@@ -42,8 +41,6 @@ class KubeletGroup:
     """A group of kubelets that share a clock and a write throttle.
 
     `nodes` holds (node name, node type name) pairs. `client_factory` returns the API client for a node name.
-    The group keeps the state of each of its kubelets in `states`, by node name, until it stops. In a fork, `states`
-    starts with copies of the parent's, from which `start_inherited` continues.
     """
 
     def __init__(
@@ -57,7 +54,6 @@ class KubeletGroup:
         control_plane: str = "",
         rules: KubeletRules = DEFAULT_KUBELET_RULES,
         runtime: ContainerRuntime | None = None,
-        states: dict[str, KubeletState] | None = None,
     ) -> None:
         node_types = node_types or get_builtin_node_types()
         self._client_factory = client_factory
@@ -66,7 +62,6 @@ class KubeletGroup:
         self._heartbeat = heartbeat_config
         self._rules = rules
         self._runtime = runtime
-        self._states = {} if states is None else states
         self._throttle = WriteThrottle(SYNCS_PER_ITERATION)
         self._kubelets = {
             name: self._create_kubelet(
@@ -86,7 +81,6 @@ class KubeletGroup:
             self._rules,
             self._throttle,
             self._runtime,
-            self._states.setdefault(name, KubeletState(node_type)),
         )
 
     async def start(self) -> None:
@@ -116,22 +110,14 @@ class KubeletGroup:
         await self._start_kubelets(new)
         return len(new)
 
-    async def start_inherited(self) -> None:
-        """Start a kubelet for each state that a fork has inherited. It continues where its parent's kubelet was."""
-        inherited = [(name, state.node_type) for name, state in self._states.items() if name not in self._kubelets]
-        await self._add_kubelets(inherited, resume=False)
-
     async def resume(self, nodes: Iterable[tuple[str, NodeType]]) -> None:
         """Start kubelets that continue from their existing Nodes and Leases, registering again only if necessary.
 
         Nodes that already have a kubelet in this group are skipped.
         """
-        await self._add_kubelets((node for node in nodes if node[0] not in self._kubelets), resume=True)
-
-    async def _add_kubelets(self, nodes: Iterable[tuple[str, NodeType]], *, resume: bool) -> None:
-        for number, (name, node_type) in enumerate(nodes, 1):
+        for number, (name, node_type) in enumerate((node for node in nodes if node[0] not in self._kubelets), 1):
             kubelet = self._kubelets[name] = self._create_kubelet(name, node_type)
-            kubelet.start(resume=resume)
+            kubelet.start(resume=True)
             if number % RESUME_BATCH_SIZE == 0:
                 await yield_to_loop()
 
@@ -170,7 +156,6 @@ class KubeletGroup:
 
     async def stop(self) -> None:
         await asyncio.gather(*(kubelet.stop() for kubelet in self._kubelets.values()))
-        self._states.clear()
 
 
 async def run_kubelets(

@@ -89,9 +89,3 @@ async def try_call(operation: Callable[[], Awaitable[None]], description: str) -
         log.exception("%s failed", description)
         return False
     return True
-
-
-async def sleep_until(clock: Clock, deadline: float) -> None:
-    """Sleep until a Unix time. If it has come, return without yielding to other tasks."""
-    if (seconds := deadline - clock.now()) > 0:
-        await clock.sleep(seconds)

@@ -42,9 +42,9 @@ class WaitEvents:
             self._waits[key] = RepeatedEvents(events, period, round_to_micros(self._context.clock.now() + period))
         else:
             del self._waits[key]
-        self.schedule()
+        self._schedule()
 
-    def schedule(self) -> None:
+    def _schedule(self) -> None:
         """Set the timer for the next repetition, if any pod is waiting."""
         self.stop()
         if self._waits:
@@ -79,7 +79,7 @@ class WaitEvents:
                 self._waits[key] = wait._replace(due=round_to_micros(now + wait.period))
                 for emit in self._build_emits(key):
                     self._recorder.record(emit)
-        self.schedule()
+        self._schedule()
 
     def _list_events(self, key: PodKey) -> tuple[PodLifecycleEvent, ...]:
         entry = self._context.state.pods.get(key)

@@ -9,13 +9,10 @@ each command, and drives it:
         ...  # Fill `session.stale_volume` if it is set, call `read_output`, and serve requests.
     ...      # Call `read_output`. Unless `is_finished`, run again at `wake_time` or after `on_wake`.
 
-`Fork` copies volumes, containers and running sessions.
-
 The public interface takes ordinary strings. Inside the package, each character of a string stands for one byte.
 """
 
-from kube32_sim.shell.errors import HistoryLost, NotSimulated, StartError
-from kube32_sim.shell.fork import Fork
+from kube32_sim.shell.errors import NotSimulated, StartError
 from kube32_sim.shell.session import Output, Session, is_simulated_program, list_simulated_programs
 from kube32_sim.shell.system.container import Container
 from kube32_sim.shell.system.image import Image, User
@@ -28,8 +25,6 @@ __all__ = [
     "SIGNALS",
     "Budget",
     "Container",
-    "Fork",
-    "HistoryLost",
     "Image",
     "Mount",
     "NotSimulated",

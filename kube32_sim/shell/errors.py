@@ -14,10 +14,6 @@ class NotSimulated(Exception):  # noqa: N818
     """
 
 
-class HistoryLost(NotSimulated):
-    """A fork cannot continue the command, because its history was too long to keep."""
-
-
 class StartError(Exception):
     """The command's program certainly cannot be executed. The message is worded like runc's."""
 

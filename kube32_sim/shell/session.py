@@ -7,20 +7,19 @@ from collections.abc import Callable, Mapping, Sequence
 from math import inf
 from typing import NamedTuple
 
-from kube32_sim.shell.errors import HistoryLost, NotSimulated, StartError, UnknownFailure, unsupported
+from kube32_sim.shell.errors import NotSimulated, StartError, UnknownFailure, unsupported
 from kube32_sim.shell.system.assumptions import AssumptionKind
 from kube32_sim.shell.system.container import Container
-from kube32_sim.shell.system.limits import BUFFER_BYTES, MAX_HISTORY_STEPS, exceeded
+from kube32_sim.shell.system.limits import BUFFER_BYTES, exceeded
 from kube32_sim.shell.system.loader import PROGRAM_DIRECTORIES, start_command
 from kube32_sim.shell.system.processes import Kernel, Program
 from kube32_sim.shell.system.signals import KILLED, SIGKILL, SIGNALS
 from kube32_sim.shell.system.terminal import Console
-from kube32_sim.shell.system.volumes import Copier, Volume
+from kube32_sim.shell.system.volumes import Volume
 from kube32_sim.shell.text import from_unicode
 
 # Each wake-up counts as this many steps, because the caller must set a timer and schedule a turn for it.
 _WAKE_STEPS = 5
-_HISTORY_LOST = "its history is too long to continue in a fork"
 
 
 class Output(NamedTuple):
@@ -29,17 +28,6 @@ class Output(NamedTuple):
     descriptor: int
     data: bytes
     time: float
-
-
-class _Events(NamedTuple):
-    """What has happened outside a session since its processes began to wait."""
-
-    time: float
-    signals: tuple[tuple[int, int | None], ...]
-    input: str
-    is_input_closed: bool
-    is_output_drained: bool
-    have_files_changed: bool
 
 
 def _load_programs() -> Mapping[str, Program]:
@@ -100,10 +88,8 @@ class Session:
         """
         self.container = container
         self.command = tuple(command)
-        self.started_at = now
         self.is_main = is_main
         self.has_input = has_input
-        self.has_terminal = has_terminal
         self.max_burst_output = max_burst_output
         self.on_wake: Callable[[], None] = lambda: None
         self.result: int | NotSimulated | StartError | None = None
@@ -114,11 +100,6 @@ class Session:
 
         self._output: list[Output] = []
         self._output_bytes = 0
-        # A fork replays the script, which writes its earlier output again. `_emitted` counts all bytes that processes
-        # have written, and `_delivered` those that this session or its original has passed on, so that none is passed
-        # on twice.
-        self._emitted = 0
-        self._delivered = 0
         self._signals: list[tuple[int, int | None]] = []
         self._input = ""
         self._is_input_closed = False
@@ -262,33 +243,9 @@ class Session:
         if not self.is_finished:
             self._finish(error)
 
-    def continue_from(self, original: Session, copier: Copier) -> None:
-        """Make this new session a fork of `original`. Its first `run` replays the original's history."""
-        self._output = original._output.copy()
-        self._output_bytes = original._output_bytes
-        self._delivered = original._delivered
-        self._signals = original._signals.copy()
-        self._input = original._input
-        self._is_input_closed = original._is_input_closed
-        self._have_files_changed = original._have_files_changed
-        self.result = original.result
-        self.needs_exit_code = original.needs_exit_code
-        has_work = original._has_events() or original._console.is_full
-        self.wake_time = original.time if has_work else original.wake_time
-        if original.is_finished:
-            self._kernel.meter.now = original.time
-            self._stop()
-        elif original._kernel.history.is_lost:
-            self._kernel.meter.now = original.time
-            self._finish(HistoryLost(_HISTORY_LOST))
-        else:
-            self._kernel.continue_from(original._kernel, copier)
-
     def _emit(self, descriptor: int, text: str) -> None:
-        self._emitted += len(text)
-        if self._emitted > self._delivered:
-            self._delivered = self._emitted
-            self._output.append(Output(descriptor, text.encode("latin-1"), self._kernel.meter.now))
+        if text:
+            self._output.append(Output(descriptor, text.encode("latin-1"), self.time))
             self._output_bytes += len(text)
 
     def _note_file_change(self) -> None:
@@ -297,26 +254,48 @@ class Session:
 
     def _handle_events(self, now: float) -> bool:
         """Let time pass or apply what happened outside. Return False if there is nothing to do."""
-        kernel = self._kernel
-        deadline = kernel.find_deadline()
-        is_due = deadline <= now
-        if not (kernel.history.is_replaying or is_due or self._has_events()):
-            return False
-        events = kernel.history.call(lambda: self._take_events(now, is_due))
-        time = deadline if events is None else events.time
-        if time > kernel.meter.now or (events is not None and events.input):
-            kernel.meter.now = time
-            self._console.end_burst()
-            if not kernel.meter.end_burst() and kernel.interactive_shell is None:
-                raise exceeded("steps per second")
-        kernel.meter.steps += _WAKE_STEPS
-        if kernel.meter.steps > MAX_HISTORY_STEPS and not kernel.history.is_replaying:
-            kernel.history.discard()
-        if events is None:
-            kernel.wake_sleepers()
+        deadline = self._kernel.find_deadline()
+        if deadline > now:
+            if not self._has_events():
+                return False
+            self._apply_events(now)
+        elif self._console.is_full and not self._output:
+            # The caller has emptied a full output buffer. Let the blocked writer continue before the time advances to
+            # the next sleeper.
+            self._wake_at(self.time)
+            self._console.drain()
         else:
-            self._apply(events)
+            self._wake_at(deadline)
+            self._kernel.wake_sleepers()
         return True
+
+    def _wake_at(self, time: float, *, has_input: bool = False) -> None:
+        """Count a wake-up. If time has passed or input has arrived, the limits between two waits apply anew."""
+        meter = self._kernel.meter
+        if time > meter.now or has_input:
+            meter.now = time
+            self._console.end_burst()
+            if not meter.end_burst() and self._kernel.interactive_shell is None:
+                raise exceeded("steps per second")
+        meter.steps += _WAKE_STEPS
+
+    def _apply_events(self, now: float) -> None:
+        """Pass on the signals, input, free output space and file changes since the processes began to wait."""
+        is_drained = self._console.is_full and not self._output
+        text = self._input if self._console.accepts_input else ""
+        self._input = self._input[len(text) :]
+        self._wake_at(max(now, self.time), has_input=bool(text))
+        while self._signals:
+            number, pid = self._signals.pop(0)
+            if number not in SIGNALS.values():
+                raise unsupported(f"signal {number}")
+            self._kernel.deliver(number, pid)
+        self._console.receive(text, is_closed=self._is_input_closed and not self._input)
+        if is_drained:
+            self._console.drain()
+        if self._have_files_changed:
+            self._have_files_changed = False
+            self._kernel.file_change.wake()
 
     def _has_events(self) -> bool:
         console = self._console
@@ -326,35 +305,6 @@ class Session:
             or (console.is_full and not self._output)
             or (console.accepts_input and (bool(self._input) or self._is_input_closed))
         )
-
-    def _take_events(self, now: float, is_due: bool) -> _Events | None:
-        """Return what happened outside, or None if a sleeping process comes first."""
-        is_drained = self._console.is_full and not self._output
-        if is_due:
-            # If the caller has emptied a full output buffer, let the blocked writer continue before the time advances
-            # to the next sleeper.
-            return _Events(self.time, (), "", False, True, False) if is_drained else None
-        text = self._input if self._console.accepts_input else ""
-        self._input = self._input[len(text) :]
-        is_closed = self._is_input_closed and not self._input
-        events = _Events(
-            max(now, self.time), tuple(self._signals), text, is_closed, is_drained, self._have_files_changed
-        )
-        self._signals.clear()
-        self._have_files_changed = False
-        return events
-
-    def _apply(self, events: _Events) -> None:
-        kernel = self._kernel
-        for number, pid in events.signals:
-            if number not in SIGNALS.values():
-                raise unsupported(f"signal {number}")
-            kernel.deliver(number, pid)
-        self._console.receive(events.input, is_closed=events.is_input_closed)
-        if events.is_output_drained:
-            self._console.drain()
-        if events.have_files_changed:
-            kernel.file_change.wake()
 
     def _check_exit(self) -> None:
         kernel = self._kernel

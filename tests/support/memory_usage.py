@@ -40,7 +40,7 @@ BOUNDED = re.compile(
             "kube32_sim.apimachinery.resources.ResourceTable._removed",  # resources.MAX_REMOVED_TYPES
             "kube32_controllers.common.garbage_collector.GarbageCollector._absent_owners",  # pruned at a threshold
             "kube32_sim.client.runtime.recorder.EventRecorder._entries",  # one hour of events
-            "kube32_sim.client.runtime.recorder.EventHistory.entries",
+            "kube32_sim.client.runtime.recorder.EventRecorder._entries",
             "kube32_sim.client.runtime.recorder._CachedEvent",
             "kube32_sim.client.runtime.controller.Emit",
             "kube32_sim.apimachinery.resources.ResourceType",  # referenced by ResourceTable._removed

@@ -10,7 +10,7 @@ import asyncio
 import logging
 from collections import OrderedDict
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass
 from types import MappingProxyType
 
 from kube32_sim.apimachinery.errors import ApiError
@@ -49,21 +49,6 @@ class _CachedEvent:
     name: str = ""
     count: int = 1
     stored: bool = False
-
-
-@dataclass(slots=True)
-class EventHistory:
-    """The recent events of one recorder, with which it continues their counts, and those that it has yet to write."""
-
-    entries: OrderedDict[EventKey, _CachedEvent] = field(default_factory=OrderedDict)
-    queue: OrderedDict[_CachedEvent, Emit] = field(default_factory=OrderedDict)
-
-    def copy(self) -> EventHistory:
-        copies = {entry: replace(entry) for entry in (*self.entries.values(), *self.queue)}
-        return EventHistory(
-            OrderedDict((key, copies[entry]) for key, entry in self.entries.items()),
-            OrderedDict((copies[entry], emit) for entry, emit in self.queue.items()),
-        )
 
 
 def _build_event_key(emit: Emit) -> EventKey:
@@ -131,7 +116,6 @@ class EventRecorder:
     Args:
         host: Node name if the recorder belongs to a kubelet.
         component_clients: Clients to use instead of `client` for the events of specific components.
-        history: Where the recorder keeps its state. A fork passes a copy of its parent's.
     """
 
     def __init__(
@@ -140,15 +124,13 @@ class EventRecorder:
         clock: Clock,
         host: str = "",
         component_clients: Mapping[str, Client] = MappingProxyType({}),
-        history: EventHistory | None = None,
     ) -> None:
-        self.history = history = history or EventHistory()
         self._client = client
         self._component_clients = component_clients
         self._clock = clock
         self._host = host
-        self._entries = history.entries
-        self._queue = history.queue
+        self._entries: OrderedDict[EventKey, _CachedEvent] = OrderedDict()
+        self._queue: OrderedDict[_CachedEvent, Emit] = OrderedDict()
         self._signal = clock.new_signal()
         self._last_suffix = 0
         self._dropped = 0

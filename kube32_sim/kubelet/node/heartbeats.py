@@ -14,8 +14,8 @@ from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.timers import Callback, do_nothing
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.kubelet.node.status import NodeStatusManager
-from kube32_sim.kubelet.retry import INITIAL_RETRY_DELAY, MAX_RETRY_DELAY, sleep_until, try_call
-from kube32_sim.kubelet.state.node import PendingReport, RenewalState, ReportState
+from kube32_sim.kubelet.retry import INITIAL_RETRY_DELAY, MAX_RETRY_DELAY, try_call
+from kube32_sim.kubelet.state.node import RenewalState, ReportState
 
 USAGE_REPORT_DELAY = 1.5
 """Seconds that a board waits before it reports newly used resources.
@@ -30,7 +30,6 @@ class LeaseRenewer:
 
     def __init__(self, node: NodeStatusManager, clock: Clock, interval: float, state: RenewalState) -> None:
         self.interval = interval
-        self.is_inherited = state.renew_at is not None
         self._node = node
         self._clock = clock
         self._state = state
@@ -44,25 +43,15 @@ class LeaseRenewer:
         cancel = self._clock.call_periodically(state.renew_at, self.interval, self._on_timer, self._can_skip)
         try:
             while True:
-                await self._send_next_request()
+                await self._request_needed.wait()
+                state.requested_at = min(state.requested_at, self._clock.now())
+                await self._node.wait_for_latency()
+                await try_call(self._node.renew, f"renewing the lease of {self._node.name}")
+                state.requested_at = inf
         finally:
             cancel()
             state.renew_at = None
             self._on_irregular_renewal()
-
-    async def _send_next_request(self) -> None:
-        state = self._state
-        if state.arrives_at is None:
-            while not state.needs_request:
-                await self._request_needed.wait()
-            now = self._clock.now()
-            state.needs_request = False
-            state.requested_at = min(state.requested_at, now)
-            state.arrives_at = now + self._node.latency
-        await sleep_until(self._clock, state.arrives_at)
-        await try_call(self._node.renew, f"renewing the lease of {self._node.name}")
-        state.requested_at = inf
-        state.arrives_at = None
 
     def get_next_renewal_time(self) -> float | None:
         """Return the time at which the next renewal is expected. It is in the past if a renewal is overdue.
@@ -102,7 +91,6 @@ class LeaseRenewer:
             self._state.was_routine = True
         else:
             self._state.requested_at = min(self._state.requested_at, due)
-            self._state.needs_request = True
             self._request_needed.set()
             self._on_irregular_renewal()
 
@@ -116,7 +104,7 @@ class StatusReporter:
     """Reports a node's status when its free resources change, and otherwise every `interval` seconds.
 
     Args:
-        wake: Makes the kubelet sync its pods and then call `prepare`.
+        wake: Makes the kubelet sync its pods and then call `report_if_due`.
         is_work_due: Returns whether a pod or the node has work due now, which the report must wait for.
     """
 
@@ -138,12 +126,10 @@ class StatusReporter:
         self._cancel_timer: Callback = do_nothing
 
     def start(self) -> None:
-        """Set the timer for the state's `report_at`. If a report is pending, `send` does that instead."""
-        if self._state.pending is None:
-            report_at = self._state.report_at
-            self._cancel_timer = self._clock.call_periodically(
-                report_at, self._interval, self._on_timer, self._can_skip
-            )
+        """Set the timer for the state's `report_at`."""
+        self._cancel_timer = self._clock.call_periodically(
+            self._state.report_at, self._interval, self._on_timer, self._can_skip
+        )
 
     def stop(self) -> None:
         self._cancel_timer()
@@ -170,23 +156,28 @@ class StatusReporter:
             self._state.is_due = True
             self._wake()
 
-    def prepare(self, free: Amounts) -> bool:
-        """Begin a report if one is due or `free`, the node's allocatable resources, has changed.
-
-        Return whether it did. The caller must then call `send`, after the node's latency.
-        """
+    async def report_if_due(self, free: Amounts) -> None:
+        """Report the status if that is due or `free`, the node's allocatable resources, has changed."""
         self.note_activity()
         now = self._clock.now()
         if not self._needs_report(free, now):
-            return False
-        node = self._node.state
+            return
+        state = self._state
         # After a deferred report, the next one is due on a whole second, so that a kubelet which takes the node over
         # can derive the same schedule from `lastHeartbeatTime`.
-        self._state.pending = PendingReport(free, now, counts_from=now // 1 if node.is_report_deferred else now)
-        node.is_report_deferred = False
-        # Stop the routine heartbeats until `send` is done, or one could be written while the older report is delayed.
+        counts_from = now // 1 if self._node.state.is_report_deferred else now
+        self._node.state.is_report_deferred = False
+        # Stop the routine heartbeats for now, or one could be written while this older report is delayed.
         self._cancel_timer()
-        return True
+        await self._node.wait_for_latency()
+        description = f"reporting the status of node {self._node.name}"
+        state.is_current = await try_call(partial(self._node.report, free), description)
+        if state.is_current:
+            self._schedule(counts_from + self._interval)
+            state.backoff = INITIAL_RETRY_DELAY
+        else:
+            self._schedule(now + state.backoff)
+            state.backoff = min(MAX_RETRY_DELAY, state.backoff * 2)
 
     def _needs_report(self, free: Amounts, now: float) -> bool:
         """Return whether to report at once. If `free` has only shrunk, schedule a deferred report instead."""
@@ -203,18 +194,3 @@ class StatusReporter:
             self._state.is_current = False
             self._schedule(now + min(USAGE_REPORT_DELAY, self._interval))
         return False
-
-    async def send(self) -> None:
-        """Send the report that `prepare` began, and schedule the next one or a retry."""
-        state = self._state
-        report = state.pending
-        assert report is not None
-        description = f"reporting the status of node {self._node.name}"
-        state.is_current = await try_call(partial(self._node.report, report.free), description)
-        state.pending = None
-        if state.is_current:
-            self._schedule(report.counts_from + self._interval)
-            state.backoff = INITIAL_RETRY_DELAY
-        else:
-            self._schedule(report.started_at + state.backoff)
-            state.backoff = min(MAX_RETRY_DELAY, state.backoff * 2)

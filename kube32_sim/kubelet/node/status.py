@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.errors import ApiError, already_exists
-from kube32_sim.apimachinery.meta import get_nested, strip_managed_fields
+from kube32_sim.apimachinery.meta import strip_managed_fields
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apis.core.node_state import is_node_ready
@@ -107,8 +107,7 @@ class NodeStatusManager:
         self.state.reported = free
         self._set_lease(None)
         self._set_node(node)
-        if self.latency:
-            await self._clock.sleep(self.latency)
+        await self.wait_for_latency()
         await self.renew()
         self.record("Normal", "Starting", "Starting kubelet.")
         self.state.warnings = []
@@ -140,17 +139,6 @@ class NodeStatusManager:
             return None
         self._set_lease(lease)
         return LastHeartbeats(reported=parse_time(reported_at or EPOCH), renewed=renewed)
-
-    async def reattach(self) -> None:
-        """Catch up with the Node and the Lease in a fork, whose state was copied from the parent's kubelet."""
-        nodes = await self._client.list(NODES, field_selector=f"metadata.name={self.name}")
-        if not nodes.items:
-            self._set_node(None)
-            return
-        self._observe(nodes.items[0])
-        if self.state.lease is not None:
-            leases = await self._client.list(LEASES, LEASE_NAMESPACE, field_selector=f"metadata.name={self.name}")
-            self._set_lease(next((lease for lease in leases.items if get_nested(lease, "spec.renewTime")), None))
 
     async def _adopt_node(self, node: JsonObject, free: Amounts, now: float) -> JsonObject:
         """Update the labels and status of an existing Node, which may have had another node type."""
@@ -209,8 +197,13 @@ class NodeStatusManager:
 
     @property
     def latency(self) -> float:
-        """The seconds by which the `slow` fault delays a request. The caller must wait for them before it sends one."""
+        """The seconds by which the `slow` fault delays a request."""
         return self.fault.seconds if self.fault.kind == "slow" else 0.0
+
+    async def wait_for_latency(self) -> None:
+        """Delay a request as the `slow` fault does. Without that fault, return without yielding to other tasks."""
+        if self.latency:
+            await self._clock.sleep(self.latency)
 
     def on_boot(self) -> None:
         """Finish a reboot: generate a boot ID, and force a full status report."""
@@ -315,7 +308,7 @@ class NodeStatusManager:
 
         Call `register` whenever listing finds that the Node has vanished, for example after a server restart.
         """
-        # A fork inherits the kubelet of a deleted Node, which must stay deleted as it does in the parent.
+        # A Node that `resume` found deleted must stay deleted.
         is_known_as_deleted = self.node is None
 
         async def on_list(nodes: list[JsonObject]) -> None:

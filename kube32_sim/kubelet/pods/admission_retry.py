@@ -38,12 +38,12 @@ class AdmissionRetries:
         # The first failed attempt may have missed a write that had not reached the kubelet yet. So only begin to listen
         # for writes now, and pause if the next attempt fails with no write in between.
         if not entry.awaits_write:
-            entry.awaits_write = self._runtime.call_on_next_write(partial(self.resume, entry))
+            entry.awaits_write = self._runtime.call_on_next_write(partial(self._resume, entry))
             return
         entry.paused_retries = (now, state.admit_at - now)
         entry.state = state._replace(admit_at=inf)
 
-    def resume(self, entry: PodEntry) -> None:
+    def _resume(self, entry: PodEntry) -> None:
         """Continue a pod's retries at their original times, if they are paused, because something may have changed."""
         entry.awaits_write = False
         if entry.state is None or entry.state.admit_at != inf:

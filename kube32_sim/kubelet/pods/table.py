@@ -18,7 +18,7 @@ from kube32_sim.kubelet.state.rejection import RESIZE_DEFERRED
 
 
 class PodTable:
-    """The workers and the ledger for the pods in a kubelet's state. Both are derived from that state.
+    """The workers and the ledger for the pods in a kubelet's state.
 
     Args:
         ledger: An empty ledger.
@@ -39,10 +39,7 @@ class PodTable:
         self._state = state
         self._wake = wake
         self._node = NodeHandle(runtime, client, host_ip, features, self._wake_pod)
-        self._workers = {key: self._create_worker(entry) for key, entry in state.pods.items()}
-        for entry in state.pods.values():
-            if entry.grant is not None:
-                ledger.add(entry.grant)
+        self._workers: dict[PodKey, PodWorker] = {}
 
     def __iter__(self) -> Iterator[PodWorker]:
         """Iterate over the pods in order of arrival."""
@@ -57,7 +54,7 @@ class PodTable:
 
     def add(self, cached: CachedPod) -> PodWorker:
         """Track a new pod, which is due for a sync at once."""
-        worker = self._create_worker(PodEntry(cached))
+        worker = PodWorker(PodEntry(cached), PodRuntime(self._node, cached))
         self._workers[worker.runtime.key] = worker
         self._state.pods[worker.runtime.key] = worker.entry
         return worker
@@ -69,13 +66,6 @@ class PodTable:
         self.set_grant(worker, None)
         self.release_address(worker)
         worker.runtime.remove()
-
-    def reattach_containers(self) -> None:
-        """Continue the containers that were running when this fork was made."""
-        attempts = [attempt for worker in self for attempt in worker.runtime.adopt_records()]
-        # Scripts that wake at the same time take turns in the order in which they went to sleep, so keep that order.
-        for attempt in sorted(attempts, key=lambda attempt: attempt.record.last_turn):
-            attempt.reattach()
 
     def set_grant(self, worker: PodWorker, grant: ResourceGrant | None) -> None:
         """Replace the resources that a pod holds."""
@@ -100,9 +90,6 @@ class PodTable:
         return self.ledger.compute_allocatable(
             entry.grant for entry in self._state.pods.values() if entry.grant is not None and entry.cached.running
         )
-
-    def _create_worker(self, entry: PodEntry) -> PodWorker:
-        return PodWorker(entry, PodRuntime(self._node, entry.cached))
 
     def _wake_pod(self, runtime: PodRuntime) -> None:
         worker = self._workers.get(runtime.key)

@@ -12,7 +12,7 @@ from kube32_sim.kubelet.state.pod import AdvanceResult, PodLifecycleEvent
 
 
 class PodWorker:
-    """One pod on a node. It has no state of its own, so a fork creates a new worker for its copy of `entry`."""
+    """One pod on a node: what the kubelet knows about it, and its containers."""
 
     __slots__ = ("entry", "runtime")
 

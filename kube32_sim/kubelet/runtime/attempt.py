@@ -75,21 +75,6 @@ class AttemptRuntime:
                 self._owner.wake()
         return self._shell
 
-    def reattach(self) -> None:
-        """Continue all that a fork's copy of the record shows in progress: processes, SIGTERM, probes and hooks."""
-        record = self.record
-        if record.shell is not None:
-            self.get_shell()  # Creating the shell schedules the processes that the record holds.
-        self.start()
-        if record.sigterm_due is not None:
-            self.send_sigterm(record.sigterm_due)
-        for probe_kind, probe in record.probes.items():
-            if probe.result is None:
-                self._spawn_probe(probe_kind)
-        for hook_kind in record.hook_starts:
-            if hook_kind not in record.hooks:
-                self._spawn_hook(hook_kind)
-
     def start(self) -> None:
         """Start or continue the container's program, if it has one that is simulated and has not exited."""
         record = self.record
@@ -98,12 +83,10 @@ class AttemptRuntime:
             return
         if record.local_rule is None:
             self._program = self._create_shell_program()
-        elif (local_programs := self._owner.get_local_programs()) is not None:
-            self._program = self.local_program = local_programs.create_program(self._owner, record, self)
         else:
-            self._owner.record.has_lost_state = True
-            self.give_up("a local program does not continue in a fork")
-            return
+            local_programs = self._owner.get_local_programs()
+            assert local_programs is not None
+            self._program = self.local_program = local_programs.create_program(self._owner, record, self)
         self._program.start()
 
     def _create_shell_program(self) -> Program:
@@ -116,7 +99,6 @@ class AttemptRuntime:
         if self._program is None or self.record.sigterm_at is not None:
             return
         self._cancel_sigterm()
-        self.record.sigterm_due = time
         clock = self._owner.clock
         if time > clock.now():
             self._cancel_sigterm = call_after_scripts(clock, time, self._send_sigterm_now)
@@ -143,8 +125,8 @@ class AttemptRuntime:
             task.cancel()
         if self._program is not None:
             self._program.kill()
-        if self._shell is not None or self.record.shell is not None:
-            self.get_shell().close()
+        if self._shell is not None:
+            self._shell.close()
 
     # The methods through which the attempt's program reports what it does.
 
@@ -189,11 +171,8 @@ class AttemptRuntime:
 
     def start_probe(self, kind: ProbeKind, due: float) -> None:
         """Start a probe. The kubelet is woken when it has finished."""
-        self.record.probes = {**self.record.probes, kind: ProbeRun(due)}
-        self._spawn_probe(kind)
-
-    def _spawn_probe(self, kind: ProbeKind) -> None:
-        probe = self.record.probes[kind]
+        probe = ProbeRun(due)
+        self.record.probes = {**self.record.probes, kind: probe}
         if self.local_program is not None and kind in self.record.sent_probes:
             self._spawn_in_real_time(kind, self._send_probe(self.local_program.prober, kind, probe))
         else:
@@ -217,7 +196,7 @@ class AttemptRuntime:
         command = settings["exec"]["command"]
         result: ProbeResult | str = self._find_obstacle(command)
         if not result:
-            result = await self.get_shell().run_probe(kind, command, settings.get("timeoutSeconds") or 1)
+            result = await self.get_shell().run_probe(command, settings.get("timeoutSeconds") or 1)
         if isinstance(result, str) and unsimulated.assume_probe_result(self.record, kind) == unsimulated.CRASHED:
             result = unsimulated.CRASHED
         if isinstance(result, str):
@@ -228,11 +207,8 @@ class AttemptRuntime:
 
     def start_hook(self, kind: HookKind) -> None:
         """Start a hook, at most once. The kubelet is woken when it has ended."""
-        if kind not in self.record.hook_starts:
-            self.record.hook_starts = {**self.record.hook_starts, kind: self._owner.clock.now()}
-            self._spawn_hook(kind)
-
-    def _spawn_hook(self, kind: HookKind) -> None:
+        if kind in self._tasks:
+            return
         hook = get_hook(self._owner.get_container_spec(self.name), kind)
         if self.local_program is not None and not sources.find_request_obstacle(self.record, hook):
             self._spawn_in_real_time(kind, self._send_hook(self.local_program.prober, kind))
@@ -246,8 +222,7 @@ class AttemptRuntime:
         hook = get_hook(self._owner.get_container_spec(self.name), kind)
         success = True
         if "sleep" in hook:
-            ends_at = self.record.hook_starts[kind] + (hook["sleep"].get("seconds") or 0)
-            await self._owner.clock.sleep(ends_at - self._owner.clock.now())
+            await self._owner.clock.sleep(hook["sleep"].get("seconds") or 0)
         elif "tcpSocket" in hook:
             success = False  # The API accepts this handler, but no kubelet implements it.
         elif "exec" not in hook:

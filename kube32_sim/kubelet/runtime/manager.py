@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field
 from math import inf
 from typing import TYPE_CHECKING
 
@@ -29,38 +28,11 @@ if TYPE_CHECKING:
     from kube32_sim.kubelet.runtime.local.manager import LocalPrograms
     from kube32_sim.kubelet.runtime.local.rules import LocalRule
     from kube32_sim.kubelet.runtime.scripts.runner import ScriptRunner
-    from kube32_sim.shell import Budget
 
 log = logging.getLogger(__name__)
 
 MAX_LOGGED_WARNINGS = 100
 MAX_FAULTLESS_SPECS = 4096
-
-
-@dataclass(slots=True)
-class RuntimeState:
-    """What a fork inherits from a cluster's containers, other than their logs.
-
-    Attributes:
-        pods: By UID and node, because kube32 rebinds an evicted pod under its UID.
-        budget: What the scripts have used of the cluster's limits, or None until the first script.
-        source_users: Inherited, because a client may change a fork's ConfigMap before its kubelets have started.
-    """
-
-    pods: dict[tuple[str, str], PodRecord] = field(default_factory=dict)
-    volumes: PersistentVolumes = field(default_factory=PersistentVolumes)
-    budget: Budget | None = None
-    source_users: SourceUsers = field(default_factory=dict)
-
-    def copy(self) -> RuntimeState:
-        fork = None
-        if self.budget is not None:
-            from kube32_sim.shell import Budget, Fork  # See `ContainerRuntime.get_script_runner`.
-
-            fork = Fork(Budget())
-        pods = {key: record.copy(fork) for key, record in self.pods.items()}
-        users = {source: users.copy() for source, users in self.source_users.items()}
-        return RuntimeState(pods, self.volumes.copy(fork), None if fork is None else fork.budget, users)
 
 
 class ContainerRuntime:
@@ -69,6 +41,7 @@ class ContainerRuntime:
     Attributes:
         strict: No shell is available, as on real boards.
         fails_unsimulated: `--on-unsimulated` is `fail`.
+        records: By pod UID and node, because kube32 rebinds an evicted pod under its UID.
         local_programs: Set once the cluster has a rule for them.
         pods: The pods that the kubelets track, by UID.
         faultless_specs: A cache of the hashes of the inputs for which the start checks have found nothing.
@@ -82,19 +55,17 @@ class ContainerRuntime:
         *,
         strict: bool = False,
         fails_unsimulated: bool = False,
-        state: RuntimeState | None = None,
     ) -> None:
         self.clock = clock
         self.logs = logs
         self.strict = strict
         self.fails_unsimulated = fails_unsimulated
-        self.state = state or RuntimeState()
-        self.records = self.state.pods
-        self.volumes = self.state.volumes
+        self.records: dict[tuple[str, str], PodRecord] = {}
+        self.volumes = PersistentVolumes()
         self.behaviors = BehaviorSet(self._on_behaviors_changed)
         self.local_programs: LocalPrograms | None = None
         self.pods: dict[str, PodRuntime] = {}
-        self.source_users = self.state.source_users
+        self.source_users: SourceUsers = {}
         self.faultless_specs: set[int] = set()
         self.on_warning: Callable[[str, str], None] | None = None
         self._logged_warnings: set[str] = set()
@@ -188,10 +159,8 @@ class ContainerRuntime:
         if self._script_runner is None:
             # Importing the shell takes several milliseconds, and many clusters never run a command.
             from kube32_sim.kubelet.runtime.scripts.runner import ScriptRunner
-            from kube32_sim.shell import Budget
 
-            self.state.budget = self.state.budget or Budget()
-            self._script_runner = ScriptRunner(self.clock, self.state.budget)
+            self._script_runner = ScriptRunner(self.clock)
         return self._script_runner
 
     def _on_behaviors_changed(self, changed: list[ContainerBehavior]) -> None:

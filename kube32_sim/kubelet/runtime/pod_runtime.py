@@ -141,7 +141,7 @@ class PodRuntime:
         self._node_name: str = pod["spec"].get("nodeName", "")
         self._identity: JsonObject | None = None
         self._limits_disk_usage: bool | None = None
-        self.record = node.runtime.records.setdefault((self.uid, self._node_name), PodRecord())
+        self.record = node.runtime.records[self.uid, self._node_name] = PodRecord()
         node.runtime.pods[self.uid] = self
         for source, is_required in list_mounted_sources(pod).items() if node.features.delays_volume_updates else ():
             node.runtime.source_users.setdefault((self.key[0], source), {})[self.uid, self._node_name] = is_required
@@ -344,12 +344,6 @@ class PodRuntime:
                 behavior is not None and (len(behavior.runs) > 1 or behavior.setup_failures) for behavior in behaviors
             ):
                 self.record.earlier_failures = await count_earlier_failures(self.client, pod)
-
-    def adopt_records(self) -> list[AttemptRuntime]:
-        """Return an attempt for each one that was running when this fork was made. The caller must reattach them."""
-        records = self.record.attempts
-        self.running = {name: AttemptRuntime(self, record) for name, record in records.items() if record.is_running}
-        return list(self.running.values())
 
     def resume(self, attempts: Sequence[Attempt], *, has_ended_attempts: bool) -> None:
         """Take over the attempts that the pod's status shows as running, after a restart or a snapshot load.

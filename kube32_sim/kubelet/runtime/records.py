@@ -1,9 +1,9 @@
-"""What the runtime knows about a pod beyond its status. A fork inherits a copy, and a restart loses it."""
+"""What the runtime knows about a pod beyond its status. A restart loses it."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from math import inf
 from typing import TYPE_CHECKING, Any
 
@@ -18,7 +18,6 @@ if TYPE_CHECKING:
     from kube32_sim.kubelet.runtime.local.rules import LocalRule
     from kube32_sim.kubelet.runtime.scripts.inputs import ShellInputs
     from kube32_sim.kubelet.runtime.scripts.state import ShellState
-    from kube32_sim.shell import Fork
 
 EnvironmentSources = Mapping[tuple[str, str], JsonObject]  # the `data` of ConfigMaps and Secrets, by resource and name
 
@@ -59,14 +58,11 @@ class AttemptRecord:
         lacks_history: The attempt started before a restart or a snapshot load, so what it did until then is unknown.
         has_unknown_files: Something that is not simulated may have written to the container's own files.
         exit: Set once the program has exited. A ContainerBehavior can keep the container running after that.
-        sigterm_due: The Unix time at which the program gets SIGTERM, once the kubelet has asked for that.
         sigterm_at: The Unix time at which the program got SIGTERM.
-        last_turn: The position of its script's latest turn among the turns of all scripts in the cluster.
         log_bytes: How much the attempt has logged.
         repeated_log_bytes: How much of the output that a resumed attempt writes again is still in its log, as it is in
             a copy of a template.
         probes: The latest run of each probe that is executed or sent.
-        hook_starts: The Unix time at which each lifecycle hook started.
         hooks: The results of the lifecycle hooks that have ended.
         environment_sources: The data that the variables refer to, as it was before the attempt started, if known.
         original_sources: The mounted objects that have changed since the attempt started, as they were then.
@@ -88,13 +84,10 @@ class AttemptRecord:
     has_unknown_files: bool = False
     is_running: bool = True
     exit: ProgramExit | None = None
-    sigterm_due: float | None = None
     sigterm_at: float | None = None
-    last_turn: int = 0
     log_bytes: int = 0
     repeated_log_bytes: int = 0
     probes: Mapping[ProbeKind, ProbeRun] = field(default_factory=lambda: _EMPTY)
-    hook_starts: Mapping[HookKind, float] = field(default_factory=lambda: _EMPTY)
     hooks: Mapping[HookKind, HookResult] = field(default_factory=lambda: _EMPTY)
     environment_sources: EnvironmentSources | None = None
     original_sources: SourceVersions = field(default_factory=lambda: _EMPTY)
@@ -106,10 +99,6 @@ class AttemptRecord:
         if self.shell is not None:
             self.shell.add_unknown_writer()
 
-    def copy(self, fork: Fork | None) -> AttemptRecord:
-        probes = {kind: replace(probe) for kind, probe in self.probes.items()}
-        return replace(self, probes=probes or _EMPTY, shell=self.shell.copy(fork) if self.shell and fork else None)
-
 
 @dataclass(slots=True)
 class PodRecord:
@@ -120,7 +109,7 @@ class PodRecord:
         volumes: The writable volumes that belong to the pod and have been used, by name.
         notices: What the user has been told is not run, by container name and by what it is, such as "command".
         new_notices: The messages of the NotSimulated Events that the kubelet has not collected yet.
-        has_lost_state: A restart, a snapshot load or a fork has lost files or scripts. That must not fail the pod.
+        has_lost_state: A restart or a snapshot load has lost files or scripts. That must not fail the pod.
         pod_ip: The pod's address, or "" until the kubelet has assigned one.
         environment_sources: The data that the kubelet read when it last checked the containers' variables.
         start_failures: The containers that could not start when the kubelet last checked, by name.
@@ -160,12 +149,3 @@ class PodRecord:
         self.synced_at = now
         if self.held_sources:
             self.held_sources = {key: held for key, held in self.held_sources.items() if held.until == inf}
-
-    def copy(self, fork: Fork | None) -> PodRecord:
-        """Return an independent copy. `fork` is None only if the cluster has never used the shell."""
-        return replace(
-            self,
-            attempts={name: attempt.copy(fork) for name, attempt in self.attempts.items()},
-            volumes={name: volume.copy(fork) for name, volume in self.volumes.items()},
-            notices=self.notices.copy(),
-        )

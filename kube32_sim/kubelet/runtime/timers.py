@@ -9,8 +9,8 @@ from kube32_sim.apimachinery.util.timers import Callback
 def call_after_scripts(clock: Clock, when: float, callback: Callback) -> Callback:
     """Schedule a callback like `Clock.call_at`, but after the scripts that wake at the same time have had their turns.
 
-    A clock fires simultaneous timers in the order in which they were set, and a fork sets them in another order than
-    its parent did. Without this rule, a probe could see a script's change to a file in only one of the two.
+    A clock fires simultaneous timers in the order in which they were set. Without this rule, whether a probe sees a
+    script's change to a file would depend on which of the two began to wait first.
     """
     cancel: Callback
 

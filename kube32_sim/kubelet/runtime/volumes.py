@@ -5,7 +5,7 @@ Most clusters never run a script, so nothing here needs the shell until one moun
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from kube32_sim.apimachinery.group_resources import CLAIMS, NODES, VOLUMES
@@ -16,7 +16,7 @@ from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event
 
 if TYPE_CHECKING:
-    from kube32_sim.shell import Fork, Volume
+    from kube32_sim.shell import Volume
 
 # The keys in `PodRecord.volumes` of the files that the container runtime shares between a pod's containers. The
 # volumes of a manifest cannot have such names.
@@ -63,16 +63,9 @@ class WritableVolume:
 
     def set_unknown_writer(self, container_id: str, *, is_running: bool) -> None:
         """Record that a container which is not simulated has started or stopped."""
-        if is_running and container_id in self.unknown_writers:
-            # A fork cannot continue a local program, so it registers the container a second time, as not simulated.
-            # Forgetting the files again would lose what exec commands have written since the container started.
-            return
         others = self.unknown_writers - {container_id}
         self.unknown_writers = others | {container_id} if is_running else others
         self.forget()
-
-    def copy(self, fork: Fork | None) -> WritableVolume:
-        return replace(self, files=fork.copy_volume(self.files) if self.files and fork else None)
 
 
 class VolumeLocation(NamedTuple):
@@ -103,17 +96,6 @@ class PersistentVolumes:
     def follow_store(self, store: Store) -> None:
         self._store = store
         store.subscribe(self._on_event, [NODES, CLAIMS, VOLUMES])
-
-    def copy(self, fork: Fork | None) -> PersistentVolumes:
-        """Return an independent copy that follows no store yet."""
-        duplicate = PersistentVolumes()
-        duplicate._by_uid = {uid: volume.copy(fork) for uid, volume in self._by_uid.items()}
-        duplicate._by_node = {
-            node: {path: volume.copy(fork) for path, volume in volumes.items()}
-            for node, volumes in self._by_node.items()
-        }
-        duplicate._new_nodes = self._new_nodes.copy()
-        return duplicate
 
     def forget_all(self) -> None:
         """Make all contents unknown, because another replica may have run the kubelets."""

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from math import inf
-from typing import Literal, NamedTuple
+from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import NO_FAULT, NodeFault
 from kube32_sim.client import WatchEvent
-from kube32_sim.client.runtime.recorder import EventHistory
-from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.retry import INITIAL_RETRY_DELAY
 from kube32_sim.kubelet.runtime.cached_pod import CachedPod
 from kube32_sim.kubelet.state.grant import ResourceGrant
@@ -90,9 +88,6 @@ class PodEntry:
         if at is not None and (self.due is None or at < self.due):
             self.due = at
 
-    def copy(self) -> PodEntry:
-        return replace(self, outbox=replace(self.outbox))
-
 
 class RepeatedEvents(NamedTuple):
     """The Events of a waiting pod. They occur every `period` seconds, and next at the Unix time `due`."""
@@ -102,37 +97,11 @@ class RepeatedEvents(NamedTuple):
     due: float
 
 
-StepKind = Literal[
-    "apply-fault",
-    "check-power",
-    "renew-lease",
-    "before-pods",
-    "list-pods",
-    "queue-pod",
-    "sync-pod",
-    "report-fault",
-    "after-pods",
-    "check-status",
-    "send-status",
-]
-
-
-class Step(NamedTuple):
-    """One step of a round of the kubelet's loop. The loop waits until `not_before`, if the `slow` fault has set it."""
-
-    kind: StepKind
-    pod: PodKey = ("", "")
-    not_before: float | None = None
-
-
 @dataclass(slots=True)
 class KubeletState:
     """All that one kubelet knows. What the containers have done is in the runtime's records instead.
 
     Attributes:
-        is_registered: The kubelet has registered or taken over its Node, and started its heartbeats.
-        steps: What remains of the current round of the loop. A step is removed only once it is complete.
-        is_woken: Something has happened that needs another round.
         fault: The fault that the kubelet has applied, and `fault_since` is when it did.
         disruption_at: When the fault next ends a pod or powers the node off.
         next_eviction_at: The earliest time at which pressure evicts another pod.
@@ -144,17 +113,11 @@ class KubeletState:
         missed_events: During a partition, the latest watch event of each pod, by UID.
     """
 
-    node_type: NodeType
-    is_registered: bool = False
-    steps: list[Step] = field(default_factory=list)
-    is_woken: bool = False
-
     node: NodeState = field(default_factory=NodeState)
     renewals: RenewalState = field(default_factory=RenewalState)
     reports: ReportState = field(default_factory=ReportState)
     power: PowerState = field(default_factory=PowerState)
     firmware: FirmwareState = field(default_factory=FirmwareState)
-    events: EventHistory = field(default_factory=EventHistory)
 
     fault: NodeFault = NO_FAULT
     fault_since: float = 0.0
@@ -184,21 +147,3 @@ class KubeletState:
             deadlines += (self.firmware.due, self.disruption_at, self.volumes_retry_at)
             deadlines += [entry.due for entry in self.pods.values()]
         return min([deadline for deadline in deadlines if deadline is not None], default=inf)
-
-    def copy(self) -> KubeletState:
-        """Return an independent copy. Immutable values, such as API objects and `PodState`, are shared."""
-        return replace(
-            self,
-            steps=self.steps.copy(),
-            node=replace(self.node),
-            renewals=replace(self.renewals),
-            reports=replace(self.reports),
-            power=replace(self.power),
-            firmware=replace(self.firmware),
-            events=self.events.copy(),
-            pods={key: entry.copy() for key, entry in self.pods.items()},
-            pod_addresses=self.pod_addresses.copy(),
-            host_paths=self.host_paths.copy(),
-            repeated_events=self.repeated_events.copy(),
-            missed_events=self.missed_events.copy(),
-        )

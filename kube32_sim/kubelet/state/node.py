@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from math import inf
-from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import Amounts
@@ -48,24 +47,12 @@ class RenewalState:
     Attributes:
         renew_at: The time of the next renewal, or None while the kubelet is not renewing the Lease.
         was_routine: The last renewal was written synchronously, without a request.
-        needs_request: A renewal could not be written synchronously, and its request has not begun.
         requested_at: When the oldest renewal that needs a request became due.
-        arrives_at: When the request in progress reaches the API server. The `slow` fault delays that.
     """
 
     renew_at: float | None = None
     was_routine: bool = False
-    needs_request: bool = False
     requested_at: float = inf
-    arrives_at: float | None = None
-
-
-class PendingReport(NamedTuple):
-    """A status report that is on its way to the API server. The next one is due an interval after `counts_from`."""
-
-    free: Amounts
-    started_at: float
-    counts_from: float
 
 
 @dataclass(slots=True)
@@ -80,7 +67,6 @@ class ReportState:
     """
 
     report_at: float = 0.0
-    pending: PendingReport | None = None
     is_due: bool = False
     is_current: bool = False
     is_quiet: bool = False

@@ -1,4 +1,4 @@
-"""The system calls for files. Their results are recorded in the session's history."""
+"""The system calls for files."""
 
 from __future__ import annotations
 
@@ -11,7 +11,6 @@ from typing import Any, Concatenate, Literal, NamedTuple, ParamSpec, TypeVar
 from kube32_sim.shell.errors import NotSimulated, quote, unsupported
 from kube32_sim.shell.system import permissions
 from kube32_sim.shell.system.assumptions import Assumptions
-from kube32_sim.shell.system.history import History
 from kube32_sim.shell.system.image import Identity, User
 from kube32_sim.shell.system.limits import MAX_VOLUME_BYTES, exceeded
 from kube32_sim.shell.system.meter import Meter, pause
@@ -76,7 +75,6 @@ class FileAccess:
 
     mounts: MountTable
     user: User
-    history: History
     meter: Meter
     assumptions: Assumptions
     is_main: bool
@@ -87,11 +85,11 @@ class FileAccess:
     assumed: str = ""
 
     def call(self, function: Callable[[], T]) -> T:
-        """Make a system call, or repeat its recorded outcome during a replay."""
+        """Make a system call, and record its cost and its assumption unless it must be repeated."""
         self.mounts.visited_entries = 0
         self.assumed = ""
         try:
-            result = self.history.call(function, (OSError, NotSimulated))
+            result = function()
         except (OSError, NotSimulated):
             self._apply_side_effects()
             raise
@@ -99,24 +97,17 @@ class FileAccess:
         return result
 
     def _apply_side_effects(self) -> None:
-        # A forked cluster replays a script from its history, without repeating its system calls. Record this call's
-        # cost in steps and what it assumed about a directory, so that the replay can apply both too.
-        steps = self.mounts.visited_entries // _ENTRIES_PER_STEP
-        if recorded := self.history.annotate((steps, self.assumed) if steps or self.assumed else None):
-            steps, assumed = recorded
-            if assumed:
-                self.assumptions.add("directory", assumed)
-            self.meter.charge(steps)
+        if self.assumed:
+            self.assumptions.add("directory", self.assumed)
+        self.meter.charge(self.mounts.visited_entries // _ENTRIES_PER_STEP)
 
     def close(self, handle: int) -> None:
-        # Ignore an unknown handle. A forked cluster inherits only the files that were open at the time of the fork, but
-        # it replays the script from the start, and so also closes handles from before then.
         if opened := self.open_files.pop(handle, None):
             opened.volume.release(opened.node)
 
 
 def _system_call(method: Callable[Concatenate[Files, P], T]) -> Callable[Concatenate[Files, P], Coroutine[Any, Any, T]]:
-    """Wrap a method so that it is charged in steps, and its outcome is recorded in the history.
+    """Wrap a method so that it is charged in steps.
 
     If it reaches a stale volume, the session pauses until the caller has filled it, and the method is called again.
     """

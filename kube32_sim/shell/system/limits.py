@@ -17,8 +17,6 @@ MAX_FIELDS = 200_000
 MAX_SCRIPT_BYTES = 256 << 10
 MAX_PROCESSES = 256
 MAX_VOLUME_BYTES = 64 << 20
-MAX_HISTORY_BYTES = 1 << 20
-MAX_HISTORY_STEPS = 500_000
 # The capacity of a pipe, as on Linux. It is also the most that one read returns.
 BUFFER_BYTES = 64 << 10
 # Copying this many bytes counts as a step. Code that examines each character in Python charges more.
@@ -85,5 +83,4 @@ class Budget:
 
     files: Quota = field(default_factory=lambda: Quota(256 << 20))
     memory: Quota = field(default_factory=lambda: Quota(128 << 20))
-    history: Quota = field(default_factory=lambda: Quota(64 << 20))
     steps: StepRate = field(default_factory=lambda: StepRate(capacity=4_000_000, per_second=20_000))

@@ -6,7 +6,6 @@ import types
 from collections.abc import Generator
 
 from kube32_sim.shell.errors import NotSimulated
-from kube32_sim.shell.system.history import History
 from kube32_sim.shell.system.limits import MAX_BURST_STEPS, MAX_SESSION_BYTES, Budget, StepRate, exceeded
 
 _MAX_UNINTERRUPTED_STEPS = 20_000
@@ -35,27 +34,23 @@ class Meter:
         "_budget",
         "_burst_start",
         "_granted_steps",
-        "_history",
         "_last_chance_to_pause",
         "_memory",
         "_memory_limit",
         "_rate",
         "now",
         "pause_at",
-        "reserved_memory",
         "steps",
     )
 
-    def __init__(self, budget: Budget, history: History, now: float) -> None:
+    def __init__(self, budget: Budget, now: float) -> None:
         self._budget = budget
-        self._history = history
         self._rate = StepRate(capacity=2 * MAX_BURST_STEPS, per_second=2000)
         self._burst_start = 0
         self._last_chance_to_pause = 0
         self._granted_steps = _STEP_GRANT
         self._memory = 0
         self._memory_limit = _MEMORY_GRANT
-        self.reserved_memory = 0
         self.now = now
         self.steps = 0
         self.pause_at = 0
@@ -92,25 +87,19 @@ class Meter:
         if self._memory > MAX_SESSION_BYTES:
             raise exceeded(f"{MAX_SESSION_BYTES >> 20} MiB of memory")
         needed = self._memory - self._memory_limit + _MEMORY_GRANT
-        if not self._history.call(lambda: self._reserve_memory(needed)):
+        if not self._budget.memory.take(needed):
             raise NotSimulated(f"all scripts together exceed the limit of {self._budget.memory.limit >> 20} MiB")
         self._memory_limit += needed
 
     def release(self) -> None:
         """Give the session's memory back to the budget."""
-        self._budget.memory.take(-self.reserved_memory)
-        self.reserved_memory = 0
-
-    def _reserve_memory(self, size: int) -> bool:
-        if not self._budget.memory.take(size):
-            return False
-        self.reserved_memory += size
-        return True
+        self._budget.memory.take(_MEMORY_GRANT - self._memory_limit)
+        self._memory_limit = _MEMORY_GRANT
 
     def _request_steps(self) -> None:
         if self.steps - self._burst_start > MAX_BURST_STEPS:
             raise exceeded(f"{MAX_BURST_STEPS:,} steps between two waits")
         needed = self.steps - self._granted_steps + _STEP_GRANT
-        if not self._history.call(lambda: self._budget.steps.take(needed, self.now)):
+        if not self._budget.steps.take(needed, self.now):
             raise NotSimulated("all scripts together exceed the limit on steps")
         self._granted_steps += needed

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import errno
 from collections.abc import Iterable
-from copy import copy
 from typing import NamedTuple
 
 from kube32_sim.shell.errors import NotSimulated, quote
 from kube32_sim.shell.system.image import User
 from kube32_sim.shell.system.limits import exceeded
 from kube32_sim.shell.system.permissions import EXECUTE, is_permitted
-from kube32_sim.shell.system.volumes import Copier, Mount, Node, Volume, split_path
+from kube32_sim.shell.system.volumes import Mount, Node, Volume, split_path
 from kube32_sim.shell.text import from_unicode
 
 UNKNOWN_DIRECTORY = "/\0"
@@ -117,15 +116,6 @@ class MountTable:
         for name in ("dev", "proc", "sys"):
             image.ensure_directory((name,)).is_complete = False
         image.ensure_directory(("dev",)).children.update(dict.fromkeys(DEVICES, Node("device", 0o666)))
-
-    def copy(self, copier: Copier) -> MountTable:
-        table = copy(self)
-        table.volumes = tuple(map(copier.copy_volume, self.volumes))
-        table.bindings = {
-            names: Binding(copier.copy_volume(volume), copier.copy_node(root), is_read_only)
-            for names, (volume, root, is_read_only) in self.bindings.items()
-        }
-        return table
 
     def list_mount_points(self, directory: tuple[str, ...]) -> list[str]:
         return [names[-1] for names in self.bindings if names and names[:-1] == directory]

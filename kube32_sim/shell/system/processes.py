@@ -12,15 +12,13 @@ from typing import Any
 from kube32_sim.shell.errors import NotSimulated, quote, unsupported
 from kube32_sim.shell.system.assumptions import Assumptions
 from kube32_sim.shell.system.container import Container, Member
-from kube32_sim.shell.system.files import FileAccess, Files, OpenFile, OpenMode
-from kube32_sim.shell.system.history import History
+from kube32_sim.shell.system.files import FileAccess, Files, OpenMode
 from kube32_sim.shell.system.image import Toolset
 from kube32_sim.shell.system.limits import BUFFER_BYTES, BYTES_PER_STEP, MAX_PROCESSES, exceeded
 from kube32_sim.shell.system.meter import Meter
 from kube32_sim.shell.system.mounts import UNKNOWN_DIRECTORY, create_error
 from kube32_sim.shell.system.signals import KILLED, SIGKILL, SIGPIPE, SIGWINCH
 from kube32_sim.shell.system.streams import Device, FileStream, Stream, WaitQueue
-from kube32_sim.shell.system.volumes import Copier
 from kube32_sim.shell.text import is_digits
 
 Main = Callable[["Process"], Coroutine[Any, Any, int]]
@@ -84,8 +82,7 @@ class Process:
         self.status: int | None = None
         self.was_killed = False
         self.deadline = inf
-        # A process gets an ID only when a script asks for it. Each assignment is recorded in the history, which a loop
-        # that starts many processes would otherwise fill.
+        # A process gets an ID only when a script asks for it.
         self.pid = 0
         self._main = main
         self._coroutine: Coroutine[Any, Any, int] | None = None
@@ -294,10 +291,9 @@ class Kernel:
         self.session = session
         self.programs = programs
         self.initial_directory = container.working_directory or UNKNOWN_DIRECTORY
-        self.history = History(container.budget.history)
-        self.meter = Meter(container.budget, self.history, now)
+        self.meter = Meter(container.budget, now)
         self.assumptions = Assumptions()
-        self.access = FileAccess(container.mounts, container.user, self.history, self.meter, self.assumptions, is_main)
+        self.access = FileAccess(container.mounts, container.user, self.meter, self.assumptions, is_main)
         self.processes: dict[Process, None] = {}
         self.ready: deque[Process] = deque()
         self.running: Process | None = None
@@ -307,7 +303,6 @@ class Kernel:
         self.is_repeatable = True
         self.interactive_shell: Process | None = None
         self._on_file_change = on_file_change
-        self._is_watching = False
         self._seed = seed
         self._random_calls = 0
 
@@ -370,16 +365,17 @@ class Kernel:
     def assign_pid(self, process: Process) -> int:
         """Return the ID of a process, which gets one on first use."""
         if not process.pid:
-            process.pid = self.history.call(self._register_pid)
-            if process.status is not None:
-                self.container.pids.pop(process.pid, None)
+            process.pid = self.container.next_pid
+            self.container.next_pid += 1
+            if process.status is None:
+                self.container.pids[process.pid] = self.session
         return process.pid
 
     def send_signal(self, number: int, pid: int) -> bool:
         """Signal a process of the container, and return whether it exists. Signal 0 only tests for it."""
         self.is_repeatable = False
         if not any(process.pid == pid for process in self.processes):
-            return self.history.call(lambda: self._signal_other_session(number, pid), (NotSimulated,))
+            return self._signal_other_session(number, pid)
         if number:
             self.deliver(number, pid)
         return True
@@ -387,14 +383,17 @@ class Kernel:
     def find_processes(self, text: str) -> list[int]:
         """Return the IDs of the container's processes, except the running one, whose command line contains a text."""
         self.is_repeatable = False
-        pids = self.history.call(lambda: self._find_in_other_sessions(text), (NotSimulated,))
+        if 1 not in self.container.pids:
+            raise NotSimulated("it lists processes, and process 1 is not simulated")
+        others = (session for session in self.container.sessions if session is not self.session)
+        pids = [pid for session in others for pid in session.list_pids(text)]
         return sorted((*pids, *map(self.assign_pid, self._match_processes(text))))
 
     def list_pids(self, text: str) -> list[int]:
         """Return this session's part of `find_processes` for another session."""
         pids = [process.pid for process in self._match_processes(text)]
-        # A process gets its ID on first use, which its own session records so that a fork can replay it. Another
-        # session therefore cannot assign one. The list is also unknown while processes here are about to run.
+        # A process has an ID only once its own session has asked for it. The list is also unknown while processes here
+        # are about to run.
         if self.ready or not all(pids):
             raise NotSimulated("it lists the processes of another command, which are unknown")
         return pids
@@ -408,23 +407,7 @@ class Kernel:
     def watch_files(self) -> None:
         """Wake `file_change` from now on whenever one of the container's files changes."""
         self.is_repeatable = False
-        self._is_watching = True
         self.container.watch(self._on_file_change)
-
-    def continue_from(self, original: Kernel, copier: Copier) -> None:
-        """Prepare to replay another kernel's history, and copy the state that the replay will not recreate."""
-        self._seed = original._seed
-        self.is_repeatable = False
-        self.history.copy_from(original.history)
-        self.meter.reserved_memory = original.meter.reserved_memory
-        self.container.budget.memory.used += self.meter.reserved_memory
-        self.access.next_handle = original.access.next_handle
-        self.access.open_files = {
-            handle: OpenFile(copier.copy_volume(volume), copier.copy_node(node), path)
-            for handle, (volume, node, path) in original.access.open_files.items()
-        }
-        if original._is_watching:
-            self.watch_files()
 
     def shut_down(self) -> None:
         for process in tuple(self.processes):
@@ -434,14 +417,7 @@ class Kernel:
             self.access.close(handle)
         self.access.stale_volume = None
         self.container.unwatch(self._on_file_change)
-        self.history.discard()
         self.meter.release()
-
-    def _register_pid(self) -> int:
-        pid = self.container.next_pid
-        self.container.next_pid += 1
-        self.container.pids[pid] = self.session
-        return pid
 
     def _match_processes(self, text: str) -> list[Process]:
         matches = []
@@ -453,12 +429,6 @@ class Kernel:
                 raise NotSimulated(f"which processes match {quote(text)} depends on the shell or on timing")
             matches.append(process)
         return matches
-
-    def _find_in_other_sessions(self, text: str) -> tuple[int, ...]:
-        if 1 not in self.container.pids:
-            raise NotSimulated("it lists processes, and process 1 is not simulated")
-        others = (session for session in self.container.sessions if session is not self.session)
-        return tuple(pid for session in others for pid in session.list_pids(text))
 
     def _signal_other_session(self, number: int, pid: int) -> bool:
         owner = self.container.pids.get(pid)
@@ -488,9 +458,6 @@ class _MainOutput(Stream):
     async def write(self, text: str) -> None:
         self._kernel.is_repeatable = False
         self._kernel.meter.charge(1 + text.count("\n"))
-        self._kernel.history.call(lambda: self._append(text), (NotSimulated,))
-
-    def _append(self, text: str) -> None:
         main = self._kernel.container.pids.get(1)
         if main is None:
             raise NotSimulated("it writes to the output of process 1, which is not simulated")

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from copy import copy
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
 from kube32_sim.shell.errors import NotSimulated
@@ -24,7 +23,7 @@ class Node:
 
     Attributes:
         mode: The permission bits, or None if they and the owner are unknown.
-        data: A file's contents or a link's target, or None if unknown. Forks share `bytes` until one of them writes.
+        data: A file's contents or a link's target, or None if unknown.
         zeros: The number of null bytes that follow `data`. They take no memory, so scripts can fill large volumes.
         children: A directory's entries. None marks a name that is known to be absent.
         is_complete: Names that are not in `children` are absent. Otherwise they are unknown.
@@ -228,35 +227,3 @@ class Mount(NamedTuple):
     volume: Volume
     sub_path: str = ""
     is_read_only: bool = False
-
-
-class Copier:
-    """Copies volumes and their nodes for a fork, each at most once. File contents are shared until they change."""
-
-    def __init__(self, budget: Budget) -> None:
-        self.budget = budget
-        self._volumes: dict[Volume, Volume] = {}
-        self._nodes: dict[Node, Node] = {}
-
-    def copy_volume(self, original: Volume) -> Volume:
-        """Return the copy of a volume, which has no watchers."""
-        if original not in self._volumes:
-            volume = copy(original)
-            volume.budget = self.budget
-            volume.root = self.copy_node(original.root)
-            volume.watchers = {}
-            self.budget.files.used += volume.charged
-            self._volumes[original] = volume
-        return self._volumes[original]
-
-    def copy_node(self, original: Node) -> Node:
-        copies = self._nodes
-        if original not in copies:
-            nodes = [node for node in original.walk() if node not in copies]
-            for node in nodes:
-                if isinstance(node.data, bytearray):
-                    node.data = bytes(node.data)
-                copies[node] = replace(node)
-            for node in nodes:
-                copies[node].children = {name: child and copies[child] for name, child in node.children.items()}
-        return copies[original]

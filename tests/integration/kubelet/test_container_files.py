@@ -170,7 +170,7 @@ async def test_recreated_claim_is_empty_again(pods: PodCluster) -> None:
         assert await run(pods, COUNT, CLAIM) == "1\n"
         await pods.client.delete(CLAIMS, "default", "data")
         await pods.advance(5)
-    assert pods.cluster.runtime.state.budget.files.used == 0
+    assert pods.cluster.runtime.get_script_runner().budget.files.used == 0
 
 
 async def test_host_paths_are_shared_with_their_subdirectories_but_not_between_nodes() -> None:

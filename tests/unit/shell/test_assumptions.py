@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.shell import Budget, Fork, Mount, NotSimulated, Session, User, Volume
+from kube32_sim.shell import Budget, Mount, Session, User, Volume
 from tests.support.shell import START, advance, create_container, run, start
 
 ROOT = User()
@@ -80,14 +80,6 @@ def test_volume_with_unknown_mode_is_certainly_writable_only_with_fs_group(
 )
 def test_failure_is_doubted_only_after_an_unknown_variable_or_directory(script: str, is_simulated: bool) -> None:
     assert (run(f"{script}; exit 3", "unknown").status == 3) == is_simulated
-
-
-def test_fork_remembers_assumption_about_a_directory() -> None:
-    original = start("touch /app/f; sleep 5; exit 3", "unknown")
-    advance(original, 0)
-    fork = Fork(Budget()).copy_session(original)
-    assert list_assumptions(fork) == list_assumptions(original) != []
-    assert isinstance(fork.result, NotSimulated)
 
 
 def test_terminal_doubts_only_the_command_that_made_the_assumption() -> None:

@@ -8,7 +8,7 @@ from random import Random
 
 import pytest
 
-from kube32_sim.shell import Budget, Fork, Mount, NotSimulated, Volume
+from kube32_sim.shell import Budget, Mount, NotSimulated, Volume
 from kube32_sim.shell.system import meter
 from tests.conformance.shell.generator import generate_script
 from tests.support.seeds import choose_size, seeds
@@ -47,7 +47,7 @@ _FRAGMENTS = [*"\"'`$(){}[]<>|&;\\\n #*?!=-%:/,.~09é", "${", "$((", "<<", "[[ "
 def test_runaway_script_is_not_simulated(script: str) -> None:
     budget = Budget()
     assert isinstance(run(script, create_container("bash", budget=budget)).status, NotSimulated)
-    assert budget.memory.used == budget.history.used == 0
+    assert budget.memory.used == 0
 
 
 @pytest.mark.parametrize(
@@ -101,14 +101,6 @@ def repeat(text: str, doublings: int) -> str:
 )
 def test_work_that_grows_with_the_input_is_charged(setup: str, command: str, minimum: int) -> None:
     assert count_steps(setup, command) >= minimum
-
-
-def test_fork_counts_the_same_steps_for_system_calls() -> None:
-    original = start("mkdir d; touch d/{1..99}; ls d/../d/../d/../d/../d/../d >f; sleep 1; echo d/* >f", "bash")
-    advance(original, 0)
-    fork = Fork(Budget()).copy_session(original)
-    assert advance(fork) == advance(original)
-    assert fork.steps == original.steps
 
 
 @pytest.mark.slow

@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.remote_command import KILLED_EXIT_CODE, ProcessStre
 from kube32_sim.apimachinery.util.timers import Callback, do_nothing
 from kube32_sim.kubelet.runtime import unsimulated
 from kube32_sim.kubelet.runtime.container_ids import compute_digest
-from kube32_sim.kubelet.runtime.interface import HookKind, ProbeKind, ProbeResult, find_volume
+from kube32_sim.kubelet.runtime.interface import HookKind, ProbeResult, find_volume
 from kube32_sim.kubelet.runtime.pod_data import PodData, expand_references, find_unknown_reference
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
 from kube32_sim.kubelet.runtime.program import ProgramListener
@@ -20,7 +20,7 @@ from kube32_sim.kubelet.runtime.scripts.files import create_shell_state
 from kube32_sim.kubelet.runtime.scripts.inputs import ShellInputs
 from kube32_sim.kubelet.runtime.scripts.projections import read_projection
 from kube32_sim.kubelet.runtime.scripts.runner import ScheduledSession, ScriptRunner
-from kube32_sim.kubelet.runtime.scripts.state import RunningProbe, ShellState
+from kube32_sim.kubelet.runtime.scripts.state import ShellState
 from kube32_sim.shell import NotSimulated, Output, Session, StartError, Volume
 
 # Upstream's kubelet keeps this much of a probe's output for its Event.
@@ -45,19 +45,7 @@ class ContainerShell:
         self._data = PodData(owner)
         self._scheduled: dict[Session, ScheduledSession] = {}
         self._filled: list[Volume] = []
-        if record.shell is not None:
-            self._continue_in_fork(record.shell)
-
-    def _continue_in_fork(self, state: ShellState) -> None:
-        state.container.watch(self._on_file_change)
-        for volume in state.lazy_volumes:
-            volume.is_stale = True
-        for session in tuple(state.sessions):
-            self.schedule(session)
-            if not session.is_main:
-                # The client of an exec session is still connected to the original cluster, so this copy gets no more
-                # input.
-                session.close_input()
+        self._hooks: dict[Session, HookKind] = {}
 
     async def read_inputs(self, *, is_starting: bool = False) -> ShellInputs:
         """Return what the container takes from the API, which is read only once.
@@ -94,14 +82,11 @@ class ContainerShell:
         return record.shell
 
     def schedule(self, session: Session) -> ScheduledSession:
-        """Return the handle of a session, which gets turns from the first call until its processes have ended."""
-        if session not in self._scheduled:
-            assert self._record.shell is not None
-            self._record.shell.sessions[session] = None
-            scheduled = self._scheduled[session] = ScheduledSession(self._runner, session, self)
-            if session.is_main:
-                scheduled.write = self._write_log
-        return self._scheduled[session]
+        """Give a new session turns until its processes have ended, and return its handle."""
+        scheduled = self._scheduled[session] = ScheduledSession(self._runner, session, self)
+        if session.is_main:
+            scheduled.write = self._write_log
+        return scheduled
 
     def close(self) -> None:
         """End all commands and free the container's own files, because the attempt has ended."""
@@ -113,31 +98,18 @@ class ContainerShell:
             state.container.unwatch(self._on_file_change)
             state.release()
 
-    async def run_probe(self, kind: ProbeKind, command: Sequence[str], timeout: float) -> ProbeResult | str:
-        """Run an exec probe for at most `timeout` seconds, or continue it in a fork.
-
-        Return its result, or why it is not simulated.
-        """
+    async def run_probe(self, command: Sequence[str], timeout: float) -> ProbeResult | str:
+        """Run an exec probe for at most `timeout` seconds. Return its result, or why it is not simulated."""
         state = self.open(await self.read_inputs())
         if obstacle := find_unknown_reference(command, state.variables):
             return obstacle
-        if kind not in state.probes:
-            now = self._owner.clock.now()
-            session = Session(state.container, [expand_references(word, state.variables) for word in command], now)
-            state.probes[kind] = RunningProbe(session, now + timeout)
-        result = await self._wait_for_probe(state.probes[kind], command, timeout)
-        del state.probes[kind]
-        return result
-
-    async def _wait_for_probe(self, probe: RunningProbe, command: Sequence[str], timeout: float) -> ProbeResult | str:
-        def collect(piece: Output) -> None:
-            probe.output += piece.data[: MAX_PROBE_OUTPUT_BYTES - len(probe.output)]
-
-        session = probe.session
-        deadline = probe.deadline
+        now = self._owner.clock.now()
+        deadline = now + timeout
+        output = bytearray()
+        session = Session(state.container, [expand_references(word, state.variables) for word in command], now)
         session.needs_exit_code = False
         scheduled = self.schedule(session)
-        scheduled.write = collect
+        scheduled.write = lambda piece: output.extend(piece.data[: MAX_PROBE_OUTPUT_BYTES - len(output)])
         while session.result is None:
             # A probe times out only if it is blocked until the deadline. Otherwise a busy cluster could fail a probe
             # that merely had to wait for its turn.
@@ -149,25 +121,24 @@ class ContainerShell:
                 message = f'command timed out: "{" ".join(command)}" timed out after {timeout:g}s'
                 return ProbeResult(success=False, output=message, stable=False)
             await scheduled.wait_for_turn_end(deadline if is_late else inf)
-            probe.has_read_api_objects |= scheduled.has_read_api_objects
         if isinstance(session.result, NotSimulated):
             return str(session.result)
-        is_stable = session.is_repeatable and not probe.has_read_api_objects
+        is_stable = session.is_repeatable and not scheduled.has_read_api_objects
         if isinstance(session.result, StartError):
             # The kubelet gets an error instead of an exit code, and never restarts a container because of an error.
             message = f"rpc error: code = Unknown desc = {self._describe_start_error(session)}"
             return ProbeResult(success=False, output=message, stable=is_stable, errored=True)
-        return ProbeResult(success=session.result == 0, output=probe.output.decode(errors="replace"), stable=is_stable)
+        return ProbeResult(success=session.result == 0, output=output.decode(errors="replace"), stable=is_stable)
 
     async def run_hook(self, kind: HookKind, command: Sequence[str]) -> bool | str:
-        """Run a lifecycle hook, or continue it in a fork. Return whether it succeeded, or why it is not simulated."""
+        """Run a lifecycle hook. Return whether it succeeded, or why it is not simulated."""
         state = self.open(await self.read_inputs())
-        if kind not in state.hooks:
-            state.hooks[kind] = Session(state.container, command, self._owner.clock.now())
-        session = state.hooks[kind]
+        session = Session(state.container, command, self._owner.clock.now())
         session.needs_exit_code = False
+        self._hooks[session] = kind
+        scheduled = self.schedule(session)
         while session.result is None:
-            await self.schedule(session).wait_for_turn_end()
+            await scheduled.wait_for_turn_end()
         return str(session.result) if isinstance(session.result, NotSimulated) else session.result == 0
 
     async def exec(self, command: Sequence[str], streams: ProcessStreams) -> int | str:
@@ -242,10 +213,7 @@ class ContainerShell:
             self._report_assumptions(scheduled)
             self._report_background_error(scheduled)
             self._report_unseen_writes(scheduled)
-        if session.is_main:
-            self._record.last_turn = self._runner.turn_count
-        if session.is_finished and self._record.shell is not None:
-            self._record.shell.sessions.pop(session, None)
+        if session.is_finished:
             self._scheduled.pop(session, None)
 
     def _report_assumptions(self, scheduled: ScheduledSession) -> None:
@@ -290,8 +258,7 @@ class ContainerShell:
             return "script" if self._record.behavior and self._record.behavior.script else "command"
         if scheduled.has_client:
             return "exec command"
-        hooks = {} if self._record.shell is None else self._record.shell.hooks
-        return next((f"{kind} hook" for kind, hook in hooks.items() if hook is session), "exec probe")
+        return f"{self._hooks[session]} hook" if session in self._hooks else "exec probe"
 
     def _add_notice(self, subject: str, notice: str) -> None:
         # Only the first notice about a subject becomes an Event. Do not overwrite it, so that `kube32-sim why` shows

@@ -19,7 +19,7 @@ from kube32_sim.kubelet.runtime.records import AttemptRecord
 from kube32_sim.kubelet.runtime.scripts.container_shell import ContainerShell, forward_input
 from kube32_sim.kubelet.runtime.scripts.runner import ScheduledSession
 from kube32_sim.kubelet.runtime.scripts.state import ShellState
-from kube32_sim.shell import HistoryLost, NotSimulated, Session, StartError
+from kube32_sim.shell import NotSimulated, Session, StartError
 
 # After a restart, a script is run again from its start to the present, unless that takes more steps than this.
 MAX_CATCH_UP_STEPS = 5000
@@ -130,10 +130,10 @@ class ShellProgram:
         state = self._record.shell
         assert state is not None
         self._run(command, state)
-        assert state.main is not None
+        assert self._scheduled is not None
         # Run the command up to its sleep now. The signal or command that ended the deferral must find a process that
         # has been sleeping since the container started.
-        state.main.run(self._record.attempt.started_at)
+        self._scheduled.session.run(self._record.attempt.started_at)
 
     def _run(self, command: Sequence[str], state: ShellState) -> None:
         spec = self._owner.get_container_spec(self._record.attempt.name)
@@ -146,10 +146,9 @@ class ShellProgram:
             has_terminal=bool(spec.get("tty")),
         )
         if self._record.lacks_history and not self._catch_up(session, state):
-            session.give_up(HistoryLost(LOST_HISTORY))
+            session.give_up(NotSimulated(LOST_HISTORY))
             self._listener.give_up(LOST_HISTORY)
             return
-        state.main = session
         self._scheduled = self._shell.schedule(session)
         self._scheduled.on_turn_end = self._report_result
         # Only the output of `_catch_up` can be in the log already. All that follows is new.
@@ -185,7 +184,6 @@ class ShellProgram:
             message = f"{RUNC_ERROR_PREFIX}{result}"
             self._listener.report_exit(ProgramExit(START_ERROR_EXIT_CODE, started_at, START_ERROR, message))
         elif isinstance(result, NotSimulated):
-            self._owner.record.has_lost_state |= isinstance(result, HistoryLost)
             self._listener.give_up(str(result))
         elif result is not None:
             self._listener.report_exit(ProgramExit(result, session.time))

@@ -125,10 +125,9 @@ class ScriptRunner:
     turn's effects only when it has ended.
     """
 
-    def __init__(self, clock: Clock, budget: Budget) -> None:
+    def __init__(self, clock: Clock) -> None:
         self.clock = clock
-        self.budget = budget
-        self.turn_count = 0
+        self.budget = Budget()
         self._ready: dict[ScheduledSession, None] = {}
         self._current: ScheduledSession | None = None
         self._deferred: dict[Callback, None] = {}
@@ -173,7 +172,6 @@ class ScriptRunner:
     async def _give_turn(self, scheduled: ScheduledSession) -> None:
         del self._ready[scheduled]
         self._current = scheduled
-        self.turn_count += 1
         try:
             await self._run_until_blocked(scheduled)
         finally:

@@ -1,12 +1,11 @@
-"""The files and processes of one attempt, in the form in which a fork inherits them."""
+"""The files and processes of one attempt."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass
 from typing import NamedTuple
 
-from kube32_sim.kubelet.runtime.interface import HookKind, ProbeKind
-from kube32_sim.shell import Container, Fork, Session, Volume
+from kube32_sim.shell import Container, Volume
 
 TERMINATION_LOG = "termination-log"
 
@@ -19,16 +18,6 @@ class LazyVolume(NamedTuple):
 
 
 @dataclass(slots=True)
-class RunningProbe:
-    """An exec probe that has not finished. It times out at the Unix time `deadline`."""
-
-    session: Session
-    deadline: float
-    output: bytes = b""
-    has_read_api_objects: bool = False
-
-
-@dataclass(slots=True)
 class ShellState:
     """What the shell knows about one attempt of a container.
 
@@ -36,9 +25,6 @@ class ShellState:
         variables: The manifest's variables, to which `$(VAR)` can refer. None is an unknown value.
         root: The image's files and the writable layer.
         kubelet_files: The volume with `TERMINATION_LOG`, which the kubelet creates anew for each attempt.
-        main: The container's own command, if the shell runs it.
-        hooks: The lifecycle hooks that have started.
-        sessions: All sessions that have processes, in the order of their start. The values are unused.
     """
 
     container: Container
@@ -46,10 +32,6 @@ class ShellState:
     root: Volume
     kubelet_files: Volume
     lazy_volumes: dict[Volume, LazyVolume]
-    main: Session | None = None
-    hooks: dict[HookKind, Session] = field(default_factory=dict)
-    probes: dict[ProbeKind, RunningProbe] = field(default_factory=dict)
-    sessions: dict[Session, None] = field(default_factory=dict)
 
     def add_unknown_writer(self) -> None:
         """Record that a command which is not simulated may write to the container's own files from now on."""
@@ -64,16 +46,3 @@ class ShellState:
         self.container.kill()
         for volume in (self.root, self.kubelet_files):
             volume.clear()
-
-    def copy(self, fork: Fork) -> ShellState:
-        return replace(
-            self,
-            container=fork.copy_container(self.container),
-            root=fork.copy_volume(self.root),
-            kubelet_files=fork.copy_volume(self.kubelet_files),
-            lazy_volumes={fork.copy_volume(volume): lazy for volume, lazy in self.lazy_volumes.items()},
-            main=self.main and fork.copy_session(self.main),
-            hooks={kind: fork.copy_session(session) for kind, session in self.hooks.items()},
-            probes={kind: replace(run, session=fork.copy_session(run.session)) for kind, run in self.probes.items()},
-            sessions=dict.fromkeys(map(fork.copy_session, self.sessions)),
-        )

@@ -10,7 +10,7 @@ from kube32_sim import Cluster
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.cli import main
 from kube32_sim.client import NODES, PODS, Resource
-from kube32_sim.kubelet.takeover.nodes import iter_running_nodes
+from kube32_sim.kubelet.takeover.nodes import resolve_node_type
 from kube32_sim.scheduler.algorithms import load_algorithm
 from kube32_sim.scheduler.cache import SchedulerCache
 from tests.support import objects
@@ -131,7 +131,7 @@ def test_pods_are_recounted_when_a_board_becomes_an_ordinary_node(
     assert cache.table.nodes["linux-0"].free[memory_index] == 5 << 30
 
 
-async def test_external_board_does_not_subtract_pods_twice_after_import_or_fork(tmp_path: Path) -> None:
+async def test_external_board_does_not_subtract_pods_twice_after_import(tmp_path: Path) -> None:
     board = make_node("board", memory="300Ki")
     board["status"]["allocatable"]["memory"] = "180Ki"
     async with Cluster(nodes=0, clock="virtual") as cluster:
@@ -139,10 +139,7 @@ async def test_external_board_does_not_subtract_pods_twice_after_import_or_fork(
         await cluster.advance(12)
         node = await cluster.client.patch(NODES, "", "board", {"metadata": {"annotations": None}})
         assert node["status"]["allocatable"]["memory"] == "180Ki"
-        assert (
-            dict(iter_running_nodes(cluster.store, cluster.clock.now()))["board"].compute_allocatable()["memory"]
-            == 280 << 10
-        )
+        assert resolve_node_type(cluster.store, node).compute_allocatable()["memory"] == 280 << 10
 
 
 INIT = {"name": "init", "image": "i", "resources": {"requests": {"memory": "6Gi"}}}
