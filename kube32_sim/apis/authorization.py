@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value, required
+from kube32_sim.apimachinery.errors import FieldError, invalid_value, required
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.validation.names import validate_label_value, validate_qualified_name
-from kube32_sim.apis.validation import validate_format
+from kube32_sim.apis.validation import validate_requirement
 
 _SYSTEM_METADATA_FIELDS = frozenset(("uid", "creationTimestamp", "deletionTimestamp", "selfLink", "managedFields"))
 """Fields that are ignored when checking that a review's metadata is empty."""
@@ -99,19 +98,9 @@ def _validate_selector(selector: JsonObject, path: str, *, is_label_selector: bo
 
 def _validate_requirement(requirement: JsonObject, path: str, *, is_label_selector: bool) -> list[FieldError]:
     """Validate a selector requirement. Unknown operators are allowed, to support newer clients."""
-    errors = []
-    key = requirement.get("key", "")
-    operator = requirement.get("operator", "")
-    values = requirement.get("values") or []
-    if not key and not is_label_selector:
-        errors.append(required(f"{path}.key", "must be specified"))
-    if operator in ("In", "NotIn") and not values:
-        errors.append(required(f"{path}.values", "must be specified when `operator` is 'In' or 'NotIn'"))
-    if operator in ("Exists", "DoesNotExist") and values:
-        reason = "may not be specified when `operator` is 'Exists' or 'DoesNotExist'"
-        errors.append(forbidden_field(f"{path}.values", reason))
+    errors = [error for error in validate_requirement(requirement, path) if error.field != f"{path}.operator"]
     if is_label_selector:
-        errors += validate_format(key, validate_qualified_name, f"{path}.key")
-        for index, value in enumerate(values):
-            errors += validate_format(value, validate_label_value, f"{path}.values[{index}]")
-    return errors
+        return errors
+    # The keys and values of a field selector have no required format.
+    missing_key = [] if requirement.get("key") else [required(f"{path}.key", "must be specified")]
+    return missing_key + [error for error in errors if error.field == f"{path}.values"]

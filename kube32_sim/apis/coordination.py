@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.errors import NON_NEGATIVE_MSG, FieldError, forbidden_field, invalid_value, not_supported
+from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value, not_supported
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.validation import validate_non_negative
 
 _LEASE_STRATEGIES = ("OldestEmulationVersion",)
 
@@ -33,8 +34,7 @@ class LeaseStrategy(Strategy):
         if spec.get("leaseDurationSeconds", 1) <= 0:
             seconds = spec["leaseDurationSeconds"]
             errors.append(invalid_value("spec.leaseDurationSeconds", seconds, "must be greater than 0"))
-        if spec.get("leaseTransitions", 0) < 0:
-            errors.append(invalid_value("spec.leaseTransitions", spec["leaseTransitions"], NON_NEGATIVE_MSG))
+        errors += validate_non_negative(spec, "spec", "leaseTransitions")
         strategy = spec.get("strategy")
         if strategy is not None and "/" not in strategy and strategy not in _LEASE_STRATEGIES:
             errors.append(not_supported("spec.strategy", strategy, _LEASE_STRATEGIES))

@@ -6,7 +6,6 @@ import math
 
 from kube32_sim.apimachinery.errors import (
     FieldError,
-    duplicate,
     forbidden_field,
     invalid_value,
     not_supported,
@@ -16,7 +15,7 @@ from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.base_strategies import ALL_METADATA, SpecStrategy
-from kube32_sim.apis.validation import validate_each, validate_format, validate_lone_wildcard
+from kube32_sim.apis.validation import record_unique, validate_each, validate_format, validate_lone_wildcard
 
 # Validation follows upstream's `pkg/apis/flowcontrol/validation`.
 
@@ -169,9 +168,7 @@ def validate_flow_control_status(obj: JsonObject) -> list[FieldError]:
     for index, condition in enumerate((obj.get("status") or {}).get("conditions") or ()):
         path = f"status.conditions[{index}].type"
         kind = condition.get("type", "")
-        if kind in seen:
-            errors.append(duplicate(path, kind))
-        seen.add(kind)
+        errors += record_unique(kind, seen, path)
         if not kind:
             errors.append(required(path))
     return errors

@@ -26,6 +26,7 @@ from kube32_sim.apis.core.volume.sources import validate_driver_name
 from kube32_sim.apis.core.volume.validation import validate_inline_volume_spec
 from kube32_sim.apis.validation import (
     format_selector,
+    record_unique,
     validate_format,
     validate_immutable,
     validate_label_selector,
@@ -234,8 +235,7 @@ class StorageClassStrategy(Strategy):
         errors = _validate_provisioner(obj.get("provisioner", ""), "provisioner")
         errors += _validate_parameters(obj.get("parameters") or {})
         policy = obj.get("reclaimPolicy")
-        if policy and policy not in ("Delete", "Retain"):
-            errors.append(not_supported("reclaimPolicy", policy, ("Delete", "Retain")))
+        errors += validate_optional_enum(policy or None, ("Delete", "Retain"), "reclaimPolicy")
         errors += validate_pointer_enum(obj.get("volumeBindingMode"), _BINDING_MODES, "volumeBindingMode")
         return errors + _validate_topologies(obj.get("allowedTopologies") or ())
 
@@ -362,9 +362,7 @@ class CsiNodeStrategy(ConditionalUpdateStrategy):
             count = (driver.get("allocatable") or {}).get("count", 0)
             if count < 0:
                 errors.append(invalid_value(f"{path}.allocatable.count", count, NON_NEGATIVE_MSG))
-            if name in seen:
-                errors.append(duplicate(f"{path}.name", name))
-            seen.add(name)
+            errors += record_unique(name, seen, f"{path}.name")
             errors += _validate_topology_keys(driver.get("topologyKeys") or [], path)
         return errors
 

@@ -9,6 +9,7 @@ from typing import Any
 from kube32_sim.apimachinery.errors import (
     NON_NEGATIVE_MSG,
     FieldError,
+    duplicate,
     forbidden_field,
     invalid_value,
     not_supported,
@@ -191,3 +192,10 @@ def validate_requirement(
 
 def is_empty_selector(selector: Mapping[str, Any]) -> bool:
     return not selector.get("matchLabels") and not selector.get("matchExpressions")
+
+
+def record_unique(value: Any, seen: set[Any], path: str) -> list[FieldError]:
+    """Add a value to `seen`, and return a "Duplicate value" error if it was already there."""
+    errors = [duplicate(path, value)] if value in seen else []
+    seen.add(value)
+    return errors

@@ -36,6 +36,7 @@ from kube32_sim.apis.admissionregistration.webhook_validation import (
 )
 from kube32_sim.apis.cel.types import BOOL, NULL, RESERVED_WORDS, STRING
 from kube32_sim.apis.validation import (
+    record_unique,
     validate_enum,
     validate_format,
     validate_label_selector,
@@ -214,9 +215,7 @@ def _validate_audit_annotations(
         elif value.strip():
             compiled = compiler.compile(value.strip(), returns=(STRING, NULL))
             errors += validate_expression(compiled, f"{item_path}.valueExpression", value)
-        if key in seen:
-            errors.append(duplicate(f"{item_path}.key", key))
-        seen.add(key)
+        errors += record_unique(key, seen, f"{item_path}.key")
     return errors
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from urllib.parse import urlsplit
 
-from kube32_sim.apimachinery.errors import FieldError, duplicate, invalid_value, not_supported, required, too_many
+from kube32_sim.apimachinery.errors import FieldError, duplicate, invalid_value, not_supported, required
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.admissionregistration.expressions import Expression, ExpressionCompiler
@@ -18,6 +18,7 @@ from kube32_sim.apis.validation import (
     validate_format,
     validate_label_selector,
     validate_lone_wildcard,
+    validate_max_items,
     validate_optional_enum,
     validate_pointer_enum,
     validate_required,
@@ -214,8 +215,7 @@ def validate_match_conditions(owner: JsonObject, path: str, *, params: bool = Fa
     conditions = owner.get("matchConditions") or ()
     compiler = ExpressionCompiler(params=params)
     errors: list[FieldError] = []
-    if len(conditions) > _MAX_CONDITIONS:
-        errors.append(too_many(path, len(conditions), _MAX_CONDITIONS))
+    errors += validate_max_items(conditions, path, _MAX_CONDITIONS)
     seen: set[str] = set()
     for index, condition in enumerate(conditions):
         item_path = f"{path}[{index}]"

@@ -7,7 +7,6 @@ from typing import Any
 
 from kube32_sim.apimachinery.errors import (
     FieldError,
-    duplicate,
     format_go_value,
     invalid_value,
     not_supported,
@@ -23,6 +22,7 @@ from kube32_sim.apis.core.pod.validation.formatting import to_go_struct
 from kube32_sim.apis.core.pod.validation.spec import validate_pod_template
 from kube32_sim.apis.validation import (
     format_selector,
+    record_unique,
     validate_domain_prefixed_path,
     validate_each,
     validate_enum,
@@ -92,9 +92,7 @@ def _validate_exit_codes(codes: JsonObject, containers: set[Any], path: str) -> 
     for index, value in enumerate(values):
         if value == 0 and codes.get("operator") == "In":
             errors.append(invalid_value(f"{path}.values[{index}]", 0, "must not be 0 for the In operator"))
-        if value in seen:
-            errors.append(duplicate(f"{path}.values[{index}]", value))
-        seen.add(value)
+        errors += record_unique(value, seen, f"{path}.values[{index}]")
     if list(values) != sorted(values):
         errors.append(invalid_value(f"{path}.values", list(values), "must be ordered"))
     return errors

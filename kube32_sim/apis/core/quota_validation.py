@@ -9,7 +9,6 @@ from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.errors import (
     NON_NEGATIVE_MSG,
     FieldError,
-    duplicate,
     forbidden_field,
     invalid_value,
     required,
@@ -24,7 +23,7 @@ from kube32_sim.apis.core.pod.validation.resources import (
     validate_container_resource_name,
     validate_resource_name,
 )
-from kube32_sim.apis.validation import validate_format
+from kube32_sim.apis.validation import record_unique, validate_format
 
 _LIMIT_FIELDS = ("max", "min", "default", "defaultRequest", "maxLimitRequestRatio")
 _INTEGER_MSG = "must be an integer"
@@ -64,9 +63,7 @@ def validate_limit_range(spec: JsonObject) -> list[FieldError]:
         path = f"spec.limits[{index}]"
         kind = limit.get("type", "")
         errors += _validate_limit_type(kind, f"{path}.type")
-        if kind in seen:
-            errors.append(duplicate(f"{path}.type", kind))
-        seen.add(kind)
+        errors += record_unique(kind, seen, f"{path}.type")
         errors += _validate_limit(limit, kind, path)
     return errors
 

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.errors import FieldError, duplicate, invalid_value, required, too_many
+from kube32_sim.apimachinery.errors import FieldError, invalid_value, required, too_many
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.ip_validation import is_ipv6, validate_canonical_ip, validate_ip, validate_non_special_ip
 from kube32_sim.apis.validation import (
     PROTOCOLS,
+    record_unique,
     validate_each,
     validate_enum,
     validate_format,
@@ -145,9 +146,7 @@ def _validate_hints(hints: JsonObject, path: str) -> list[FieldError]:
         for index, entry in enumerate(entries):
             name_path = f"{path}.{field}[{index}].name"
             name = entry.get("name", "")
-            if name in seen:
-                errors.append(duplicate(name_path, name))
-            seen.add(name)
+            errors += record_unique(name, seen, name_path)
             errors += validate_format(name, check, name_path)
     return errors
 
@@ -156,8 +155,6 @@ def _validate_slice_port(port: JsonObject, seen: set[str], path: str) -> list[Fi
     """Validate an EndpointSlice port. As in upstream, the port number is not range-checked."""
     name = port.get("name") or ""
     errors = validate_format(name, names.validate_dns1123_label, f"{path}.name") if name else []
-    if name in seen:
-        errors.append(duplicate(f"{path}.name", name))
-    seen.add(name)
+    errors += record_unique(name, seen, f"{path}.name")
     errors += validate_pointer_enum(port.get("protocol"), PROTOCOLS, f"{path}.protocol")
     return errors + _validate_app_protocol(port, path)

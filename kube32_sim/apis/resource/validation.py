@@ -17,6 +17,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.core.volume.sources import validate_driver_name
 from kube32_sim.apis.validation import (
+    record_unique,
     validate_each,
     validate_format,
     validate_max_items,
@@ -111,9 +112,7 @@ def validate_binding_conditions(device: JsonObject, path: str) -> list[FieldErro
     seen = set()
     for index, name in enumerate(device.get(failure, ())):
         item_path = f"{path}.{failure}[{index}]"
-        if name in seen:
-            errors.append(duplicate(item_path, name))
-        seen.add(name)
+        errors += record_unique(name, seen, item_path)
         if name in successes:
             errors.append(invalid_value(item_path, name, f"{failure} must not overlap with {success}"))
     for field, other in ((success, failure), (failure, success)):

@@ -19,6 +19,7 @@ from kube32_sim.apimachinery.validation.meta import IMMUTABLE_MSG, validate_labe
 from kube32_sim.apis.ip_validation import is_ipv6, parse_ip, validate_cidr, validate_ip, validate_non_special_ip
 from kube32_sim.apis.validation import (
     PROTOCOLS,
+    record_unique,
     validate_enum,
     validate_format,
     validate_optional_enum,
@@ -239,9 +240,7 @@ def _validate_port(port: JsonObject, require_name: bool, seen: set[str], path: s
     target = port.get("targetPort", 0)
     if name:
         errors += validate_format(name, names.validate_dns1123_label, f"{path}.name")
-        if name in seen:
-            errors.append(duplicate(f"{path}.name", name))
-        seen.add(name)
+        errors += record_unique(name, seen, f"{path}.name")
     elif require_name:
         errors.append(required(f"{path}.name"))
     errors += validate_format(number, names.validate_port_number, f"{path}.port")

@@ -279,8 +279,7 @@ def validate_persistent_volume(obj: JsonObject) -> list[FieldError]:
     errors += validate_access_modes(spec, "spec.accessModes")
     errors += _validate_capacity(spec.get("capacity") or {})
     policy = spec.get("persistentVolumeReclaimPolicy", "")
-    if policy and policy not in _RECLAIM_POLICIES:
-        errors.append(not_supported("spec.persistentVolumeReclaimPolicy", policy, _RECLAIM_POLICIES))
+    errors += validate_optional_enum(policy or None, _RECLAIM_POLICIES, "spec.persistentVolumeReclaimPolicy")
     errors += _validate_node_affinity(spec.get("nodeAffinity"), "spec.nodeAffinity")
     errors += validate_sources(spec, obj["metadata"].get("name", ""), "spec")
     if policy == "Recycle" and _is_root_path((spec.get("hostPath") or {}).get("path", "")):

@@ -27,7 +27,14 @@ from kube32_sim.apis.core.pod.validation.env import validate_env, validate_env_f
 from kube32_sim.apis.core.pod.validation.mounts import validate_devices, validate_mounts
 from kube32_sim.apis.core.pod.validation.resources import validate_resources
 from kube32_sim.apis.core.pod.validation.security import validate_container_security
-from kube32_sim.apis.validation import PROTOCOLS, validate_each, validate_enum, validate_format, validate_max_items
+from kube32_sim.apis.validation import (
+    PROTOCOLS,
+    record_unique,
+    validate_each,
+    validate_enum,
+    validate_format,
+    validate_max_items,
+)
 
 PULL_POLICIES = ("Always", "IfNotPresent", "Never")
 MESSAGE_POLICIES = ("File", "FallbackToLogsOnError")
@@ -74,9 +81,7 @@ def validate_containers(containers: Sequence[JsonObject], pod: PodContext, path:
         subpath = f"{path}[{index}]"
         errors += validate_container(container, pod, subpath)
         name = container.get("name", "")
-        if name in seen:
-            errors.append(duplicate(f"{subpath}.name", name))
-        seen.add(name)
+        errors += record_unique(name, seen, f"{subpath}.name")
         errors += _validate_hooks_and_probes(container, pod, subpath)
         errors += _validate_restart_policy(container, subpath)
     return errors + validate_host_port_conflicts(containers, path)
@@ -154,9 +159,7 @@ def validate_ephemeral_containers(
         errors += validate_container(container, pod, subpath)
         errors += validate_image_whitespace(container, subpath)
         name = container.get("name", "")
-        if name in seen:
-            errors.append(duplicate(f"{subpath}.name", name))
-        seen.add(name)
+        errors += record_unique(name, seen, f"{subpath}.name")
         target = container.get("targetContainerName")
         if target and target not in other_names:
             errors.append(not_found_field(f"{subpath}.targetContainerName", target))
@@ -264,9 +267,7 @@ def validate_host_port_conflicts(containers: Iterable[JsonObject], path: str) ->
             if not port.get("hostPort"):
                 continue
             key = f"{port.get('protocol', '')}/{port.get('hostIP', '')}/{port['hostPort']}"
-            if key in taken:
-                errors.append(duplicate(f"{path}[{index}].ports[{number}].hostPort", key))
-            taken.add(key)
+            errors += record_unique(key, taken, f"{path}[{index}].ports[{number}].hostPort")
     return errors
 
 
@@ -276,9 +277,7 @@ def _validate_resize_policy(policies: Sequence[JsonObject], restart_policy: str,
     for index, policy in enumerate(policies):
         resource = policy.get("resourceName", "")
         restart = policy.get("restartPolicy", "")
-        if resource in seen:
-            errors.append(duplicate(f"{path}[{index}]", resource))
-        seen.add(resource)
+        errors += record_unique(resource, seen, f"{path}[{index}]")
         errors += validate_enum(resource, ("cpu", "memory"), path)
         errors += validate_enum(restart, ("NotRequired", _RESTART), path)
         if restart_policy == "Never" and restart != "NotRequired":

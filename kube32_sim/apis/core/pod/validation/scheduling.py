@@ -22,9 +22,11 @@ from kube32_sim.apimachinery.validation.names import (
 )
 from kube32_sim.apis.validation import (
     INVALID_OPERATOR_MSG,
+    record_unique,
     validate_each,
     validate_format,
     validate_label_selector,
+    validate_optional_enum,
     validate_requirement,
 )
 
@@ -62,8 +64,7 @@ def _validate_toleration(toleration: JsonObject, path: str) -> list[FieldError]:
     else:
         supported = ("Equal", "Exists", "Lt", "Gt") if operator in ("Lt", "Gt") else ("Equal", "Exists")
         errors.append(not_supported(f"{path}.operator", operator, supported))
-    if effect and effect not in TAINT_EFFECTS:
-        errors.append(not_supported(f"{path}.effect", effect, TAINT_EFFECTS))
+    errors += validate_optional_enum(effect or None, TAINT_EFFECTS, f"{path}.effect")
     return errors
 
 
@@ -241,7 +242,5 @@ def validate_scheduling_gates(gates: Sequence[JsonObject], path: str) -> list[Fi
     for index, gate in enumerate(gates):
         name = gate.get("name", "")
         errors += validate_format(name, validate_qualified_name, f"{path}[{index}]")
-        if name in seen:
-            errors.append(duplicate(f"{path}[{index}]", name))
-        seen.add(name)
+        errors += record_unique(name, seen, f"{path}[{index}]")
     return errors

@@ -22,7 +22,7 @@ from kube32_sim.apimachinery.validation.names import (
 from kube32_sim.apis.core.pod.validation import formatting
 from kube32_sim.apis.core.pod.validation.update import validate_annotation_changes
 from kube32_sim.apis.ip_validation import get_ip_warnings, is_dual_stack, validate_ip
-from kube32_sim.apis.validation import validate_format, validate_immutable, validate_required
+from kube32_sim.apis.validation import record_unique, validate_format, validate_immutable, validate_required
 
 _SYSTEM_CONDITIONS = ("PodScheduled", "Ready", "Initialized")
 _STATUS_FIELDS = ("containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses")
@@ -145,9 +145,7 @@ def _validate_claims(statuses: Sequence[JsonObject], spec: JsonObject) -> list[F
         name = status.get("name", "")
         if name not in names:
             errors.append(invalid_value(subpath, name, "must match the name of an entry in `spec.resourceClaims`"))
-        if name in seen:
-            errors.append(duplicate(subpath, name))
-        seen.add(name)
+        errors += record_unique(name, seen, subpath)
         if (claim := status.get("resourceClaimName")) is not None:
             subpath = f"status.resourceClaimStatuses[{index}].resourceClaimName"
             errors += validate_format(claim, validate_dns1123_subdomain, subpath)
@@ -278,7 +276,5 @@ def _validate_resource_health(resources: Sequence[JsonObject], path: str) -> lis
         identifier = resource.get("resourceID", "")
         if health not in _HEALTH_STATES:
             errors.append(not_supported(f"{path}[{index}].health", health, _HEALTH_STATES))
-        if identifier in seen:
-            errors.append(duplicate(f"{path}[{index}].resourceID", identifier))
-        seen.add(identifier)
+        errors += record_unique(identifier, seen, f"{path}[{index}].resourceID")
     return errors
