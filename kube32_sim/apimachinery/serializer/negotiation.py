@@ -88,7 +88,7 @@ def _precedes(clause: _AcceptClause, other: _AcceptClause) -> bool:
     return clause.subtype != "*" and other.subtype == "*"
 
 
-def _parse_accept(accept: str) -> list[_AcceptClause]:
+def parse_accept(accept: str) -> list[_AcceptClause]:
     """Parse an Accept header into clauses, best first. Use insertion sort, as Go does for short slices."""
     clauses: list[_AcceptClause] = []
     for text in accept.split(","):
@@ -129,7 +129,7 @@ TransformSelector = Callable[[dict[str, str], str], tuple[str, str] | None]
 def _select_format(accept: str, convert: TransformSelector, server_version: str = "") -> NegotiatedFormat | None:
     """Return the best acceptable format, if any. Plain JSON is always the `DEFAULT_FORMAT` singleton."""
     protobuf: NegotiatedFormat | None = None
-    for clause in _parse_accept(accept):
+    for clause in parse_accept(accept):
         parameters = dict(clause.parameters)
         if parameters.get("stream", "watch") != "watch" or parameters.get("sv", server_version) != server_version:
             continue

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from functools import cache
 from typing import NamedTuple
 
-from kube32_sim.apimachinery.util.durations import UNITS
+from kube32_sim.apimachinery.gotime import parse_go_duration
 from kube32_sim.apimachinery.util.integers import parse_clamped
 
 _MONTHS = {
@@ -37,7 +37,6 @@ _DESCRIPTORS = {
     "@midnight": "0 0 * * *",
     "@hourly": "0 * * * *",
 }
-_DURATION_PART = re.compile(r"(?=\.?[0-9])([0-9]*\.?[0-9]*)([^.0-9]*)").match  # an amount and its unit
 _ZONE_PART = re.compile(r"[A-Za-z._0-9+-]{1,14}").fullmatch
 _LOCAL_MSG = "timeZone must be an explicit time zone as defined in https://www.iana.org/time-zones"
 
@@ -113,33 +112,10 @@ def _find_descriptor_error(schedule: str) -> str:
     every = "@every "
     if not schedule.startswith(every):
         return f"unrecognized descriptor: {schedule}"
-    reason = _find_duration_error(schedule.removeprefix(every))
-    return f"failed to parse duration {schedule}: time: {reason}" if reason else ""
-
-
-def _find_duration_error(text: str) -> str:
-    """Return the error message of Go's `time.ParseDuration`, or "" if the duration is valid."""
-    rest = text[1:] if text[:1] in ("-", "+") else text
-    quoted = json.dumps(text, ensure_ascii=False)
-    if rest == "0":
-        return ""
-    if not rest:
-        return f"invalid duration {quoted}"
-    position = 0
-    seconds = 0.0
-    while position < len(rest):
-        part = _DURATION_PART(rest, position)
-        if part is None:
-            return f"invalid duration {quoted}"
-        name = part[2]
-        position = part.end()
-        if not name:
-            return f"missing unit in duration {quoted}"
-        if name not in UNITS:
-            return f"unknown unit {json.dumps(name, ensure_ascii=False)} in duration {quoted}"
-        seconds += float(part[1]) * UNITS[name]
-        if seconds * 1e9 > _MAX_INT64:
-            return f"invalid duration {quoted}"
+    try:
+        parse_go_duration(schedule.removeprefix(every))
+    except ValueError as error:
+        return f"failed to parse duration {schedule}: {error}"
     return ""
 
 

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from base64 import b64decode
 from collections.abc import Iterator
-from contextlib import suppress
-from io import BytesIO
 
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.kube32.wasm import WasmError, read_interface
 
 TRIGGER_LABEL = "kube32.io/trigger"
 EVICTION = "eviction"
@@ -17,10 +16,7 @@ FINISHED_PHASES = ("Saved", "Completed", "Failed")
 _HARDWARE_PREFIXES = ("hardware.kube32.io/", "esp32.io/", "esp.io/")
 _PORTABLE_RESOURCES = ("hardware.kube32.io/ipc", "esp32.io/psram", "esp.io/psram")
 _HARDWARE_CAPABILITIES = ("DISPLAY", "KEYBOARD", "SPEAKER", "SD", "CHIP_TEMP")
-_ENTRY_POINTS = (b"_start", b"app_main", b"main")
-_WASM_HEADER = b"\0asm\1\0\0\0"
-_EXPORT_SECTION = 7
-_FUNCTION_EXPORT = 0
+_ENTRY_POINTS = ("_start", "app_main", "main")
 
 
 def is_running(pod: JsonObject) -> bool:
@@ -65,27 +61,9 @@ def _iter_hardware_dependencies(container: JsonObject) -> Iterator[str]:
 def find_entry_point(module: bytes) -> str:
     """Return the name of the first `_start`, `app_main` or `main` function that a Wasm module exports.
 
-    The result is "" if there is no such export or the exports cannot be read.
+    The result is "" if there is no such export or a board could not load the module.
     """
-    stream = BytesIO(module)
-    if stream.read(len(_WASM_HEADER)) != _WASM_HEADER:
+    try:
+        return next((name for name in read_interface(module).exports if name in _ENTRY_POINTS), "")
+    except WasmError:
         return ""
-    with suppress(IndexError):  # the end of the module
-        while _read_leb128(stream) != _EXPORT_SECTION:
-            stream.read(_read_leb128(stream))
-        _read_leb128(stream)  # the size of the section
-        for _ in range(_read_leb128(stream)):
-            name, kind, _index = stream.read(_read_leb128(stream)), _read_leb128(stream), _read_leb128(stream)
-            if kind == _FUNCTION_EXPORT and name in _ENTRY_POINTS:
-                return name.decode()
-    return ""
-
-
-def _read_leb128(stream: BytesIO) -> int:
-    value = 0
-    for shift in range(0, 32, 7):
-        byte = stream.read(1)[0]
-        value |= (byte & 0x7F) << shift
-        if byte < 0x80:
-            break
-    return value

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.tables import Age, Cell, ColumnDefinition, Columns
 from kube32_sim.apimachinery.types import JsonObject
 
@@ -64,23 +65,7 @@ def format_labels(labels: Mapping[str, str] | None) -> str:
 
 def format_selector(selector: JsonObject | None) -> str:
     """Format a label selector in `kubectl -l` syntax. A null or empty selector becomes ""."""
-    if not selector:
-        return ""
-    parts = [(key, f"{key}={value}") for key, value in (selector.get("matchLabels") or {}).items()]
-    for expression in selector.get("matchExpressions") or ():
-        parts.append((expression.get("key", ""), _format_requirement(expression)))
-    return ",".join(part for _, part in sorted(parts, key=lambda part: part[0]))
-
-
-def _format_requirement(expression: JsonObject) -> str:
-    key = expression.get("key", "")
-    operator = expression.get("operator")
-    if operator == "Exists":
-        return f"{key}"
-    if operator == "DoesNotExist":
-        return f"!{key}"
-    word = "in" if operator == "In" else "notin"
-    return f"{key} {word} ({','.join(sorted(expression.get('values') or ()))})"
+    return compile_label_selector(selector or {}).text
 
 
 def format_selector_or_none(selector: JsonObject | None) -> str:

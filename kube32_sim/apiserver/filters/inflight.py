@@ -15,8 +15,8 @@ from functools import partial
 from aiohttp import web
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.gotime import parse_go_duration
 from kube32_sim.apimachinery.paths import Endpoint, Query, RequestTarget
-from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.apimachinery.util.throttle import WriteThrottle
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext, read_body
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
@@ -257,18 +257,10 @@ class InflightLimiter:
 def parse_timeout(query: Query) -> float:
     """Return the `timeout` parameter in seconds, or 0 for the default. Raise a 400 ApiError if it is invalid."""
     text = query["timeout"][0] if "timeout" in query else ""
-    if not text or text == "0" or text.startswith("-"):
-        return 0.0
-    if not text.replace(".", "").isdecimal():
-        try:
-            return parse_duration(text.removeprefix("+"))
-        except ValueError:
-            reason = "invalid duration"
-    else:
-        reason = "missing unit in duration"
-    raise errors.bad_request(
-        f"invalid timeout specified in the request URL - time: {reason} {errors.format_go_value(text)}"
-    )
+    try:
+        return max(0, parse_go_duration(text)) / 1e9 if text else 0.0
+    except ValueError as error:
+        raise errors.bad_request(f"invalid timeout specified in the request URL - {error}") from None
 
 
 def is_long_running(endpoint: Endpoint, target: RequestTarget) -> bool:

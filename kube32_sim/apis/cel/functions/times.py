@@ -9,15 +9,15 @@ from decimal import Decimal
 from functools import partial
 from zoneinfo import ZoneInfo
 
+from kube32_sim.apimachinery.gotime import parse_go_duration
 from kube32_sim.apimachinery.util.durations import UNITS
 from kube32_sim.apis.cel.functions.declarations import DURATION, TIMESTAMP, build_conversion_error, declare_builtin
-from kube32_sim.apis.cel.values import MAX_INT, NANOS_PER_SECOND, Duration, Timestamp, check_int
+from kube32_sim.apis.cel.values import NANOS_PER_SECOND, Duration, Timestamp, check_int
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MIN_SECONDS, _MAX_SECONDS = -62_135_596_800, 253_402_300_799  # years 1 to 9999
 ZERO_TIMESTAMP = Timestamp(_MIN_SECONDS * NANOS_PER_SECOND)
 _RFC3339 = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:[.,](\d++))?(Z|[+-]\d\d:\d\d)", re.ASCII)
-_DURATION_PART = re.compile(r"(\d{1,30}+(?:\.\d*+)?|\.\d++)(ns|[uµμm]s|[smh])", re.ASCII)
 _OFFSET = re.compile(r"([+-]?)(\d\d?):(\d\d?)", re.ASCII)
 
 
@@ -45,16 +45,10 @@ def parse_timestamp(text: str) -> Timestamp:
 
 def parse_duration(text: str) -> Duration:
     """Parse a Go duration with nanosecond precision, or raise `ValueError`."""
-    position = int(text.startswith(("+", "-")))
-    nanos = 0
-    if text[position:] == "0":
-        return Duration(0)
-    while match := _DURATION_PART.match(text, position):
-        nanos += int(Decimal(match[1]) * round(UNITS[match[2]] * NANOS_PER_SECOND))
-        position = match.end()
-        if position == len(text) and nanos <= MAX_INT + (text[0] == "-"):
-            return Duration(-nanos if text[0] == "-" else nanos)
-    raise build_conversion_error(DURATION)
+    try:
+        return Duration(parse_go_duration(text))
+    except ValueError:
+        raise build_conversion_error(DURATION) from None
 
 
 def format_time(value: Timestamp | Duration) -> str:

@@ -5,8 +5,9 @@ from __future__ import annotations
 import json
 import re
 from typing import NamedTuple
-from urllib.parse import parse_qsl, quote, unquote
+from urllib.parse import quote, unquote
 
+from kube32_sim.apimachinery.paths import parse_query
 from kube32_sim.apis.cel.functions.declarations import URL, Overload, can_parse, declare_function, declare_method
 from kube32_sim.apis.cel.values import OpaqueValue
 
@@ -36,15 +37,6 @@ class GoUrl(NamedTuple):
     def port(self) -> str:
         rest = self.host.partition("]")[2] if self.host.startswith("[") else self.host
         return rest.partition(":")[2]
-
-    def parse_query(self) -> dict[str, list[str]]:
-        """Return the decoded query parameters. As in Go, malformed parameters are skipped."""
-        parameters: dict[str, list[str]] = {}
-        for part in self.query.split("&"):
-            if part and ";" not in part and not _INVALID_ESCAPE.search(part):
-                for key, value in parse_qsl(part, keep_blank_values=True):
-                    parameters.setdefault(key, []).append(value)
-        return parameters
 
 
 def parse_request_uri(text: str) -> GoUrl:
@@ -139,6 +131,10 @@ OVERLOADS: list[Overload] = [
     declare_method("getPort", "url_get_port", (URL,), "string", lambda value: _unwrap_url(value).port),
     declare_method("getEscapedPath", "url_get_escaped_path", (URL,), "string", lambda value: _unwrap_url(value).path),
     declare_method(
-        "getQuery", "url_get_query", (URL,), "map<string, list<string>>", lambda value: _unwrap_url(value).parse_query()
+        "getQuery",
+        "url_get_query",
+        (URL,),
+        "map<string, list<string>>",
+        lambda value: dict(parse_query(_unwrap_url(value).query)),
     ),
 ]

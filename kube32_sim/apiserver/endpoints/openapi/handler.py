@@ -14,7 +14,7 @@ from typing import NamedTuple
 from kube32_sim.apimachinery.errors import method_not_allowed
 from kube32_sim.apimachinery.paths import Query, RequestInfo
 from kube32_sim.apimachinery.resources import ResourceTable
-from kube32_sim.apimachinery.serializer.negotiation import JSON
+from kube32_sim.apimachinery.serializer.negotiation import JSON, parse_accept
 from kube32_sim.apiserver.endpoints.openapi.documents import CRDSource, DocumentCache
 
 PROTOBUF = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
@@ -87,25 +87,13 @@ def _build_not_acceptable_response() -> OpenAPIResponse:
 def _negotiate(accept: str, offered: tuple[str, ...]) -> str | None:
     """Return the offered media type that the client prefers, or None if it accepts none of them.
 
-    Ties are broken by the order in the Accept header.
+    Of two clauses with the same quality, the more specific one wins, and otherwise the first.
     """
-    clauses = []
-    for text in accept.split(",") if accept else ("*/*",):
-        media, *parameters = (part.strip() for part in text.split(";"))
-        quality = next((part[2:] for part in parameters if part.startswith("q=")), "1")
-        clauses.append((_parse_quality(quality), media))
-    for _, media in sorted(clauses, key=lambda clause: -clause[0]):
+    for clause in parse_accept(accept or "*/*"):
         for media_type in offered:
-            if media in (media_type, "*/*", "application/*"):
+            if f"{clause.type}/{clause.subtype}" in (media_type, "*/*", "application/*"):
                 return media_type
     return None
-
-
-def _parse_quality(text: str) -> float:
-    try:
-        return float(text)
-    except ValueError:
-        return 1.0
 
 
 def _respond_with_etag(body: bytes, content_type: str, if_none_match: str, tag: str = "") -> OpenAPIResponse:
