@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import Any
@@ -369,3 +370,13 @@ def resource_version_too_large(requested: int, current: int) -> ApiError:
     causes = [{"reason": "ResourceVersionTooLarge", "message": "Too large resource version"}]
     message = f"Timeout: Too large resource version: {requested}, current: {current}"
     return ApiError(504, "Timeout", message, {"causes": causes, "retryAfterSeconds": 1}, [("Retry-After", "1")])
+
+
+@contextmanager
+def ignore_api_error(reason: str) -> Iterator[None]:
+    """Suppress an ApiError with a reason such as `NotFound`."""
+    try:
+        yield
+    except ApiError as error:
+        if error.reason != reason:
+            raise

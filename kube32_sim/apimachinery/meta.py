@@ -164,3 +164,15 @@ def set_condition(status: JsonObject, condition: JsonObject) -> None:
             conditions[index] = condition
             return
     conditions.append(condition)
+
+
+def is_deep_equal(left: Any, right: Any) -> bool:
+    """Compare JSON values by type and value, like Go's reflect.DeepEqual."""
+    kind = type(left)
+    if kind is not type(right):
+        return False
+    if kind is dict:
+        return left.keys() == right.keys() and all(map(is_deep_equal, left.values(), map(right.__getitem__, left)))
+    if kind is list:
+        return len(left) == len(right) and all(map(is_deep_equal, left, right))
+    return bool(left == right)

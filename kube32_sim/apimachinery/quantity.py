@@ -177,3 +177,12 @@ def _format_decimal(nanos: int, form: str) -> str:
     if form == DECIMAL_EXPONENT or exponent not in _DECIMAL_SUFFIX:
         return f"{nanos}e{exponent}" if exponent else str(nanos)
     return f"{nanos}{_DECIMAL_SUFFIX[exponent]}"
+
+
+@lru_cache(maxsize=1024)
+def parse_amount(text: str | float | None) -> int:
+    """Parse a quantity. A missing or invalid one counts as 0."""
+    try:
+        return parse_value(str(text)) if text else 0
+    except QuantityError:
+        return 0

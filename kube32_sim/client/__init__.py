@@ -267,3 +267,13 @@ class HeartbeatClient(ABC):
 
         Return None if the fast path is unavailable and the caller must send a normal update.
         """
+
+
+async def find_object(client: Client, resource: Resource, namespace: str, name: str | None) -> JsonObject | None:
+    """Return an object, or None if it does not exist or `name` is empty."""
+    try:
+        return await client.get(resource, namespace, name) if name else None
+    except ApiError as error:
+        if error.code != 404:
+            raise
+        return None

@@ -320,12 +320,3 @@ class _BoardParser:
         if problems := validate_label_value(value) if isinstance(value, str) else ["must be a string"]:
             self._fail(key, problems[0])
         return str(value)
-
-
-@lru_cache(maxsize=1024)
-def parse_amount(text: str | float | None) -> int:
-    """Parse a quantity. A missing or invalid one counts as 0."""
-    try:
-        return quantity.parse_value(str(text)) if text else 0
-    except quantity.QuantityError:
-        return 0

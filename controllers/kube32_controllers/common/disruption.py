@@ -11,6 +11,7 @@ from dataclasses import replace
 from functools import lru_cache
 from typing import NamedTuple
 
+from kube32_controllers.common.util.pod_conditions import with_condition
 from kube32_controllers.common.util.pod_control import resolve_int_or_percent
 from kube32_sim.apimachinery.errors import qualify_resource
 from kube32_sim.apimachinery.meta import get_annotations, get_controller_of
@@ -229,21 +230,16 @@ def _build_fail_safe_status(old: JsonObject, reason: str, now: float) -> JsonObj
 def _update_conditions(
     old: JsonObject, value: str, reason: str, message: str, generation: int, now: float
 ) -> list[JsonObject]:
-    conditions: list[JsonObject] = old.get("conditions") or []
-    current = next((condition for condition in conditions if condition["type"] == "DisruptionAllowed"), None)
-    since = current.get("lastTransitionTime") if current is not None and current["status"] == value else None
     changed: JsonObject = {
         "type": "DisruptionAllowed",
         "status": value,
         "reason": reason,
         "message": message,
-        "lastTransitionTime": since or format_rfc3339(now),
+        "lastTransitionTime": format_rfc3339(now),
     }
     if generation:
         changed["observedGeneration"] = generation
-    if current is None:
-        return [*conditions, changed]
-    return [changed if condition is current else condition for condition in conditions]
+    return list(with_condition(old, changed)["conditions"])
 
 
 class DisruptionController(Controller):

@@ -13,7 +13,8 @@ from collections.abc import Iterable
 
 from kube32_controllers.common.util.ownership import is_controlled_by
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.apis.core.pod.state import get_claim_name, is_terminating
+from kube32_sim.apis.core.quota_usage import list_attributes_class_names
 from kube32_sim.client import CLAIMS, PODS, VOLUME_ATTRIBUTES_CLASSES, VOLUMES, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, Patch, ReconcileResult
 
@@ -52,11 +53,7 @@ def _plan_finalizers(resource: Resource, obj: JsonObject, finalizers: list[str])
 
 def iter_pod_claim_names(pod: JsonObject) -> Iterable[str]:
     """Yield the names of the pod's claims, including those for ephemeral volumes."""
-    for volume in (pod.get("spec") or {}).get("volumes") or ():
-        if "persistentVolumeClaim" in volume:
-            yield volume["persistentVolumeClaim"]["claimName"]
-        elif "ephemeral" in volume:
-            yield f"{pod['metadata']['name']}-{volume['name']}"
+    return filter(None, (get_claim_name(pod, volume) for volume in (pod.get("spec") or {}).get("volumes") or ()))
 
 
 class PodsByClaim:
@@ -124,14 +121,6 @@ def reconcile_volume(volume: JsonObject | None) -> ReconcileResult:
         return _plan_finalizer_restoration(VOLUMES, volume)
     used = (volume.get("status") or {}).get("phase") == "Bound"
     return ReconcileResult() if used else _plan_finalizer_removal(VOLUMES, volume)
-
-
-def list_attributes_class_names(obj: JsonObject) -> list[str]:
-    """Return the VolumeAttributesClasses that a claim or volume requests, has, or is being changed to."""
-    status = obj.get("status") or {}
-    target = status.get("modifyVolumeStatus", {}).get("targetVolumeAttributesClassName")
-    names = obj["spec"].get("volumeAttributesClassName"), status.get("currentVolumeAttributesClassName"), target
-    return [name for name in names if name]
 
 
 def reconcile_attributes_class(volume_class: JsonObject | None, users: Iterable[JsonObject]) -> ReconcileResult:

@@ -12,6 +12,7 @@ from typing import Any
 import orjson
 
 from kube32_sim.apimachinery.errors import ApiError, bad_request, request_entity_too_large
+from kube32_sim.apimachinery.meta import is_deep_equal
 from kube32_sim.apimachinery.serializer.decode.diagnose import get_json_type_name
 
 MAX_OPERATIONS = 10000
@@ -191,19 +192,8 @@ def _test(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
     else:
         container, name = draft.find_parent(path, write=False)
         actual = get_member(container, name)
-    if not _is_json_equal(actual, operation.get("value")):
+    if not is_deep_equal(actual, operation.get("value")):
         raise _OperationError("test failed")
-
-
-def _is_json_equal(left: Any, right: Any) -> bool:
-    """Compare JSON values strictly, so that `true`, `1` and `1.0` are all different."""
-    if isinstance(left, bool) or isinstance(right, bool):
-        return left is right
-    if isinstance(left, dict) and isinstance(right, dict):
-        return left.keys() == right.keys() and all(_is_json_equal(left[name], right[name]) for name in left)
-    if isinstance(left, list) and isinstance(right, list):
-        return len(left) == len(right) and all(map(_is_json_equal, left, right))
-    return type(left) is type(right) and bool(left == right)
 
 
 _OPERATIONS: dict[str, Callable[[_CopyOnWriteDocument, Mapping[str, Any]], None]] = {

@@ -631,3 +631,9 @@ def parse_optional_time(text: object) -> float | None:
         return parse_time(text) if isinstance(text, str) and text else None
     except ValueError:
         return None
+
+
+def resolve_future(future: asyncio.Future[None]) -> None:
+    """Complete a future, unless it is already complete or cancelled."""
+    if not future.done():
+        future.set_result(None)

@@ -14,6 +14,7 @@ from kube32_sim.apimachinery import leniency
 from kube32_sim.apimachinery.errors import (
     NON_NEGATIVE_MSG,
     FieldError,
+    bad_request,
     forbidden_field,
     format_go_value,
     invalid_value,
@@ -347,3 +348,12 @@ def _validate_no_new_finalizers(new: JsonObject, old: JsonObject, path: str) -> 
     formatted = "[]string{" + ", ".join(format_go_value(item) for item in extra) + "}"
     reason = f"no new finalizers can be added if the object is being deleted, found new finalizers {formatted}"
     return [forbidden_field(f"{path}.finalizers", reason)]
+
+
+def check_name(metadata: JsonObject, url_name: str) -> None:
+    """Raise a 400 if the object's name is missing or differs from the name in the URL."""
+    name = metadata.get("name", "")
+    if not name:
+        raise bad_request(f"the name of the object ({url_name} based on URL) was undeterminable: name must be provided")
+    if name != url_name:
+        raise bad_request(f"the name of the object ({name}) does not match the name on the URL ({url_name})")

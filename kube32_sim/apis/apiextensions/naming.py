@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.errors import format_aggregate
-from kube32_sim.apimachinery.meta import get_conditions, is_condition_true
+from kube32_sim.apimachinery.meta import get_conditions, is_condition_true, set_condition
 from kube32_sim.apimachinery.types import JsonObject
 
 FINALIZER = "customresourcecleanup.apiextensions.k8s.io"
@@ -138,12 +138,9 @@ def with_condition(
     Its lastTransitionTime is set to `now` if the condition is new or its status changes.
     """
     updated = {"type": kind, "status": status, "lastTransitionTime": now, "reason": reason, "message": message}
-    old = next((condition for condition in conditions if condition["type"] == kind), None)
-    if old is None:
-        return [*conditions, updated]
-    if old["status"] == status:
-        updated["lastTransitionTime"] = old.get("lastTransitionTime", now)
-    return [updated if condition is old else condition for condition in conditions]
+    result = {"conditions": conditions}
+    set_condition(result, updated)
+    return result["conditions"]
 
 
 def build_terminating_status(crd: JsonObject, status: str, reason: str, message: str, now: str) -> JsonObject:

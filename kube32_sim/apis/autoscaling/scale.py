@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.meta import parse_revision
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.selectors import compile_label_selector, compile_map_selector
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.validation.meta import validate_finalizer_names, validate_object_metadata
+from kube32_sim.apimachinery.validation.meta import check_name, validate_finalizer_names, validate_object_metadata
 from kube32_sim.apimachinery.validation.names import validate_dns1123_subdomain
 from kube32_sim.apis.apiextensions.scale import FieldTypeError, ScalePaths, get_nested_int, get_nested_string
 
@@ -134,10 +134,6 @@ def apply_scale(resource_type: ResourceType, obj: JsonObject, scale: JsonObject)
 
 
 def _check_identity(metadata: JsonObject, scale_metadata: JsonObject, name: str) -> None:
-    scale_name = scale_metadata.get("name", "")
-    if not scale_name:
-        raise bad_request(f"the name of the object ({name} based on URL) was undeterminable: name must be provided")
-    if scale_name != name:
-        raise bad_request(f"the name of the object ({scale_name}) does not match the name on the URL ({name})")
+    check_name(scale_metadata, name)
     if scale_metadata.get("namespace", metadata.get("namespace")) != metadata.get("namespace"):
         raise bad_request("the namespace of the provided object does not match the namespace sent on the request")

@@ -258,7 +258,7 @@ def _matches_scope(expression: JsonObject, group_resource: GroupResource, scopes
 
 def _find_scopes(group_resource: GroupResource, obj: JsonObject) -> Scopes:
     if group_resource == CLAIMS:
-        return frozenset(("VolumeAttributesClass", name) for name in _collect_attribute_classes(obj))
+        return frozenset(("VolumeAttributesClass", name) for name in list_attributes_class_names(obj))
     return frozenset(_iter_pod_scopes(obj) if group_resource == PODS else ())
 
 
@@ -272,12 +272,12 @@ def _matches_operator(expression: JsonObject, names: set[str]) -> bool:
     return bool(names) is (operator == "Exists")
 
 
-def _collect_attribute_classes(claim: JsonObject) -> set[str]:
-    """Return the desired, current and in-progress VolumeAttributesClass names of a claim."""
-    status = claim.get("status") or {}
+def list_attributes_class_names(obj: JsonObject) -> list[str]:
+    """Return the VolumeAttributesClasses that a claim or volume requests, has, or is being changed to."""
+    status = obj.get("status") or {}
     target = (status.get("modifyVolumeStatus") or {}).get("targetVolumeAttributesClassName")
-    names = (claim["spec"].get("volumeAttributesClassName"), status.get("currentVolumeAttributesClassName"), target)
-    return {name for name in names if name}
+    names = obj["spec"].get("volumeAttributesClassName"), status.get("currentVolumeAttributesClassName"), target
+    return [name for name in names if name]
 
 
 def _iter_pod_scopes(pod: JsonObject) -> Iterator[tuple[str, str]]:

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.tables import Age, Cell, Columns
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_sidecar
 from kube32_sim.apis.printers.helpers import (
     AGE,
     NAME,
@@ -34,10 +35,6 @@ class _PodSummary:
         self.restarts += status.get("restartCount") or 0
         finished = get_nested_map(status, "lastState", "terminated").get("finishedAt") or ""
         self.last_restart = max(self.last_restart, finished)  # These UTC timestamps sort correctly as strings.
-
-
-def _is_sidecar(container: JsonObject | None) -> bool:
-    return container is not None and container.get("restartPolicy") == "Always"
 
 
 def _get_termination_reason(terminated: JsonObject, prefix: str = "") -> str:
@@ -68,7 +65,7 @@ def _summarize_init_containers(summary: _PodSummary, sidecars: _PodSummary, pod:
     by_name = {container.get("name"): container for container in containers}
     for index, status in enumerate(get_nested_map(pod, "status").get("initContainerStatuses") or ()):
         summary.add_restarts(status)
-        sidecar = _is_sidecar(by_name.get(status.get("name")))
+        sidecar = is_sidecar(by_name.get(status.get("name"), {}))
         if sidecar:
             sidecars.add_restarts(status)
         terminated = get_nested_map(status, "state").get("terminated")
@@ -156,7 +153,7 @@ def _build_pod_cells(pod: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(pod, "spec")
     status = get_nested_map(pod, "status")
     summary = _summarize_pod(pod)
-    total = len(spec.get("containers") or ()) + sum(map(_is_sidecar, spec.get("initContainers") or ()))
+    total = len(spec.get("containers") or ()) + sum(map(is_sidecar, spec.get("initContainers") or ()))
     return (
         get_name(pod),
         f"{summary.ready}/{total}",

@@ -15,6 +15,7 @@ from aiohttp import web
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
+from kube32_sim.apimachinery.errors import ignore_api_error
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339_micro
 from kube32_sim.apiserver.authorization import authorize
@@ -136,11 +137,8 @@ async def _record_event(registry: Registry, request: WriteRequest, event: JsonOb
     event["metadata"]["name"] = name
     event.setdefault("type", "Normal")
     event |= {"count": 1, "firstTimestamp": now, "lastTimestamp": now}
-    try:
+    with ignore_api_error("AlreadyExists"):
         return await registry.create(request, event)
-    except errors.ApiError as error:
-        if error.reason != "AlreadyExists":
-            raise
 
     def increment_count(old: JsonObject) -> JsonObject:
         total = min(old.get("count", 1) + 1, 2**31 - 1)

@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.paths import Query, parse_bool_param
 from kube32_sim.apimachinery.remote_command import KILLED_EXIT_CODE, RemoteCommandError, RemoteCommands
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import format_rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339, resolve_future
 from kube32_sim.apiserver.endpoints import websockets
 from kube32_sim.apiserver.endpoints.channels import ChannelConnection, StreamOptions
 from kube32_sim.apiserver.endpoints.log_stream import watch_attempt
@@ -149,8 +149,7 @@ class _Session:
 
     def on_container_exit(self) -> None:
         self._ended.set()
-        if not self._container_exit.done():
-            self._container_exit.set_result(None)
+        resolve_future(self._container_exit)
 
     def start_command(self, command: Sequence[str]) -> asyncio.Task[None]:
         """Start a command. As in a real container, it outlives a client that disconnects.

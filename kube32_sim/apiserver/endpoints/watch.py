@@ -20,7 +20,7 @@ from aiohttp import HttpVersion11, web
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource
-from kube32_sim.apimachinery.util.clock import RealClock, yield_to_loop
+from kube32_sim.apimachinery.util.clock import RealClock, resolve_future, yield_to_loop
 from kube32_sim.apiserver.endpoints.formats import ResponseFormat, create_watch_encoder
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.registry.lists import WatchConverter, list_page
@@ -278,8 +278,7 @@ class WatchStream:
             self._deliver(self._encoder.join([frame]))
 
     def end(self) -> None:
-        if not self._done.done():
-            self._done.set_result(None)
+        resolve_future(self._done)
 
     def close(self) -> None:
         """End the stream for server shutdown, without waiting for a slow client."""

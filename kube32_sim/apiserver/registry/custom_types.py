@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
 from contextvars import ContextVar
 from copy import deepcopy
 from dataclasses import dataclass, field, replace
@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING
 import orjson
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.errors import ignore_api_error
 from kube32_sim.apimachinery.group_resources import API_SERVICES, CRDS
 from kube32_sim.apimachinery.meta import is_condition_true
 from kube32_sim.apimachinery.options import DeleteOptions
@@ -54,15 +55,6 @@ class _CRDInfo:
     synced_fingerprint: bytes = b""  # the fingerprint at the last APIService sync
     resource_types: list[ResourceType] = field(default_factory=list)
     unwatch: Callable[[], None] | None = None
-
-
-@contextmanager
-def _ignore_api_error(reason: str) -> Iterator[None]:
-    try:
-        yield
-    except errors.ApiError as error:
-        if error.reason != reason:
-            raise
 
 
 class CRDController:
@@ -311,13 +303,13 @@ class CRDController:
             return
         spec = {"group": group, "version": version, "groupPriorityMinimum": 1000, "versionPriority": 100}
         obj: JsonObject = {"metadata": {"name": name, "labels": {AUTOMANAGED_LABEL: "true"}}, "spec": spec}
-        with _ignore_api_error("AlreadyExists"):  # another process may have created it
+        with ignore_api_error("AlreadyExists"):  # another process may have created it
             await self._registry.create(self._build_request(API_SERVICES, "", name), obj)
 
     async def _drop_api_service(self, group: str, version: str) -> None:
         stored = self._store.get(API_SERVICES, f"{version}.{group}")
         if stored is not None and stored.labels.get(AUTOMANAGED_LABEL) == "true":
-            with _ignore_api_error("NotFound"):
+            with ignore_api_error("NotFound"):
                 await self._registry.delete(self._build_request(API_SERVICES, "", stored.name), DeleteOptions())
 
     def _unregister_types(self, name: str) -> None:
@@ -407,11 +399,8 @@ class CRDController:
 
         # Like upstream, use the status subresource, so that webhooks and policies for CRD updates do not apply.
         request = self._build_request(CRDS, "", name)._replace(subresource="status")
-        try:
+        with ignore_api_error("NotFound"):
             await self._registry.patch(request, drop_finalizer)
-        except errors.ApiError as error:
-            if error.code != 404:
-                raise
         latest = self._store.get(CRDS, name)
         if latest is not None and latest.deleting:
             await self._resume_serving(latest)

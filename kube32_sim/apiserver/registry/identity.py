@@ -15,6 +15,7 @@ from kube32_sim.apimachinery.group_resources import (
 from kube32_sim.apimachinery.meta import parse_revision
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import ALPHABET, IdGenerator
+from kube32_sim.apimachinery.validation.meta import check_name
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.storage.interface import Store
 
@@ -40,17 +41,6 @@ def generate_unique_name(request: WriteRequest, obj: JsonObject, ids: IdGenerato
         if store.get(request.resource_type.group_resource, request._replace(name=name).key) is None:
             break
     return name
-
-
-def check_name(metadata: JsonObject, url_name: str) -> None:
-    """Raise a 400 if the object's name is missing or differs from the name in the URL."""
-    name = metadata.get("name", "")
-    if not name:
-        raise errors.bad_request(
-            f"the name of the object ({url_name} based on URL) was undeterminable: name must be provided"
-        )
-    if name != url_name:
-        raise errors.bad_request(f"the name of the object ({name}) does not match the name on the URL ({url_name})")
 
 
 def ensure_namespace_matches(request: WriteRequest, metadata: JsonObject) -> None:

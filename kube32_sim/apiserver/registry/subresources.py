@@ -16,6 +16,7 @@ from kube32_sim.apimachinery.options import WriteOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339_micro
+from kube32_sim.apimachinery.validation.meta import check_name
 from kube32_sim.apis.autoscaling import scale
 from kube32_sim.apiserver.admission.request import CREATE
 from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguration
@@ -26,7 +27,6 @@ from kube32_sim.apiserver.registry.eviction import evict
 from kube32_sim.apiserver.registry.identity import (
     build_conflict_error,
     build_precondition_error,
-    check_name,
     ensure_namespace_matches,
 )
 from kube32_sim.apiserver.registry.interfaces import WriteRequest

@@ -17,6 +17,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
+from kube32_sim.apimachinery.util.clock import resolve_future
 from kube32_sim.apimachinery.util.hosts import format_url_host
 from kube32_sim.apiserver.filters.rejections import LogRateLimiter
 
@@ -106,16 +107,11 @@ async def _peek(sock: socket.socket) -> bytes:
         with suppress(BlockingIOError):
             return sock.recv(8, socket.MSG_PEEK)
         readable: asyncio.Future[None] = loop.create_future()
-        loop.add_reader(sock, _resolve_future, readable)
+        loop.add_reader(sock, resolve_future, readable)
         try:
             await readable
         finally:
             loop.remove_reader(sock)
-
-
-def _resolve_future(readable: asyncio.Future[None]) -> None:
-    if not readable.done():
-        readable.set_result(None)
 
 
 def _reject_plain_http(sock: socket.socket) -> None:

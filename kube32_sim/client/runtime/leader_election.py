@@ -22,7 +22,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, cancel_and_wait, format_rfc3339_micro
 from kube32_sim.apimachinery.util.ids import IdGenerator
-from kube32_sim.client import LEASES, Client
+from kube32_sim.client import LEASES, Client, find_object
 from kube32_sim.options import ELECTION_JITTER
 from kube32_sim.storage.fencing import acquire_term, fence_writes
 from kube32_sim.storage.interface import StoreUnavailableError
@@ -315,11 +315,8 @@ class LeaderElector:
     async def _acquire_or_renew(self) -> bool:
         now = format_rfc3339_micro(self._clock.now())
         desired = LeaderElectionRecord(self.identity, self._config.lease_duration, now, now, 0)
-        try:
-            lease = await self._client.get(LEASES, self._config.namespace, self._config.name)
-        except ApiError as error:
-            if error.code != 404:
-                raise
+        lease = await find_object(self._client, LEASES, self._config.namespace, self._config.name)
+        if lease is None:
             if self.is_leader:
                 self._observe(EMPTY_RECORD)
                 return False

@@ -6,12 +6,13 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.group_resources import NODES
+from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import get_simulated_node_type, reports_free_resources
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.apis.kube32.peripherals import PSRAM
 from kube32_sim.kubelet.node_types import KIB, detect_node_type
-from kube32_sim.scheduler.kube32.model import compute_pod_request, index_amounts_by_name, parse_amount, read_node
+from kube32_sim.scheduler.kube32.model import compute_pod_request, index_amounts_by_name, read_node
 from kube32_sim.storage.interface import Store
 
 HARDWARE_PREFIXES = ("esp32.io/", "esp.io/", "hardware.kube32.io/")

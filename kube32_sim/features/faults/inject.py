@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 from kube32_sim.apis.core.node_state import find_fault_obstacle, has_simulated_kubelet, reports_free_resources
 from kube32_sim.apis.core.pod.state import get_default_container, is_critical, is_finished, list_running_containers
 from kube32_sim.apis.sim.annotations import FAULT, get_node_fault, parse_fault, parse_pod_fault
-from kube32_sim.client import NODES, PODS, Client
+from kube32_sim.client import NODES, PODS, Client, find_object
 from kube32_sim.fault_kinds import NODE_FAULT_SYNTAX, POD_FAULT_SYNTAX
 
 MAX_CONFLICTS = 10
@@ -80,11 +80,8 @@ async def _find_pod_obstacle(client: Client, pod: JsonObject, container: str) ->
         return "it is not running: it has not been scheduled"
     if pending := get_annotations(pod).get(FAULT):
         return f"its kubelet has not yet carried out the fault {pending}"
-    try:
-        node = await client.get(NODES, "", pod["spec"]["nodeName"])
-    except ApiError as error:
-        if error.code != 404:
-            raise
+    node = await find_object(client, NODES, "", pod["spec"]["nodeName"])
+    if node is None:
         return f"its node {pod['spec']['nodeName']} does not exist"
     if not has_simulated_kubelet(node):
         return f"the simulator does not run the kubelet of its node {get_name(node)}"

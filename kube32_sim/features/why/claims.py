@@ -8,10 +8,10 @@ from kube32_sim.apimachinery.group_resources import CLAIMS, EVENTS, RESOURCE_CLA
 from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import pluralize
+from kube32_sim.apis.core.pod.state import get_claim_name
 from kube32_sim.apis.resource.claims import get_allocation_results
 from kube32_sim.apis.resource.pod_claims import get_allocation, list_alternatives, list_claim_references
 from kube32_sim.features.why.objects import MAX_PROBLEMS
-from kube32_sim.kubelet.runtime.volumes import get_claim_name
 from kube32_sim.scheduler.cache import get_scheduled_condition
 from kube32_sim.storage.interface import Store
 

@@ -97,9 +97,9 @@ class PodDiagnoser:
             return []
         if is_terminating(pod) and not is_finished(pod):
             hook_failures = (event["message"] for event in self._list_events(pod, "FailedPreStopHook"))
-            return [Problem(name, _join("being deleted", next(hook_failures, "")))]
+            return [Problem(name, join_details("being deleted", next(hook_failures, "")))]
         if status.get("reason"):  # The states of the containers only follow from this, as after an eviction.
-            return [Problem(name, _join(phase, status["reason"], status.get("message")), status["reason"])]
+            return [Problem(name, join_details(phase, status["reason"], status.get("message")), status["reason"])]
         problems = [problem for entry in _list_containers(pod) if (problem := self._diagnose_container(pod, *entry))]
         if problems or is_ready(pod):
             return problems
@@ -108,7 +108,7 @@ class PodDiagnoser:
                 message = f"waiting for its {_SETUP_FAILURES[event['reason']]}: {event['reason']}: {event['message']}"
                 return [Problem(name, message, event["reason"])]
         messages = (entry.get("message") for entry in get_conditions(pod) if entry.get("status") != "True")
-        return [Problem(name, _join(phase, next(filter(None, messages), "not ready")))]
+        return [Problem(name, join_details(phase, next(filter(None, messages), "not ready")))]
 
     def _diagnose_container(self, pod: JsonObject, noun: str, spec: JsonObject, status: JsonObject) -> Problem | None:
         state = status.get("state") or {}
@@ -120,7 +120,9 @@ class PodDiagnoser:
         elif reason:
             image = spec.get("image", "")
             is_image_unnamed = "Image" in reason and image not in waiting.get("message", "")
-            clauses.append(_join("cannot start", reason, image if is_image_unnamed else "", waiting.get("message")))
+            clauses.append(
+                join_details("cannot start", reason, image if is_image_unnamed else "", waiting.get("message"))
+            )
         elif "running" in state and (kind := _find_awaited_probe(spec, status)):
             failure = self._find_probe_failure(pod, spec["name"], kind, since=state["running"].get("startedAt"))
             clauses.append(f"is not ready: {failure or f'its {kind} probe has not succeeded'}")
@@ -227,7 +229,7 @@ def _describe_exit(spec: JsonObject, ended: JsonObject, restarts: int, log: Sequ
     message = (ended.get("message") or "").strip()
     if message and log and (log[-1].strip() == message.split("\n")[-1].strip() or message in log[-1]):
         message = ""  # The log shows it, as with FallbackToLogsOnError.
-    return _join(f"with code {ended.get('exitCode', 0)} ({reason}), restart count {restarts}", message)
+    return join_details(f"with code {ended.get('exitCode', 0)} ({reason}), restart count {restarts}", message)
 
 
 def _to_line(text: str) -> str:
@@ -235,5 +237,5 @@ def _to_line(text: str) -> str:
     return escape_unprintable(shortened.expandtabs(4))
 
 
-def _join(*parts: str | None) -> str:
+def join_details(*parts: str | None) -> str:
     return ": ".join(filter(None, parts))

@@ -13,6 +13,7 @@ from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.apis.kube32 import modules
 from kube32_sim.apis.printers.helpers import get_condition_status
 from kube32_sim.apis.sim.annotations import FAULT, parse_fault
+from kube32_sim.features.why.diagnosis import join_details
 from kube32_sim.kubelet.runtime.interface import is_wasm_container
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
@@ -78,7 +79,9 @@ def describe_conditions(kind: str, obj: JsonObject) -> Iterator[str]:
         is_true = condition.get("status") == "True"
         is_alarm = name in _HEALTHY_WHEN_FALSE or name.endswith("Pressure")
         if (is_true and is_alarm) or (not is_true and name in _HEALTHY_WHEN_TRUE):
-            yield _join(f"{name} is {condition.get('status')}", condition.get("reason"), condition.get("message"))
+            yield join_details(
+                f"{name} is {condition.get('status')}", condition.get("reason"), condition.get("message")
+            )
     if kind == "Node":
         for taint in (obj.get("spec") or {}).get("taints") or ():
             yield f"tainted {taint.get('key')}:{taint.get('effect')}"
@@ -129,7 +132,7 @@ def describe_events(events: Sequence[JsonObject]) -> list[str]:
     # NodeNotReady repeats the Ready condition, and would remain a problem after the node has recovered.
     warnings = [event for event in events if event.get("type") == "Warning" and event.get("reason") != "NodeNotReady"]
     warnings.sort(key=lambda event: event.get("lastTimestamp") or event["metadata"].get("creationTimestamp") or "")
-    lines = (_join(f"Event {event.get('reason', '')}", event.get("message")) for event in warnings)
+    lines = (join_details(f"Event {event.get('reason', '')}", event.get("message")) for event in warnings)
     return list(dict.fromkeys(lines))[-MAX_PROBLEMS:]
 
 
@@ -139,7 +142,3 @@ def _is_unreachable(node: JsonObject) -> bool:
 
 def _is_simulated_board(node: JsonObject) -> bool:
     return has_simulated_kubelet(node) and reports_free_resources(node)
-
-
-def _join(*parts: str | None) -> str:
-    return ": ".join(filter(None, parts))

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.kube32.peripherals import PIN_RESOURCES, PSRAM
@@ -20,7 +21,7 @@ from kube32_sim.kubelet.board.lifecycle import (
     wait_for_image,
 )
 from kube32_sim.kubelet.interface import NodeContext, StartProblems
-from kube32_sim.kubelet.node_types import KIB, SD, NodeType, parse_amount
+from kube32_sim.kubelet.node_types import KIB, SD, NodeType
 from kube32_sim.kubelet.pods.ledger import ResourceLedger, build_out_of_resource_rejection
 from kube32_sim.kubelet.pods.transitions import reject_pod
 from kube32_sim.kubelet.pods.worker import PodWorker

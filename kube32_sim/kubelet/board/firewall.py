@@ -10,10 +10,11 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 
+from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.kube32.peripherals import GPIO, PERIPHERALS, PIN_RESOURCES, ROUTED_PERIPHERALS, UNIT_PREFIXES
 from kube32_sim.apis.kube32.pin_annotations import describe_syntax, parse_number, parse_pins
-from kube32_sim.kubelet.node_types import SD, Chip, parse_amount
+from kube32_sim.kubelet.node_types import SD, Chip
 from kube32_sim.kubelet.state.grant import Unit
 
 SD_VOLUME = "kube32.io/sd"

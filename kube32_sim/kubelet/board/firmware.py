@@ -5,11 +5,10 @@ The current step is stored in the Node. Its deadlines are not, so the step start
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_annotations, get_conditions
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import kube32
-from kube32_sim.client import BLOBS
+from kube32_sim.client import BLOBS, find_object
 from kube32_sim.kubelet.interface import NodeContext
 
 DOWNLOAD_SECONDS = 5.0
@@ -124,12 +123,8 @@ class FirmwareUpdater:
         return now
 
     async def _get_staged_image(self) -> JsonObject:
-        try:
-            return dict((await self._client.get(BLOBS, "", kube32.FIRMWARE_BLOB))["status"])
-        except ApiError as error:
-            if error.code != 404:
-                raise
-            return {}
+        blob = await find_object(self._client, BLOBS, "", kube32.FIRMWARE_BLOB)
+        return dict(blob["status"]) if blob else {}
 
     async def _report_progress(self, step: str, message: str, annotations: JsonObject) -> None:
         status = str(step in _ACTIVE_STEPS)

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from base64 import b64decode
 
-from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.kube32 import modules, node_files
-from kube32_sim.client import BLOBS, Client
+from kube32_sim.client import BLOBS, Client, find_object
 from kube32_sim.kubelet.interface import StartProblems
 from kube32_sim.kubelet.node_types import Chip
 from kube32_sim.kubelet.state.rejection import IMAGE_ERROR, Rejection
@@ -26,12 +25,12 @@ async def load_module(client: Client, pod: JsonObject, node: str, chip: Chip) ->
     if source.kind == "inline":
         blob_names = [source.name]
     elif source.kind == "card":
-        file = await _get_blob(client, node_files.format_file_name(node, source.name))
+        file = await find_object(client, BLOBS, "", node_files.format_file_name(node, source.name))
         if error := modules.find_card_error(image, source, file, has_card=bool(chip.sd), has_psram=bool(chip.psram)):
             return _fail_pull(error)
         assert file is not None
         blob_names = node_files.list_part_names(node, file["status"])
-    parts = [await _get_blob(client, name) for name in blob_names]
+    parts = [await find_object(client, BLOBS, "", name) for name in blob_names]
     if source.kind == "missing" or None in parts:
         return _fail_pull(modules.explain_missing_module(image, source))
     module = b"".join(b64decode(part.get("data", "")) for part in parts if part is not None)
@@ -40,12 +39,3 @@ async def load_module(client: Client, pod: JsonObject, node: str, chip: Chip) ->
 
 def _fail_pull(message: str) -> StartProblems:
     return StartProblems(pod_error=Rejection(IMAGE_ERROR, message))
-
-
-async def _get_blob(client: Client, name: str) -> JsonObject | None:
-    try:
-        return await client.get(BLOBS, "", name)
-    except ApiError as error:
-        if error.code != 404:
-            raise
-        return None

@@ -7,9 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import Amounts, compute_effective_pod_requests, get_container_requests_or_limits
-from kube32_sim.kubelet.node_types import NodeType, parse_amount
+from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.state.grant import ResourceGrant, Unit
 from kube32_sim.kubelet.state.rejection import Rejection
 

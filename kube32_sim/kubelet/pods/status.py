@@ -5,20 +5,20 @@ Only kubelet-owned fields change. Other conditions, such as readiness gates, are
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from functools import lru_cache
 from operator import itemgetter
 from typing import NamedTuple
 
+from kube32_sim.apimachinery.meta import get_conditions
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apimachinery.util.durations import format_duration
-from kube32_sim.apis.core.pod.state import is_finished
+from kube32_sim.apis.core.pod.state import is_finished, is_sidecar
 from kube32_sim.kubelet.runtime.allocated_resources import (
     RESIZE_PENDING,
 )
 from kube32_sim.kubelet.runtime.container_ids import compute_digest
-from kube32_sim.kubelet.runtime.interface import is_sidecar
 from kube32_sim.kubelet.state.pod import (
     CRASH_LOOP_BACK_OFF,
     STATUS_UNKNOWN,
@@ -216,7 +216,7 @@ def _list_unready_containers(pod: JsonObject, state: PodState) -> list[str]:
 def _format_readiness_gate_message(pod: JsonObject) -> str:
     """Describe the unsatisfied readiness gates, or return "" if there are none."""
     gates = [gate.get("conditionType") for gate in pod["spec"].get("readinessGates") or ()]
-    statuses = {condition.get("type"): condition.get("status") for condition in _get_conditions(pod)}
+    statuses = {condition.get("type"): condition.get("status") for condition in get_conditions(pod)}
     messages = [
         f'corresponding condition of pod readiness gate "{gate}" does not exist.'
         if gate not in statuses
@@ -227,16 +227,12 @@ def _format_readiness_gate_message(pod: JsonObject) -> str:
     return f"[{', '.join(messages)}]" if len(messages) > 1 else "".join(messages)
 
 
-def _get_conditions(pod: JsonObject) -> Sequence[JsonObject]:
-    return (pod.get("status") or {}).get("conditions") or ()
-
-
 def _merge_conditions(pod: JsonObject, desired: Iterator[Condition], now: float) -> list[JsonObject]:
     """Return the desired conditions, followed by the pod's other conditions. PodScheduled is added if missing.
 
     A condition keeps its transition time if its status is unchanged.
     """
-    before = {condition.get("type"): condition for condition in _get_conditions(pod)}
+    before = {condition.get("type"): condition for condition in get_conditions(pod)}
     generation = pod["metadata"].get("generation")
     merged = [_build_condition(before.pop(condition.type, None), condition, generation, now) for condition in desired]
     # Unlike the others, this condition is removed instead of becoming False when it no longer applies.

@@ -12,6 +12,7 @@ from typing import Literal, NamedTuple, Protocol
 
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_sidecar
 from kube32_sim.apis.sim.container_behaviors import ImagePull
 from kube32_sim.version import PROVIDER
 
@@ -162,11 +163,6 @@ class RuntimeView(Protocol):
 
     def get_hook_result(self, attempt: Attempt, kind: HookKind) -> HookResult | None:
         """Return the result of an attempt's lifecycle hook, or None until the hook has ended."""
-
-
-def is_sidecar(container: JsonObject) -> bool:
-    """Return whether an init container is a sidecar."""
-    return container.get("restartPolicy") == "Always"
 
 
 def get_hook(container: JsonObject, kind: HookKind) -> JsonObject:

@@ -10,6 +10,7 @@ from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.quantity import is_quantity, parse_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.apis.core.pod.state import is_sidecar
 from kube32_sim.apis.sim.annotations import MEMORY_USAGE
 from kube32_sim.apis.sim.container_behaviors import AttemptBehavior, ContainerBehavior, ImagePull
 from kube32_sim.client import Client
@@ -33,7 +34,6 @@ from kube32_sim.kubelet.runtime.interface import (
     SetupFault,
     find_handler_port,
     find_volume,
-    is_sidecar,
     is_wasm_container,
     iter_containers,
 )

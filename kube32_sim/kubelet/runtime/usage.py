@@ -7,9 +7,9 @@ from functools import partial
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.group_resources import CONTAINER_BEHAVIORS, NODES, PODS
-from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_name
+from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apis.core.node_state import has_simulated_kubelet
+from kube32_sim.apis.core.node_state import has_simulated_kubelet, is_node_ready
 from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE, is_non_negative_quantity
 from kube32_sim.apis.sim.container_behaviors import ContainerBehavior, parse_container_behavior
 from kube32_sim.kubelet.runtime.container_ids import WASM_ID_PREFIX
@@ -48,8 +48,7 @@ def simulate_usage(store: Store, resource: GroupResource, obj: JsonObject) -> di
 
 def is_reporting_usage(node: JsonObject) -> bool:
     """Return whether a node is simulated and Ready."""
-    ready = any(item["type"] == "Ready" and item["status"] == "True" for item in get_conditions(node))
-    return ready and has_simulated_kubelet(node)
+    return is_node_ready(node) and has_simulated_kubelet(node)
 
 
 def create_usage_reader(

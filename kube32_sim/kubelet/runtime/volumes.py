@@ -9,8 +9,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from kube32_sim.apimachinery.group_resources import CLAIMS, NODES, VOLUMES
-from kube32_sim.apimachinery.meta import get_annotations, get_name, get_nested
+from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import get_claim_name
 from kube32_sim.kubelet.runtime.interface import PROJECTED_VOLUME_TYPES, find_volume
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event
@@ -210,13 +211,6 @@ def locate_volume(
     if empty_dir is None:
         return VolumeLocation(volume)
     return VolumeLocation(volume, mode=0o1777 if empty_dir.get("medium") else 0o777, follows_fs_group=True)
-
-
-def get_claim_name(pod: JsonObject, volume: JsonObject) -> str:
-    """Return the name of the PersistentVolumeClaim behind one of a pod's volumes, or ""."""
-    if "ephemeral" in volume:
-        return f"{get_name(pod)}-{volume['name']}"
-    return get_nested(volume, "persistentVolumeClaim.claimName") or ""
 
 
 def _is_provisioned(volume: JsonObject) -> bool:

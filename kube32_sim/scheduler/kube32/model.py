@@ -8,8 +8,9 @@ from functools import lru_cache
 
 import orjson
 
-from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests, get_container_requests_or_limits
 from kube32_sim.apis.kube32.peripherals import GPIO, PERIPHERALS, PSRAM, UNIT_PREFIXES
 from kube32_sim.kestrel.models import Amounts, Node, PodSpec, Request, ResourceCheck
@@ -33,14 +34,6 @@ KUBE32 = SchedulingPolicy(
 """kube32's scheduler, which schedules by memory and peripherals and does not support taints, affinity or preemption."""
 
 _ALIAS_NAME_PAIRS = [(name.replace(_PREFIX, _ALIAS_PREFIX), name) for name in KUBE32.fitted]
-
-
-def parse_amount(text: object) -> int:
-    """Parse a resource quantity into whole units. An invalid quantity counts as 0."""
-    try:
-        return quantity.parse_value(str(text))
-    except quantity.QuantityError:
-        return 0
 
 
 def compute_pod_request(spec: JsonObject, node_name: str = "") -> Request:
@@ -116,10 +109,7 @@ def _parse_amounts(*quantities: str) -> Amounts:
 def _get_unschedulable_reason(node: JsonObject) -> str:
     if (node.get("spec") or {}).get("unschedulable"):
         return UNSCHEDULABLE
-    for condition in (node.get("status") or {}).get("conditions") or ():
-        if condition.get("type") == "Ready" and condition.get("status") == "True":
-            return ""
-    return NOT_READY
+    return "" if is_node_ready(node) else NOT_READY
 
 
 def read_node(node: JsonObject) -> Node:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 
+from kube32_sim.kestrel.filters import format_fit_error
 from kube32_sim.scheduler.kubernetes.plugins import (
     inter_pod_affinity,
     node_constraints,
@@ -127,12 +128,7 @@ class Diagnosis:
         counts = Counter[str]()
         for nodes, reason, _ in self.rejections:
             counts[reason] += int(np.count_nonzero(nodes))
-        return format_reasons(counts, len(self.feasible))
-
-
-def format_reasons(counts: Mapping[str, int], nodes: int) -> str:
-    reasons = sorted(f"{count} {reason}" for reason, count in counts.items() if count)
-    return f"0/{nodes} nodes are available: {', '.join(reasons)}."
+        return format_fit_error(counts, len(self.feasible))
 
 
 def run_filters(cycle: SchedulingCycle) -> Diagnosis:

@@ -9,9 +9,10 @@ from typing import NamedTuple
 import numpy as np
 
 from kube32_sim.apimachinery.selectors import compile_label_selector
+from kube32_sim.kestrel.filters import format_fit_error
 from kube32_sim.scheduler.interface import Decision
 from kube32_sim.scheduler.kubernetes.model import KubernetesPod
-from kube32_sim.scheduler.kubernetes.pipeline import Diagnosis, format_reasons, refilter_node
+from kube32_sim.scheduler.kubernetes.pipeline import Diagnosis, refilter_node
 from kube32_sim.scheduler.kubernetes.snapshot import PodChange, Rejection, SchedulingCycle
 
 NOT_STARTED = "~"  # sorts after every timestamp
@@ -76,7 +77,7 @@ def preempt(cycle: SchedulingCycle, diagnosis: Diagnosis, nominated: str) -> Dec
         if len(candidates) >= enough and not all(candidate.violations for candidate in candidates):
             break
     if not candidates:
-        return Decision(None, f"preemption: {format_reasons(reasons, len(snapshot.names))}")
+        return Decision(None, f"preemption: {format_fit_error(reasons, len(snapshot.names))}")
     node, victims, _ = max(candidates, key=PreemptionCandidate.compute_preference_key)
     displaced = tuple(entry.name for entry in snapshot.nominated.get(node, ()) if entry.spec.priority < pod.priority)
     return Decision(None, nominated=node, victims=tuple(victim.key for victim in victims), displaced=displaced)

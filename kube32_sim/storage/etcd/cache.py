@@ -19,7 +19,7 @@ import orjson
 
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.apimachinery.util.clock import Clock, resolve_future
 from kube32_sim.storage.etcd import connection
 from kube32_sim.storage.etcd.guards import GuardManager
 from kube32_sim.storage.etcd.keys import KeyLayout
@@ -308,11 +308,11 @@ class WatchCache(MemoryStore):
 
     def _wake_waiters(self) -> None:
         while self._revision_waiters and self._revision_waiters[0][0] <= self.revision:
-            _resolve_future(heapq.heappop(self._revision_waiters)[2])
+            resolve_future(heapq.heappop(self._revision_waiters)[2])
         waiters = self._event_waiters
         self._event_waiters = []
         for future in waiters:
-            _resolve_future(future)
+            resolve_future(future)
 
 
 def _validate_object(obj: JsonObject, key: str, resource_type: ResourceType) -> None:
@@ -338,8 +338,3 @@ def _build_corrupt_object_error(kv: Message, error: Exception) -> StoreError:
     key = kv.key.decode(errors="replace")
     reason = f"missing field {error}" if isinstance(error, KeyError) else str(error)
     return StoreError(f"--store: the value of etcd key {key} is not a valid object: {reason}")
-
-
-def _resolve_future(future: asyncio.Future[None]) -> None:
-    if not future.done():
-        future.set_result(None)

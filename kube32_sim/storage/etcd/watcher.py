@@ -15,6 +15,7 @@ from aetcd import rpc
 from grpc import aio
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.util.clock import resolve_future
 from kube32_sim.storage.etcd import requests
 from kube32_sim.storage.etcd.connection import EtcdConnection, sleep, wait_with_timeout
 from kube32_sim.storage.etcd.keys import KeyLayout
@@ -186,8 +187,7 @@ class EtcdWatcher:
             log.warning("resumed watching etcd at %s", self._connection.name)
         self.health_error = ""
         for waiter in self._reconnect_waiters:
-            if not waiter.done():
-                waiter.set_result(None)
+            resolve_future(waiter)
 
 
 async def _request_progress(stream: Any) -> None:

@@ -19,7 +19,7 @@ from itertools import islice
 from typing import Protocol
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, RealClock
+from kube32_sim.apimachinery.util.clock import Clock, RealClock, resolve_future
 from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.objects import Event
 from kube32_sim.storage.sqlite.file import FileMovedError, StoreFile
@@ -231,8 +231,7 @@ class Journal:
         self._mark_healthy()
         self._store.on_durable(batch.written)
         for waiter in batch.waiters:
-            if not waiter.done():
-                waiter.set_result(None)
+            resolve_future(waiter)
         if self._next.written or self._next.waiters or self._next.compacted:
             self.schedule()
 

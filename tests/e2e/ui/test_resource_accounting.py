@@ -10,11 +10,12 @@ import pytest
 from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
+from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.serializer.yamltext import YamlError, loads
 from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests, get_container_requests_or_limits
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
-from kube32_sim.scheduler.kube32.model import KUBE32, compute_pod_request, parse_amount
+from kube32_sim.scheduler.kube32.model import KUBE32, compute_pod_request
 from kube32_sim.scheduler.kubernetes.requests import compute_pod_requests
 from tests.e2e.ui.module_proxy import Modules, running_modules
 

@@ -9,11 +9,12 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
+from kube32_sim.apimachinery.meta import is_deep_equal
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural import StructuralSchema
 from kube32_sim.apis.apiextensions.structural.fast_validation import FastValidator
 from kube32_sim.apis.apiextensions.structural.validation import validate_value
-from kube32_sim.apis.apiextensions.structural.values import deep_copy, is_deep_equal
+from kube32_sim.apis.apiextensions.structural.values import deep_copy
 from tests.support.properties import property_settings
 
 pytestmark = pytest.mark.slow

@@ -4,17 +4,11 @@ from collections import Counter
 
 import pytest
 
+from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apis.core.pod.requests import DEFAULT_MEMORY
 from kube32_sim.kestrel import filters
 from kube32_sim.kestrel.filters import REASON_NODE_NAME, REASON_NODE_SELECTOR, format_fit_error
-from kube32_sim.scheduler.kube32.model import (
-    KUBE32,
-    NOT_READY,
-    UNSCHEDULABLE,
-    compute_pod_request,
-    parse_amount,
-    read_node,
-)
+from kube32_sim.scheduler.kube32.model import KUBE32, NOT_READY, UNSCHEDULABLE, compute_pod_request, read_node
 from tests.support.objects import AMPLE_RESOURCES
 from tests.support.scheduling_objects import container, node, pod
 

@@ -24,18 +24,6 @@ def deep_copy(value: Any) -> Any:
     return [deep_copy(item) for item in value] if kind is list else value
 
 
-def is_deep_equal(left: Any, right: Any) -> bool:
-    """Compare JSON values by type and value, like Go's reflect.DeepEqual."""
-    kind = type(left)
-    if kind is not type(right):
-        return False
-    if kind is dict:
-        return left.keys() == right.keys() and all(map(is_deep_equal, left.values(), map(right.__getitem__, left)))
-    if kind is list:
-        return len(left) == len(right) and all(map(is_deep_equal, left, right))
-    return bool(left == right)
-
-
 def to_go_json(value: Any) -> Any:
     """Return a copy of a value with sorted map keys, and with whole floats below 1e21 as integers, as Go prints it."""
     if isinstance(value, dict):

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
+from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 
 SYSTEM_CRITICAL_PRIORITY = 2_000_000_000
@@ -72,3 +75,22 @@ def find_true_ready_condition(pod: JsonObject) -> JsonObject | None:
 
 def is_ready(pod: JsonObject) -> bool:
     return find_true_ready_condition(pod) is not None
+
+
+def is_sidecar(container: JsonObject) -> bool:
+    """Return whether an init container is a sidecar."""
+    return container.get("restartPolicy") == "Always"
+
+
+def iter_all_containers(spec: JsonObject, path: str) -> Iterator[tuple[JsonObject, str]]:
+    """Yield every container of a pod spec with its field path, in upstream's order."""
+    for field in ("initContainers", "containers", "ephemeralContainers"):
+        for index, container in enumerate(spec.get(field) or ()):
+            yield container, f"{path}.{field}[{index}]"
+
+
+def get_claim_name(pod: JsonObject, volume: JsonObject) -> str:
+    """Return the name of the PersistentVolumeClaim behind one of a pod's volumes, or ""."""
+    if "ephemeral" in volume:
+        return f"{get_name(pod)}-{volume['name']}"
+    return get_nested(volume, "persistentVolumeClaim.claimName") or ""

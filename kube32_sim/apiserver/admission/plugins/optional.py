@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.errors import not_supported
 from kube32_sim.apimachinery.groupkinds import split_api_version
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.admissionregistration.permissions import resolve_kind
+from kube32_sim.apis.core.pod.state import iter_all_containers
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
 
@@ -19,7 +18,7 @@ def set_pull_policy(
 ) -> None:
     """AlwaysPullImages: make every container of a pod pull its image, unless an update adds no image."""
     if _has_new_image(obj, old):
-        for _, container in _iter_containers(obj):
+        for container, _ in iter_all_containers(obj["spec"], "spec"):
             container["imagePullPolicy"] = "Always"
 
 
@@ -27,23 +26,17 @@ def check_pull_policy(obj: JsonObject, old: JsonObject | None, context: WriteCon
     """AlwaysPullImages: reject a pod whose pull policy a later mutation has changed again."""
     if not _has_new_image(obj, old):
         return
-    for path, container in _iter_containers(obj):
+    for container, path in iter_all_containers(obj["spec"], "spec"):
         if container.get("imagePullPolicy") != "Always":
             error = not_supported(f"{path}.imagePullPolicy", container.get("imagePullPolicy"), ["Always"])
             raise build_forbidden_error(context, obj, str(error))
 
 
-def _iter_containers(pod: JsonObject) -> Iterator[tuple[str, JsonObject]]:
-    for field in ("initContainers", "containers", "ephemeralContainers"):
-        for index, container in enumerate(pod["spec"].get(field) or ()):
-            yield f"spec.{field}[{index}]", container
-
-
 def _has_new_image(pod: JsonObject, old: JsonObject | None) -> bool:
     if old is None:
         return True
-    old_images = {container.get("image") for _, container in _iter_containers(old)}
-    return any(container.get("image") not in old_images for _, container in _iter_containers(pod))
+    old_images = {container.get("image") for container, _ in iter_all_containers(old["spec"], "spec")}
+    return any(container.get("image") not in old_images for container, _ in iter_all_containers(pod["spec"], "spec"))
 
 
 def deny_external_ips(obj: JsonObject, old: JsonObject | None, context: WriteContext) -> None:

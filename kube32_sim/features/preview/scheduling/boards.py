@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.meta import parse_revision
+from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import (
     get_node_type_name,
@@ -87,7 +88,7 @@ def find_node_type(node: JsonObject) -> NodeType | None:
     """
     if not get_node_type_name(node):
         return None
-    from kube32_sim.kubelet.node_types import SD, detect_node_type, parse_amount
+    from kube32_sim.kubelet.node_types import SD, detect_node_type
 
     node_type = detect_node_type(node)
     status = node.get("status") or {}

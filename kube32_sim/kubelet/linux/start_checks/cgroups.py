@@ -6,7 +6,7 @@ from typing import Literal
 
 from kube32_sim.apimachinery.quantity import parse_value
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.kubelet.runtime.interface import is_sidecar
+from kube32_sim.apis.core.pod.state import is_sidecar
 
 # runc needs memory inside the cgroup while it sets a container up. How much depends on its version and on the kernel.
 FATAL_MEMORY_LIMIT = 1 << 20

@@ -8,9 +8,9 @@ from typing import NamedTuple
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import CLAIMS, CSI_DRIVERS, CSI_NODES, SECRETS, VOLUMES, Client, Resource
+from kube32_sim.apis.core.pod.state import get_claim_name
+from kube32_sim.client import CLAIMS, CSI_DRIVERS, CSI_NODES, SECRETS, VOLUMES, Client, Resource, find_object
 from kube32_sim.kubelet.runtime.mounted_sources import SourceKey, SourceVersions, list_mounted_sources
-from kube32_sim.kubelet.runtime.volumes import get_claim_name
 
 _RUNTIME_CLASSES = Resource("node.k8s.io", "v1", "runtimeclasses")
 
@@ -29,16 +29,6 @@ class VolumeInputs(NamedTuple):
     is_provisioned: bool = False
     driver: JsonObject | None = None
     csi_node: JsonObject | None = None
-
-
-async def find_object(client: Client, resource: Resource, namespace: str, name: str | None) -> JsonObject | None:
-    """Return an object, or None if it does not exist or `name` is empty."""
-    try:
-        return await client.get(resource, namespace, name) if name else None
-    except ApiError as error:
-        if error.code != 404:
-            raise
-        return None
 
 
 async def find_bound_volume(client: Client, pod: JsonObject, volume: JsonObject) -> JsonObject | None:

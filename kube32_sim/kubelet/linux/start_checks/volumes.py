@@ -5,14 +5,14 @@ from __future__ import annotations
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_name, get_nested, has_controller
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import get_claim_name
 from kube32_sim.apis.core.pod.token_volume import TOKEN_VOLUME_PREFIX
 from kube32_sim.apis.csi import find_csi_volume, requires_attachment
-from kube32_sim.client import CLAIMS, CSI_DRIVERS, SERVICE_ACCOUNTS, Client, Resource
+from kube32_sim.client import CLAIMS, CSI_DRIVERS, SERVICE_ACCOUNTS, Client, Resource, find_object
 from kube32_sim.kubelet.linux.start_checks.findings import build_mount_rejection
-from kube32_sim.kubelet.linux.start_checks.inputs import find_bound_volume, find_object
+from kube32_sim.kubelet.linux.start_checks.inputs import find_bound_volume
 from kube32_sim.kubelet.pods.environment import is_assumed_secret
 from kube32_sim.kubelet.runtime.mounted_sources import iter_projection_sources
-from kube32_sim.kubelet.runtime.volumes import get_claim_name
 from kube32_sim.kubelet.state.rejection import FAILED_MOUNT, Rejection
 from kube32_sim.scheduler.kubernetes.volume_matching import is_accessible
 

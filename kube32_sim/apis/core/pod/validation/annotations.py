@@ -7,8 +7,8 @@ from collections.abc import Callable, Collection, Iterator
 
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import iter_all_containers
 from kube32_sim.apis.core.pod.validation.mounts import validate_descending_path
-from kube32_sim.apis.core.pod.validation.security import iter_all_containers
 
 MIRROR_POD_ANNOTATION = "kubernetes.io/config.mirror"
 DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"

@@ -14,8 +14,8 @@ from kube32_sim.apimachinery.validation.names import (
     validate_env_var_name,
     validate_qualified_name,
 )
+from kube32_sim.apis.core.pod.state import iter_all_containers
 from kube32_sim.apis.core.pod.validation.mounts import validate_no_backsteps
-from kube32_sim.apis.core.pod.validation.security import iter_all_containers
 from kube32_sim.apis.validation import validate_format, validate_required
 
 _SOURCES = ("fieldRef", "resourceFieldRef", "configMapKeyRef", "secretKeyRef", "fileKeyRef")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
 
 from kube32_sim.apimachinery.errors import (
     FieldError,
@@ -20,6 +19,7 @@ from kube32_sim.apimachinery.validation.names import (
     validate_dns1123_subdomain,
     validate_user_or_group_id,
 )
+from kube32_sim.apis.core.pod.state import iter_all_containers
 from kube32_sim.apis.core.pod.validation import formatting
 from kube32_sim.apis.core.pod.validation.mounts import validate_descending_path
 from kube32_sim.apis.validation import validate_format
@@ -46,13 +46,6 @@ _LINUX_ONLY_CONTAINER_FIELDS = (
     "allowPrivilegeEscalation procMount runAsUser runAsGroup"
 )
 _PLAIN_BOOL_FIELDS = frozenset(("hostPID", "hostIPC"))  # not pointers in Go, so false means unset
-
-
-def iter_all_containers(spec: JsonObject, path: str) -> Iterator[tuple[JsonObject, str]]:
-    """Yield every container of a pod spec with its field path, in upstream's order."""
-    for field in ("initContainers", "containers", "ephemeralContainers"):
-        for index, container in enumerate(spec.get(field) or ()):
-            yield container, f"{path}.{field}[{index}]"
 
 
 def validate_windows_options(options: JsonObject | None, path: str) -> list[FieldError]:

@@ -12,13 +12,13 @@ from kube32_sim.apimachinery.quantity import NANO, parse
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import validate_dns1123_label
 from kube32_sim.apis.core.node_labels import DEPRECATED_NODE_LABELS, get_selector_term_warnings
+from kube32_sim.apis.core.pod.state import iter_all_containers
 from kube32_sim.apis.core.pod.validation.annotations import (
     APP_ARMOR,
     SECCOMP_CONTAINER,
     SECCOMP_POD,
     iter_app_armor_profiles,
 )
-from kube32_sim.apis.core.pod.validation.security import iter_all_containers
 from kube32_sim.apis.core.volume.validation import DEPRECATED_VOLUMES, get_claim_warnings
 from kube32_sim.apis.ip_validation import get_ip_warnings
 
