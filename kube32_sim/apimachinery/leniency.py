@@ -23,7 +23,7 @@ SD_SCHEMA: JsonObject = {
 }
 UNKNOWN_SUFFIX_MSG = "has an unrecognized suffix and counts as 0 in kube32; use Ki, Mi, Gi, k, M, G or m"
 
-_BOARD_DOMAINS = ("esp32.io/", "esp.io/", "hardware.kube32.io/")
+BOARD_DOMAINS = ("esp32.io/", "esp.io/", "hardware.kube32.io/")
 _INLINE_MODULE = "kube32.io/wasm-base64"
 _LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _SUFFIXED_NUMBER = re.compile(r"[0-9]{1,20}(\.[0-9]{0,20})? ?[A-Za-z]{1,20}").fullmatch
@@ -48,7 +48,7 @@ def is_lenient() -> bool:
 
 def is_limit_optional(resource: str) -> bool:
     """Return whether an extended resource may be requested without an equal limit."""
-    return _lenient.get() and resource.startswith(_BOARD_DOMAINS)
+    return _lenient.get() and resource.startswith(BOARD_DOMAINS)
 
 
 def omits_probe_handler(container: JsonObject, kind: str) -> bool:

@@ -21,6 +21,7 @@ from kube32_sim.apimachinery.meta import get_conditions
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
+from kube32_sim.apimachinery.validation.conditions import STATUSES
 from kube32_sim.apimachinery.validation.names import validate_path_segment
 from kube32_sim.apis.base_strategies import SpecStrategy
 from kube32_sim.apis.validation import validate_enum
@@ -61,7 +62,6 @@ _USAGES = (
 _MIN_EXPIRATION_SECONDS = 600
 _DECISIONS = ("Approved", "Denied")
 _FINAL_CONDITIONS = (*_DECISIONS, "Failed")
-_STATUSES = ("False", "True", "Unknown")
 _MAX_DOMAIN_LENGTH = 253
 _MAX_SIGNER_LENGTH = 571
 
@@ -155,7 +155,7 @@ def _validate_request_conditions(conditions: list[JsonObject], path: str) -> lis
         status = condition.get("status", "")
         if not kind:
             errors.append(required(f"{item_path}.type"))
-        allowed = ("True",) if kind in _FINAL_CONDITIONS else _STATUSES
+        allowed = ("True",) if kind in _FINAL_CONDITIONS else STATUSES
         errors += validate_enum(status, allowed, f"{item_path}.status")
         if kind in _DECISIONS and any(other in _DECISIONS and other != kind for other in seen):
             reason = "Approved and Denied conditions are mutually exclusive"

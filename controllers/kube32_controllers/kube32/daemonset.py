@@ -39,8 +39,8 @@ from kube32_sim.apimachinery.util.causes import build_object_ref
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import DAEMONSETS, NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import Action, Lister, ReconcileResult, build_object_reference
+from kube32_sim.scheduler.cache import HOSTNAME_LABEL
 
-HOSTNAME_LABEL = "kubernetes.io/hostname"
 TOLERATED_TAINTS = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")  # tolerated indefinitely
 
 

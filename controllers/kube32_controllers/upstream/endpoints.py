@@ -9,7 +9,6 @@ from itertools import product
 
 from kube32_controllers.common.util.ownership import build_controller_reference
 from kube32_controllers.upstream.topology_hints import (
-    ZONE_LABEL,
     HintsUnavailableError,
     allocate_to_zones,
     is_topology_aware,
@@ -41,6 +40,7 @@ from kube32_sim.client.runtime.controller import (
     build_object_reference,
 )
 from kube32_sim.client.runtime.lister import prefetch_summaries
+from kube32_sim.scheduler.cache import ZONE_LABEL
 
 MIRRORING_MANAGER = "endpointslicemirroring-controller.k8s.io"
 MISSING_NODE_RETRY = 5.0  # seconds

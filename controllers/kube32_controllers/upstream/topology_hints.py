@@ -12,9 +12,9 @@ from kube32_sim.apimachinery.meta import get_annotations, get_labels
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL, is_node_ready
 from kube32_sim.apis.discovery.endpoints import PodEndpoint
+from kube32_sim.scheduler.cache import ZONE_LABEL
 from kube32_sim.storage.objects import StoredObject
 
-ZONE_LABEL = "topology.kubernetes.io/zone"
 MAX_LOAD = 1.2  # highest allowed traffic per endpoint, relative to an even distribution
 
 

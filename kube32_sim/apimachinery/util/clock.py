@@ -29,12 +29,12 @@ EPOCH = 1_767_225_600.0  # 2026-01-01T00:00:00Z, the default start of a virtual 
 MAX_TIME = 253_402_300_799.0  # 9999-12-31T23:59:59Z, the latest time that RFC 3339 can represent
 WAKEUPS_PER_YIELD = 64  # yield periodically, so that a long advance does not starve the event loop
 IDLE_POLL_SECONDS = 0.02  # interval for polling a condition on a real clock
-_UNIX_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+UNIX_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 def to_datetime(seconds: float) -> datetime:
     """Convert Unix seconds to a time in UTC. On Windows, `datetime.fromtimestamp` fails before 1970 and after 3000."""
-    return _UNIX_EPOCH + timedelta(seconds=seconds)
+    return UNIX_EPOCH + timedelta(seconds=seconds)
 
 
 def format_rfc3339(seconds: float) -> str:

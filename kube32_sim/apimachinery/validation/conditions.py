@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.errors import FieldError, duplicate, invalid_value,
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 
-_STATUSES = ("False", "True", "Unknown")
+STATUSES = ("False", "True", "Unknown")
 _REASON = "[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?"
 _is_reason = re.compile(_REASON).fullmatch
 _REASON_MSG = names.format_regex_error(
@@ -43,8 +43,8 @@ def _validate_condition(condition: JsonObject, path: str) -> list[FieldError]:
     kind = condition.get("type", "")
     status = condition.get("status", "")
     errors = [invalid_value(f"{path}.type", kind, reason) for reason in names.validate_qualified_name(kind)]
-    if status not in _STATUSES:
-        errors.append(not_supported(f"{path}.status", status, _STATUSES))
+    if status not in STATUSES:
+        errors.append(not_supported(f"{path}.status", status, STATUSES))
     generation = condition.get("observedGeneration", 0)
     if generation < 0:
         errors.append(invalid_value(f"{path}.observedGeneration", generation, "must be greater than or equal to zero"))

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apis.admissionregistration.literals import (
+    JSON_PATCH,
     JSON_PATCH_TYPE,
     OBJECT,
     RewrittenSource,
@@ -104,7 +105,6 @@ _PARAMS = {"params": DYN}
 _AUTHORIZER = {"authorizer": AUTHORIZER, "authorizer.requestResource": RESOURCE_CHECK}
 VARIABLES = "variables"
 APPLY = "ApplyConfiguration"
-JSON_PATCH = "JSONPatch"
 RETURN_TYPES = {APPLY: CelType(OBJECT), JSON_PATCH: build_list_type(JSON_PATCH_TYPE)}  # by patchType
 PATCH_FIELDS = {APPLY: "applyConfiguration", JSON_PATCH: "jsonPatch"}  # patchType -> field with the expression
 

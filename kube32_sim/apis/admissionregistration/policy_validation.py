@@ -19,13 +19,8 @@ from kube32_sim.apimachinery.errors import (
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apimachinery.validation.conditions import validate_conditions
-from kube32_sim.apis.admissionregistration.expressions import (
-    APPLY,
-    JSON_PATCH,
-    PATCH_FIELDS,
-    RETURN_TYPES,
-    ExpressionCompiler,
-)
+from kube32_sim.apis.admissionregistration.expressions import APPLY, PATCH_FIELDS, RETURN_TYPES, ExpressionCompiler
+from kube32_sim.apis.admissionregistration.literals import JSON_PATCH
 from kube32_sim.apis.admissionregistration.webhook_validation import (
     FAILURE_POLICIES,
     OPERATIONS,

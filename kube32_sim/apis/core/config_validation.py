@@ -11,11 +11,11 @@ from kube32_sim.apimachinery.serializer import jsontext
 from kube32_sim.apimachinery.serializer.decode.diagnose import get_json_type_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import count_utf8_bytes, validate_config_map_key
+from kube32_sim.apis.core.service_account_tokens import NAME_ANNOTATION
 from kube32_sim.apis.validation import validate_format
 
 MAX_DATA_BYTES = 1024 * 1024  # total size of the values in a ConfigMap or Secret
 
-SERVICE_ACCOUNT_NAME_KEY = "kubernetes.io/service-account.name"
 IMMUTABLE_DATA_MSG = "field is immutable when `immutable` is set"
 
 
@@ -63,8 +63,8 @@ _DOCKER_KEYS = {"kubernetes.io/dockerconfigjson": ".dockerconfigjson", "kubernet
 
 def _validate_secret_type(obj: JsonObject, kind: str, data: JsonObject) -> list[FieldError]:
     if kind == "kubernetes.io/service-account-token":
-        name = (obj["metadata"].get("annotations") or {}).get(SERVICE_ACCOUNT_NAME_KEY)
-        return [] if name else [required(f"metadata.annotations[{SERVICE_ACCOUNT_NAME_KEY}]")]
+        name = (obj["metadata"].get("annotations") or {}).get(NAME_ANNOTATION)
+        return [] if name else [required(f"metadata.annotations[{NAME_ANNOTATION}]")]
     if kind in _DOCKER_KEYS:
         return _validate_docker_config(data, _DOCKER_KEYS[kind])
     if kind == "kubernetes.io/basic-auth":

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.leniency import BOARD_DOMAINS
 from kube32_sim.apimachinery.meta import is_condition_true
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import RUNS_AS, NodeFault
@@ -13,7 +14,6 @@ BOARD_LABEL = "kube32.io/board"
 CONTROL_PLANE_LABEL = "node-role.kubernetes.io/control-plane"
 WORKER_LABEL = "node-role.kubernetes.io/worker"
 _BOARD_LABELS = (BOARD_LABEL, "esp32.io/board")  # Nodes in older stores and snapshots have only the latter label.
-_BOARD_RESOURCES = ("esp32.io/", "esp.io/", "hardware.kube32.io/")
 _MEMORY_FREE_ANNOTATION = "kube32.io/memory-free"
 _MEMORY_RESOURCES = ("memory", "esp32.io/psram", "esp.io/psram")
 _MICROCONTROLLER_MEMORY = range(16 << 10, 33 << 20)
@@ -65,7 +65,7 @@ def reports_free_resources(node: JsonObject) -> bool:
     resources = {**(status.get("allocatable") or {}), **(status.get("capacity") or {})}
     if labels.get("kubernetes.io/os") == "linux":  # A Linux node may advertise attached ESP32 hardware.
         return False
-    if any(name.startswith(_BOARD_RESOURCES) for name in resources):
+    if any(name.startswith(BOARD_DOMAINS) for name in resources):
         return True
     try:  # A script that acts as a board may report nothing but memory.
         return quantity.parse_value(str(resources.get("memory", 0))) in _MICROCONTROLLER_MEMORY

@@ -140,7 +140,7 @@ def _validate_hints(hints: JsonObject, path: str) -> list[FieldError]:
     checks = (("forZones", names.validate_label_value), ("forNodes", names.validate_dns1123_subdomain))
     for field, check in checks:
         entries = hints.get(field) or []
-        seen = set()
+        seen: set[str] = set()
         if len(entries) > _MAX_HINTS:
             return [*errors, too_many(f"{path}.{field}", len(entries), _MAX_HINTS)]
         for index, entry in enumerate(entries):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from base64 import b64decode
 from collections.abc import Iterator
 
+from kube32_sim.apimachinery.leniency import BOARD_DOMAINS
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.kube32.wasm import WasmError, read_interface
@@ -13,7 +14,6 @@ TRIGGER_LABEL = "kube32.io/trigger"
 EVICTION = "eviction"
 FINISHED_PHASES = ("Saved", "Completed", "Failed")
 
-_HARDWARE_PREFIXES = ("hardware.kube32.io/", "esp32.io/", "esp.io/")
 _PORTABLE_RESOURCES = ("hardware.kube32.io/ipc", "esp32.io/psram", "esp.io/psram")
 _HARDWARE_CAPABILITIES = ("DISPLAY", "KEYBOARD", "SPEAKER", "SD", "CHIP_TEMP")
 _ENTRY_POINTS = ("_start", "app_main", "main")
@@ -51,7 +51,7 @@ def find_blockers(pod: JsonObject, blob: JsonObject | None) -> list[str]:
 def _iter_hardware_dependencies(container: JsonObject) -> Iterator[str]:
     resources = container.get("resources", {})
     for name in (*resources.get("requests", ()), *resources.get("limits", ())):
-        if name.startswith(_HARDWARE_PREFIXES) and name not in _PORTABLE_RESOURCES:
+        if name.startswith(BOARD_DOMAINS) and name not in _PORTABLE_RESOURCES:
             yield name
     for name in container.get("securityContext", {}).get("capabilities", {}).get("add", ()):
         if name in _HARDWARE_CAPABILITIES:

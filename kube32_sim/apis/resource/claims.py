@@ -24,6 +24,7 @@ from kube32_sim.apis.core.pod.validation.resources import is_extended_resource
 from kube32_sim.apis.core.pod.validation.scheduling import validate_node_selector
 from kube32_sim.apis.core.volume.sources import validate_driver_name
 from kube32_sim.apis.ip_validation import parse_cidr_sloppy, parse_ip_sloppy
+from kube32_sim.apis.resource.pod_claims import MAX_CONSUMERS
 from kube32_sim.apis.resource.validation import (
     TAINT_EFFECTS,
     validate_attribute_name,
@@ -46,7 +47,6 @@ from kube32_sim.apis.validation import (
 
 _MAX_ITEMS = 32  # applies separately to requests, selectors, constraints, configs and results
 _MAX_SUBREQUESTS = 8
-_MAX_CONSUMERS = 256
 _MAX_CONDITIONS = 8
 _MAX_ADDRESSES = 16
 _MAX_TEXT_LENGTH = 10 * 1024  # of an expression or of opaque JSON
@@ -196,7 +196,7 @@ def validate_claim_status(claim: JsonObject, old: JsonObject) -> list[FieldError
     consumers = status.get("reservedFor", ())
     allocation = status.get("allocation")
     path = "status.reservedFor"
-    errors = validate_set(consumers, _MAX_CONSUMERS, _validate_consumer, path, "uid")
+    errors = validate_set(consumers, MAX_CONSUMERS, _validate_consumer, path, "uid")
     errors += _validate_device_statuses(
         status.get("devices", ()), set(map(_format_device_id, get_allocation_results(claim)))
     )

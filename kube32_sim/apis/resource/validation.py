@@ -109,7 +109,7 @@ def validate_binding_conditions(device: JsonObject, path: str) -> list[FieldErro
         errors += validate_list(device.get(field), _MAX_BINDING_CONDITIONS, _validate_condition_type, f"{path}.{field}")
     errors += validate_unique(device.get(success, ()), f"{path}.{success}")
     successes = set(device.get(success, ()))
-    seen = set()
+    seen: set[str] = set()
     for index, name in enumerate(device.get(failure, ())):
         item_path = f"{path}.{failure}[{index}]"
         errors += record_unique(name, seen, item_path)

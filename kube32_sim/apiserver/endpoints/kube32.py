@@ -17,6 +17,7 @@ from kube32_sim.apimachinery.paths import Query
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL
 from kube32_sim.apis.kube32 import API_VERSION, FIRMWARE_BLOB, FIRMWARE_SLOT, GROUP, is_sha256
+from kube32_sim.apis.kube32.node_files import PART_BYTES
 from kube32_sim.apis.kube32.strategy import is_rollout_active
 from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_body
 from kube32_sim.apiserver.endpoints.responses import build_response
@@ -25,7 +26,6 @@ from kube32_sim.apiserver.registry.registry import Registry
 
 SLOT_BYTES = 0x340000  # a board's app partition
 MAX_RANGE_BYTES = 256 << 10
-PART_BYTES = 32 << 10  # firmware per Blob
 
 _EMPTY_FIRMWARE_STATUS = {"phase": "Empty", "sha256": "", "size": 0, "received": 0, "version": "", "message": ""}
 _VERSION_PATTERN = re.compile(rb"kube32-version:([-+._a-zA-Z0-9]{1,31})\0")

@@ -9,13 +9,12 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
+from kube32_sim.apimachinery.util.clock import MAX_TIME, format_rfc3339, parse_time
 from kube32_sim.storage.interface import KeyNotFoundError, Store
 from kube32_sim.storage.objects import StoredObject
 
 FOREGROUND = "foregroundDeletion"
 ORPHAN = "orphan"
-MAX_TIMESTAMP = 253_402_300_799.0  # 9999-12-31T23:59:59Z, the RFC 3339 maximum; a grace period can exceed it
 
 
 def check_preconditions(resource_type: ResourceType, name: str, metadata: JsonObject, options: DeleteOptions) -> None:
@@ -85,7 +84,7 @@ def plan_deletion(
     if not deleting:
         seconds = grace or 0
         deadline = now + seconds if strategy.waits_for_grace_period else now
-        metadata["deletionTimestamp"] = format_rfc3339(min(deadline, MAX_TIMESTAMP))
+        metadata["deletionTimestamp"] = format_rfc3339(min(deadline, MAX_TIME))
         if "generation" in metadata and not strategy.deleted_in_two_steps:
             metadata["generation"] += 1
     elif strategy.waits_for_grace_period and old.get("deletionGracePeriodSeconds"):
@@ -93,7 +92,7 @@ def plan_deletion(
         if shortened is None:
             return current, False
         seconds, deadline = shortened
-        metadata["deletionTimestamp"] = format_rfc3339(min(deadline, MAX_TIMESTAMP))
+        metadata["deletionTimestamp"] = format_rfc3339(min(deadline, MAX_TIME))
     else:
         seconds = 0
     if not needs_second_step:
@@ -112,7 +111,7 @@ def _shorten_grace_period(metadata: JsonObject, requested: int | None, now: floa
         return None
     # The period runs from the first DELETE, whose time is unknown if the old deadline was clamped.
     old_deadline = parse_time(metadata["deletionTimestamp"])
-    started = old_deadline - old_seconds if old_deadline < MAX_TIMESTAMP else now
+    started = old_deadline - old_seconds if old_deadline < MAX_TIME else now
     if started + seconds < now:  # Only an explicit 0 may remove the object without waiting for its kubelet.
         return min(seconds, 1), now
     return seconds, started + seconds

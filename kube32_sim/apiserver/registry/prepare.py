@@ -17,7 +17,12 @@ from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
-from kube32_sim.apimachinery.validation.meta import drop_duplicate_owners, validate_metadata, validate_metadata_update
+from kube32_sim.apimachinery.validation.meta import (
+    check_name,
+    drop_duplicate_owners,
+    validate_metadata,
+    validate_metadata_update,
+)
 from kube32_sim.apis.conversion import run_with_conversions
 from kube32_sim.apiserver.admission.request import CREATE, DELETE
 from kube32_sim.apiserver.registry import identity
@@ -100,7 +105,7 @@ class Preparer:
             is_patch = write.transform is not None
             if is_patch:  # A body is checked before the current object is read.
                 identity.ensure_namespace_matches(request, metadata)
-                identity.check_name(metadata, request.name)
+                check_name(metadata, request.name)
             identity.check_update_preconditions(request, metadata, old["metadata"], is_patch)
 
         strategy = request.resource_type.strategy

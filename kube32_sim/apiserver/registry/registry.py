@@ -22,6 +22,7 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, yield_to_loop
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES, run_step
+from kube32_sim.apimachinery.validation.meta import check_name
 from kube32_sim.apis import conversion
 from kube32_sim.apis.core.service_account_tokens import SigningKey
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
@@ -170,7 +171,7 @@ class Registry:
         """
         metadata = obj.setdefault("metadata", {})
         identity.ensure_namespace_matches(request, metadata)
-        identity.check_name(metadata, request.name)
+        check_name(metadata, request.name)
         write = self._begin_update(request, "update")
         write.body = obj
         try:
@@ -362,7 +363,7 @@ class Registry:
         metadata = obj.setdefault("metadata", {})
         identity.ensure_namespace_matches(request, metadata)
         if request.name and "name" in metadata:
-            identity.check_name(metadata, request.name)
+            check_name(metadata, request.name)
         write = self._begin(request, CREATE, request.subresource)
         write.body = obj
         write.set_name(metadata.get("name") or request.name)

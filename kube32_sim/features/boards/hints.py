@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.group_resources import NODES
+from kube32_sim.apimachinery.leniency import BOARD_DOMAINS
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import get_simulated_node_type, reports_free_resources
@@ -14,8 +15,6 @@ from kube32_sim.apis.kube32.peripherals import PSRAM
 from kube32_sim.kubelet.node_types import KIB, detect_node_type
 from kube32_sim.scheduler.kube32.model import compute_pod_request, index_amounts_by_name, read_node
 from kube32_sim.storage.interface import Store
-
-HARDWARE_PREFIXES = ("esp32.io/", "esp.io/", "hardware.kube32.io/")
 
 
 def explain_oversized_pod(nodes: Store | Sequence[JsonObject], spec: JsonObject, profile: str | None) -> str:
@@ -87,7 +86,7 @@ def _list_resources(spec: JsonObject, field: str) -> list[JsonObject]:
 
 def _uses_hardware(spec: JsonObject) -> bool:
     declared = _list_resources(spec, "requests") + _list_resources(spec, "limits")
-    return any(name.startswith(HARDWARE_PREFIXES) for resources in declared for name in resources)
+    return any(name.startswith(BOARD_DOMAINS) for resources in declared for name in resources)
 
 
 def _format_amount(name: str, amount: int) -> str:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import logging
 
+from kube32_controllers.common.node_monitor import REASON_STATUS_UNKNOWN
+
 from kube32_sim.apimachinery.group_resources import LEASES, NODES
 from kube32_sim.apimachinery.meta import get_conditions, get_name
 from kube32_sim.apimachinery.resources import ResourceType
@@ -12,7 +14,6 @@ from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.kubelet.node.objects import LEASE_NAMESPACE
 from kube32_sim.storage.interface import Store
 
-_REASON = "NodeStatusUnknown"
 # A correct kubelet reports its status after each renewal, so its first renewal after an outage still finds the node
 # Unknown, and is not logged. Count renewals instead of seconds, because a test can stop the clock or make it jump.
 _TOLERATED_RENEWALS = 1
@@ -34,11 +35,15 @@ class LeaseWarningHook(KindHook):
     async def commit(self, write: Write) -> None:
         name = get_name(write.obj)
         stored = self._store.get(NODES, name) if write.request.namespace == LEASE_NAMESPACE else None
-        if stored is None or _REASON.encode() not in stored.raw:  # The test spares healthy nodes from being decoded.
+        if (
+            stored is None or REASON_STATUS_UNKNOWN.encode() not in stored.raw
+        ):  # The test spares healthy nodes from being decoded.
             return
         node = stored.get_object()
         ready = next((condition for condition in get_conditions(node) if condition.get("type") == "Ready"), {})
-        if (ready.get("status"), ready.get("reason")) != ("Unknown", _REASON) or has_simulated_kubelet(node):
+        if (ready.get("status"), ready.get("reason")) != ("Unknown", REASON_STATUS_UNKNOWN) or has_simulated_kubelet(
+            node
+        ):
             return
         started_at = ready.get("lastTransitionTime")
         known_start, renewals = self._outages.get(name, (None, 0))

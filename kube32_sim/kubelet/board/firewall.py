@@ -10,14 +10,13 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 
+from kube32_sim.apimachinery.leniency import SD_SOURCE
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.kube32.peripherals import GPIO, PERIPHERALS, PIN_RESOURCES, ROUTED_PERIPHERALS, UNIT_PREFIXES
 from kube32_sim.apis.kube32.pin_annotations import describe_syntax, parse_number, parse_pins
 from kube32_sim.kubelet.node_types import SD, Chip
 from kube32_sim.kubelet.state.grant import Unit
-
-SD_VOLUME = "kube32.io/sd"
 
 _INPUT_PREFIX = "esp32.io/gpio-input-"
 _NAMED_PREFIXES = {_INPUT_PREFIX: GPIO, **UNIT_PREFIXES}
@@ -88,7 +87,7 @@ def _add_request(claims: HardwareClaims, name: str, amount: int) -> None:
 
 def _add_volumes(claims: HardwareClaims, volumes: list[JsonObject]) -> None:
     names = sorted(set(_iter_volume_claim_names(volumes)))
-    claims.needs_card |= any(volume.get(SD_VOLUME) is not None for volume in volumes)
+    claims.needs_card |= any(volume.get(SD_SOURCE) is not None for volume in volumes)
     if len(names) > 1:
         claims.problem = f"a pod can use only one volume claim, but this pod has {', '.join(names)}"
     elif names and not re.fullmatch("[a-z0-9][a-z0-9-]{0,31}", names[0]):
@@ -96,12 +95,12 @@ def _add_volumes(claims: HardwareClaims, volumes: list[JsonObject]) -> None:
             f"volume claim name '{names[0]}' must have 1 to 32 characters (a-z, 0-9, '-') and not start with '-'"
         )
     elif claims.needs_card and not names:
-        claims.problem = f"{SD} requires a persistentVolumeClaim or {SD_VOLUME} volume"
+        claims.problem = f"{SD} requires a persistentVolumeClaim or {SD_SOURCE} volume"
 
 
 def _iter_volume_claim_names(volumes: list[JsonObject]) -> Iterator[str]:
     for volume in volumes:
-        for source, key in ((SD_VOLUME, "claim"), ("persistentVolumeClaim", "claimName")):
+        for source, key in ((SD_SOURCE, "claim"), ("persistentVolumeClaim", "claimName")):
             if volume.get(source) is not None:
                 yield volume[source].get(key) or volume.get("name", "")
 

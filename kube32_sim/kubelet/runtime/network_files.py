@@ -6,10 +6,9 @@ from typing import NamedTuple
 
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.validation.spec import MAX_NAMESERVERS, MAX_SEARCH_PATHS
 
 CLUSTER_DNS = "10.96.0.10"  # as in kubeadm and kind
-MAX_NAMESERVERS = 3
-MAX_SEARCH_PATHS = 32
 
 
 class Resolver(NamedTuple):

@@ -3,10 +3,10 @@
 from collections import Counter
 
 import pytest
-from kube32_controllers.upstream.topology_hints import ZONE_LABEL
 
 from kube32_sim import Cluster
 from kube32_sim.client import DEVICES, EVENTS, FIRMWARE_ROLLOUTS, NODES, PODS, SERVICES, Resource
+from kube32_sim.scheduler.cache import ZONE_LABEL
 from tests.support.batches import run_in_small_steps
 from tests.support.firmware import stage_firmware
 from tests.support.objects import pod

@@ -8,7 +8,7 @@ from __future__ import annotations
 import math
 from base64 import b64encode
 from collections.abc import Callable
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from typing import Any
 
 import orjson
@@ -25,10 +25,10 @@ from kube32_sim.apimachinery.serializer.protobuf.messages import (
     get_message_fields,
 )
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import UNIX_EPOCH
 from kube32_sim.apimachinery.util.durations import format_duration
 
 Reader = Callable[[Any], Any]
-_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 def read_object(api_version: str, kind: str, data: bytes) -> JsonObject:
@@ -121,7 +121,7 @@ def _to_datetime(value: Any) -> datetime | None:
     if not value.ListFields():
         return None
     try:
-        return _EPOCH + timedelta(seconds=value.f1, microseconds=value.f2 // 1000)
+        return UNIX_EPOCH + timedelta(seconds=value.f1, microseconds=value.f2 // 1000)
     except OverflowError:
         raise ValueError("a protobuf timestamp is outside the years 1 to 9999") from None
 

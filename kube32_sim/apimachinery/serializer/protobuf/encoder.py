@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from base64 import b64decode
 from collections.abc import Callable
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from typing import Any
 
 import orjson
 
 from kube32_sim.apimachinery.serializer.protobuf.messages import EXTENSIONS, META, RUNTIME, Field, get_message_fields
+from kube32_sim.apimachinery.util.clock import UNIX_EPOCH
 from kube32_sim.apimachinery.util.durations import parse_duration
 
 Writer = Callable[[Any, Any], None]  # takes the message to populate and the JSON value
-_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 def write(kind: str, message: Any, value: Any) -> None:
@@ -74,7 +74,7 @@ def _convert_scalar(kind: str, value: Any) -> Any:
 
 
 def _write_time(message: Any, value: str) -> None:
-    span = datetime.fromisoformat(value) - _EPOCH
+    span = datetime.fromisoformat(value) - UNIX_EPOCH
     message.f1 = span // timedelta(seconds=1)
     message.f2 = 0
 

@@ -33,6 +33,7 @@ from kube32_sim.apimachinery.util.floats import is_integral
 from kube32_sim.apimachinery.util.offload import report_work
 from kube32_sim.apis.apiextensions.structural.correlation import CorrelatedObject
 from kube32_sim.apis.apiextensions.structural.patterns import PatternError, compile_matcher
+from kube32_sim.apis.apiextensions.structural.pruning import META_FIELDS
 from kube32_sim.apis.apiextensions.structural.values import (
     MAX_INT64,
     MIN_INT64,
@@ -252,7 +253,6 @@ def _check_maximum(name: str, value: float, maximum: float, exclusive: bool) -> 
 
 
 MAX_VISITS = 100_000  # stop after this many checks once an object is known to be invalid
-_META = frozenset(("apiVersion", "kind", "metadata"))
 
 
 class ValidationResult:
@@ -439,7 +439,7 @@ def _validate_fields(
 
 
 def _correlate_field(pair: CorrelatedObject | None, name: str, key: str) -> CorrelatedObject | None:
-    if pair is None or (not name and key in _META):
+    if pair is None or (not name and key in META_FIELDS):
         return None
     return pair.correlate_field(key)
 

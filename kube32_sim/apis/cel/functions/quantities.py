@@ -7,10 +7,7 @@ from typing import Any
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apis.cel.functions.declarations import QUANTITY, Overload, declare_function, declare_method
-from kube32_sim.apis.cel.values import OpaqueValue
-
-_MIN_INT = -(2**63)
-_MAX_INT = 2**63 - 1
+from kube32_sim.apis.cel.values import MAX_INT, MIN_INT, OpaqueValue
 
 
 def _from_nanos(nanos: int) -> OpaqueValue:
@@ -28,7 +25,7 @@ def parse_quantity(text: str) -> OpaqueValue:
 
 def _is_integer(value: OpaqueValue) -> bool:
     whole, rest = divmod(_to_nanos(value), quantity.NANO)
-    return rest == 0 and _MIN_INT <= whole <= _MAX_INT
+    return rest == 0 and MIN_INT <= whole <= MAX_INT
 
 
 def _as_integer(value: OpaqueValue) -> int:

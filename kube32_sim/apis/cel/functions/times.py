@@ -10,11 +10,11 @@ from functools import partial
 from zoneinfo import ZoneInfo
 
 from kube32_sim.apimachinery.gotime import parse_go_duration
+from kube32_sim.apimachinery.util.clock import UNIX_EPOCH
 from kube32_sim.apimachinery.util.durations import UNITS
 from kube32_sim.apis.cel.functions.declarations import DURATION, TIMESTAMP, build_conversion_error, declare_builtin
 from kube32_sim.apis.cel.values import NANOS_PER_SECOND, Duration, Timestamp, check_int
 
-_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MIN_SECONDS, _MAX_SECONDS = -62_135_596_800, 253_402_300_799  # years 1 to 9999
 ZERO_TIMESTAMP = Timestamp(_MIN_SECONDS * NANOS_PER_SECOND)
 _RFC3339 = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:[.,](\d++))?(Z|[+-]\d\d:\d\d)", re.ASCII)
@@ -28,7 +28,7 @@ def _new_timestamp(nanos: int) -> Timestamp:
 
 
 def from_datetime(value: datetime) -> Timestamp:
-    return _new_timestamp((value - _EPOCH) // timedelta(microseconds=1) * 1000)
+    return _new_timestamp((value - UNIX_EPOCH) // timedelta(microseconds=1) * 1000)
 
 
 def parse_timestamp(text: str) -> Timestamp:
@@ -78,7 +78,7 @@ def _parse_zone(name: str) -> tzinfo:
 def _to_datetime(value: Timestamp, zone: str = "") -> datetime:
     """Convert a timestamp to a `datetime` in `zone` (UTC by default), dropping fractions of a second."""
     try:
-        return (_EPOCH + timedelta(seconds=value.nanos // NANOS_PER_SECOND)).astimezone(_parse_zone(zone))
+        return (UNIX_EPOCH + timedelta(seconds=value.nanos // NANOS_PER_SECOND)).astimezone(_parse_zone(zone))
     except OverflowError:
         raise ValueError("timestamp overflow") from None
 

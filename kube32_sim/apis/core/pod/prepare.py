@@ -6,9 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.validation.annotations import iter_app_armor_profiles
-
-_PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
-_REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+from kube32_sim.apis.core.pod.validation.scheduling import PREFERRED, REQUIRED
 
 
 def merge_label_keys(pod: JsonObject) -> None:
@@ -42,8 +40,8 @@ def _iter_label_key_requirements(pod: JsonObject) -> Iterator[tuple[JsonObject, 
     terms = list(spec.get("topologySpreadConstraints") or ())
     for kind in ("podAffinity", "podAntiAffinity"):
         affinity = (spec.get("affinity") or {}).get(kind) or {}
-        terms += [weighted.get("podAffinityTerm") or {} for weighted in affinity.get(_PREFERRED) or ()]
-        terms += affinity.get(_REQUIRED) or ()
+        terms += [weighted.get("podAffinityTerm") or {} for weighted in affinity.get(PREFERRED) or ()]
+        terms += affinity.get(REQUIRED) or ()
     for term in terms:
         added = _build_requirements(term.get("matchLabelKeys") or (), "In", labels)
         added += _build_requirements(term.get("mismatchLabelKeys") or (), "NotIn", labels)

@@ -16,12 +16,12 @@ from kube32_sim.apis.core.pod.token_volume import (
     build_token_volume,
     should_mount_token,
 )
+from kube32_sim.apis.core.pod.validation.annotations import MIRROR_POD_ANNOTATION
 from kube32_sim.apis.core.strategy import ENFORCE_MOUNTABLE_SECRETS
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
 
 DEFAULT_SERVICE_ACCOUNT = "default"
-MIRROR_POD_ANNOTATION = "kubernetes.io/config.mirror"
 
 
 def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig) -> None:

@@ -14,6 +14,7 @@ from itertools import product
 from kube32_sim.apimachinery import schema
 from kube32_sim.apimachinery.groupkinds import split_api_version
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
+from kube32_sim.apimachinery.schema import OBJECT_META
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.admissionregistration.expressions import ExpressionCompiler
 from kube32_sim.apis.cel.cost_sizes import build_sized_type
@@ -23,7 +24,6 @@ from kube32_sim.apis.cel.types import DYN, CelType
 MAX_TYPES = 10  # stop collecting types once a single rule has matched this many
 MAX_WARNINGS_LENGTH = 500_000  # Each error quotes its line of source, and the policy must remain small enough to store.
 _INT_OR_STRING = "io.k8s.apimachinery.pkg.util.intstr.IntOrString"
-_OBJECT_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 
 
 def collect_type_warnings(policy: JsonObject, table: ResourceTable) -> list[JsonObject]:
@@ -102,7 +102,7 @@ def _build_resource_cel_type(resource_type: ResourceType) -> CelType:
     if resource_type.custom is None:
         return _build_builtin_cel_type(resource_type.kind, resource_type.schema) if resource_type.schema else DYN
     root = resource_type.custom.openapi_schema
-    properties = {**root.get("properties", {}), "metadata": _expand_definition(_OBJECT_META, ())}
+    properties = {**root.get("properties", {}), "metadata": _expand_definition(OBJECT_META, ())}
     return _convert_root_schema(resource_type.kind, {**root, "properties": properties})
 
 

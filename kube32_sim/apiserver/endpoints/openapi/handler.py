@@ -85,10 +85,7 @@ def _build_not_acceptable_response() -> OpenAPIResponse:
 
 
 def _negotiate(accept: str, offered: tuple[str, ...]) -> str | None:
-    """Return the offered media type that the client prefers, or None if it accepts none of them.
-
-    Of two clauses with the same quality, the more specific one wins, and otherwise the first.
-    """
+    """Return the offered media type that the client prefers, or None if it accepts none of them."""
     for clause in parse_accept(accept or "*/*"):
         for media_type in offered:
             if f"{clause.type}/{clause.subtype}" in (media_type, "*/*", "application/*"):

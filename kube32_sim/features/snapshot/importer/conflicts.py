@@ -32,6 +32,7 @@ from kube32_sim.apis.default_classes import LOCAL_PROVISIONER, STANDARD_CLASS
 from kube32_sim.apis.kube32 import is_sha256
 from kube32_sim.apiserver.bootstrap import KUBE32_NAMESPACE, SYSTEM_CONFIG_MAPS, SYSTEM_NAMESPACES
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject
+from kube32_sim.kubelet.node.objects import LEASE_NAMESPACE
 from kube32_sim.storage.objects import StoredObject
 
 
@@ -69,7 +70,6 @@ _BOOTSTRAP_NAMES: Mapping[GroupResource, str] = {
 }
 """The names of the objects that are created automatically in every namespace, by resource."""
 _RBAC_BOOTSTRAP_LABEL = ("rbac.authorization.k8s.io", "kubernetes.io/bootstrapping", "rbac-defaults")
-_LEASE_NAMESPACE = "kube-node-lease"
 
 
 def resolve_conflict(
@@ -91,7 +91,7 @@ def _is_replaceable(existing: StoredObject, simulated_nodes: Collection[str]) ->
         return True
     if existing.key in _BOOTSTRAP_KEYS.get(group_resource, ()) or _BOOTSTRAP_NAMES.get(group_resource) == existing.name:
         return True
-    if group_resource == NODES or (group_resource == LEASES and existing.namespace == _LEASE_NAMESPACE):
+    if group_resource == NODES or (group_resource == LEASES and existing.namespace == LEASE_NAMESPACE):
         return existing.name in simulated_nodes
     if group_resource == STORAGE_CLASSES:
         return (existing.name, existing.get_object().get("provisioner")) == (STANDARD_CLASS, LOCAL_PROVISIONER)

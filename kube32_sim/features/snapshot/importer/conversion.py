@@ -2,7 +2,7 @@
 
 kube32 has no ReplicaSet controller: a Deployment owns its pods directly. It also computes the `pod-template-hash` and
 `controller-revision-hash` labels differently. Without conversion, every workload would recreate its pods.
-Nodes get the annotation that `kubelet.imported_nodes` reads.
+Nodes get the annotation that `kubelet.takeover.imported_nodes` reads.
 """
 
 from __future__ import annotations

@@ -11,12 +11,12 @@ import orjson
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.token_volume import TOKEN_VOLUME_PREFIX
-from kube32_sim.kubelet.linux.start_checks.security import APPARMOR_ANNOTATION_PREFIX
+from kube32_sim.apis.core.pod.validation.annotations import APP_ARMOR
 from kube32_sim.kubelet.runtime.stock_images import find_stock_image
 
 # A pod with less JSON than this, and none of these strings, has no argument or variable that Linux could refuse.
 _SMALL_POD_BYTES = 16 << 10
-_SUSPICIOUS_STRINGS = (b"$(", b"\\u0000", "\N{REPLACEMENT CHARACTER}".encode(), APPARMOR_ANNOTATION_PREFIX.encode())
+_SUSPICIOUS_STRINGS = (b"$(", b"\\u0000", "\N{REPLACEMENT CHARACTER}".encode(), APP_ARMOR.encode())
 
 
 def iter_keys(pod: JsonObject, objects: object) -> Iterator[int]:

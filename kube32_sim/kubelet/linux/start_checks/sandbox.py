@@ -9,6 +9,7 @@ from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.quantity import is_quantity, parse_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.validation.security import SAFE_SYSCTLS
+from kube32_sim.apis.core.pod.validation.spec import MAX_HOSTNAME_LENGTH, MAX_NAMESERVERS, MAX_SEARCH_PATHS
 from kube32_sim.kubelet.linux.start_checks import cgroups, security
 from kube32_sim.kubelet.linux.start_checks.findings import Assumption, Finding
 from kube32_sim.kubelet.linux.start_checks.paths import MAX_NAME_BYTES
@@ -18,7 +19,6 @@ from kube32_sim.kubelet.runtime.program import RUNC_ERROR_PREFIX
 from kube32_sim.kubelet.state.pod import PodLifecycleEvent
 from kube32_sim.kubelet.state.rejection import FAILED_SANDBOX, Rejection
 
-MAX_HOSTNAME_LENGTH = 64
 _MIN_BANDWIDTH = 10**3
 _MAX_BANDWIDTH = 10**15
 _MAX_PORT = 65535
@@ -148,8 +148,8 @@ def _check_resolver(pod: JsonObject) -> Iterator[Finding]:
     if resolver is None:
         return
     for subject, entries, noun, values, limit in (
-        ("Nameserver", "nameservers", "nameserver", resolver.servers, network_files.MAX_NAMESERVERS),
-        ("Search Line", "search paths", "search", resolver.searches, network_files.MAX_SEARCH_PATHS),
+        ("Nameserver", "nameservers", "nameserver", resolver.servers, MAX_NAMESERVERS),
+        ("Search Line", "search paths", "search", resolver.searches, MAX_SEARCH_PATHS),
     ):
         if len(values) > limit:
             applied = f"the applied {noun} line is: {' '.join(values[:limit])}"

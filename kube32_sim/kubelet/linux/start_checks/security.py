@@ -7,10 +7,10 @@ from collections.abc import Iterator
 
 from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.validation.annotations import APP_ARMOR
 from kube32_sim.kubelet.linux.images import complete_image_name
 from kube32_sim.kubelet.linux.start_checks.findings import Assumption
 
-APPARMOR_ANNOTATION_PREFIX = "container.apparmor.security.beta.kubernetes.io/"
 _IDS_PER_POD = 1 << 16
 _CATEGORIES = r"c\d{1,4}(\.c\d{1,4})?"
 # These popular official images usually start as root, so `runAsNonRoot` without `runAsUser` gets a warning for them.
@@ -61,7 +61,7 @@ def check_profiles(pod: JsonObject, spec: JsonObject) -> Iterator[Assumption]:
     seccomp = get_nested(context, "seccompProfile.localhostProfile")
     if seccomp and not context.get("privileged"):  # containerd loads no profile for a privileged container.
         yield Assumption(f"the node has the seccomp profile {seccomp}")
-    annotation = get_annotations(pod).get(APPARMOR_ANNOTATION_PREFIX + spec["name"], "")
+    annotation = get_annotations(pod).get(APP_ARMOR + spec["name"], "")
     apparmor = {} if annotation else context.get("appArmorProfile") or {}
     if profile := apparmor.get("localhostProfile") or annotation.partition("localhost/")[2]:
         yield Assumption(f"the node has loaded the AppArmor profile {profile}")

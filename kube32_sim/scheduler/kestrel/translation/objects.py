@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from kube32_sim.apimachinery.quantity import QuantityError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kestrel.models import Node, PodSpec, Request, Taint, Term, Toleration, build_request
+from kube32_sim.kestrel.specs import TAINT_EFFECTS
 from kube32_sim.scheduler.cache import ZONE_LABEL
 from kube32_sim.scheduler.kestrel.translation.affinity import (
     ParsedTerm,
@@ -25,7 +26,6 @@ from kube32_sim.scheduler.kestrel.translation.resources import (
     iter_requests,
 )
 from kube32_sim.scheduler.kestrel.translation.unsupported import (
-    EFFECTS,
     FieldProblem,
     build_unsupported_problem,
     check_creation_fields,
@@ -67,7 +67,7 @@ def translate_node(node: JsonObject) -> tuple[Node, list[FieldProblem]]:
     taints = _parse_taints(node)
     problems = list(_validate_node(node))
     amounts = (0, 0) if problems else get_node_allocatable(node)
-    hard_taints = tuple(taint for taint in taints if taint.effect in EFFECTS)
+    hard_taints = tuple(taint for taint in taints if taint.effect in TAINT_EFFECTS)
     if (node.get("spec") or {}).get("unschedulable") and UNSCHEDULABLE not in hard_taints:
         hard_taints = (UNSCHEDULABLE, *hard_taints)
     return Node(name, zone, labels, hard_taints, amounts, amounts), problems
@@ -78,7 +78,7 @@ def _validate_node(node: JsonObject) -> Iterator[FieldProblem]:
         if resource in (*RESOURCES, "pods") and (reason := find_quantity_error(amount)):
             yield FieldProblem(f"status.allocatable[{resource}]", reason, unsupported=False)
     for index, taint in enumerate(_parse_taints(node)):
-        if taint.effect not in (*EFFECTS, PREFER_NO_SCHEDULE):
+        if taint.effect not in (*TAINT_EFFECTS, PREFER_NO_SCHEDULE):
             yield FieldProblem(
                 f"spec.taints[{index}].effect", f"{taint.effect!r} is not a valid taint effect", unsupported=False
             )

@@ -14,7 +14,6 @@ from kube32_sim.scheduler.kestrel.translation.resources import RESOURCES, iter_r
 
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
-EFFECTS = ("NoSchedule", "NoExecute")
 
 
 class FieldProblem(NamedTuple):

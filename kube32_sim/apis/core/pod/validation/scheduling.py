@@ -31,8 +31,8 @@ from kube32_sim.apis.validation import (
 )
 
 TAINT_EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
-_REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
-_PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
+REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
 _NO_SELECTOR_MSG = "must not be specified when labelSelector is not set"
 _DUPLICATE_KEY_MSG = "exists in both matchLabelKeys and labelSelector"
 
@@ -80,10 +80,10 @@ def validate_affinity(affinity: JsonObject, path: str) -> list[FieldError]:
 
 def validate_node_affinity(affinity: JsonObject, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
-    if _REQUIRED in affinity:
-        errors += validate_node_selector(affinity[_REQUIRED] or {}, f"{path}.{_REQUIRED}")
-    for index, term in enumerate(affinity.get(_PREFERRED) or ()):
-        item_path = f"{path}.{_PREFERRED}[{index}]"
+    if REQUIRED in affinity:
+        errors += validate_node_selector(affinity[REQUIRED] or {}, f"{path}.{REQUIRED}")
+    for index, term in enumerate(affinity.get(PREFERRED) or ()):
+        item_path = f"{path}.{PREFERRED}[{index}]"
         errors += _validate_weight(term, item_path)
         errors += _validate_node_term(term.get("preference") or {}, False, f"{item_path}.preference")
     return errors
@@ -131,9 +131,9 @@ def _validate_field_requirement(requirement: JsonObject, path: str) -> list[Fiel
 
 
 def _validate_pod_affinity(affinity: JsonObject, path: str) -> list[FieldError]:
-    errors = validate_each(affinity.get(_REQUIRED), _validate_pod_term, f"{path}.{_REQUIRED}")
-    for index, weighted in enumerate(affinity.get(_PREFERRED) or ()):
-        item_path = f"{path}.{_PREFERRED}[{index}]"
+    errors = validate_each(affinity.get(REQUIRED), _validate_pod_term, f"{path}.{REQUIRED}")
+    for index, weighted in enumerate(affinity.get(PREFERRED) or ()):
+        item_path = f"{path}.{PREFERRED}[{index}]"
         errors += _validate_weight(weighted, item_path)
         errors += _validate_pod_term(weighted.get("podAffinityTerm") or {}, f"{item_path}.podAffinityTerm")
     return errors

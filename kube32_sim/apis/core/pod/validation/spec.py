@@ -57,7 +57,7 @@ from kube32_sim.apis.validation import validate_each, validate_enum, validate_fo
 
 RESTART_POLICIES = ("Always", "OnFailure", "Never")
 DNS_POLICIES = ("ClusterFirstWithHostNet", "ClusterFirst", "Default", "None")
-_MAX_HOSTNAME_LENGTH = 64
+MAX_HOSTNAME_LENGTH = 64
 _NO_ACCOUNT_MSG = "must not be specified when serviceAccountName is not set"
 
 MAX_NAMESERVERS = 3
@@ -234,8 +234,8 @@ def _validate_hostname_override(name: str, spec: JsonObject, path: str) -> list[
         for field in ("setHostnameAsFQDN", "hostNetwork")
         if spec.get(field)
     ]
-    if len(name) > _MAX_HOSTNAME_LENGTH:
-        errors.append(too_long(path, _MAX_HOSTNAME_LENGTH))
+    if len(name) > MAX_HOSTNAME_LENGTH:
+        errors.append(too_long(path, MAX_HOSTNAME_LENGTH))
     return errors + validate_format(name, validate_dns1123_subdomain, path)
 
 

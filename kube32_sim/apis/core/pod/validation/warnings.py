@@ -19,6 +19,7 @@ from kube32_sim.apis.core.pod.validation.annotations import (
     SECCOMP_POD,
     iter_app_armor_profiles,
 )
+from kube32_sim.apis.core.pod.validation.scheduling import PREFERRED, REQUIRED
 from kube32_sim.apis.core.volume.validation import DEPRECATED_VOLUMES, get_claim_warnings
 from kube32_sim.apis.ip_validation import get_ip_warnings
 
@@ -29,8 +30,6 @@ _DEPRECATED_ANNOTATIONS = {
 }
 _WARNED_ANNOTATION_PREFIXES = (*_DEPRECATED_ANNOTATIONS, APP_ARMOR, SECCOMP_POD, SECCOMP_CONTAINER)
 _APP_ARMOR_WARNING = 'deprecated since v1.30; use the "appArmorProfile" field instead'
-_REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
-_PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
 _SECCOMP_WARNING = 'non-functional in v1.27+; use the "seccompProfile" field instead'
 _BYTE_RESOURCES = ("memory", "ephemeral-storage")
 
@@ -142,10 +141,10 @@ def _get_pod_affinity_warnings(spec: JsonObject, path: str) -> list[str]:
     warnings: list[str] = []
     for kind in ("podAffinity", "podAntiAffinity"):
         affinity = (spec["affinity"] or {}).get(kind) or {}
-        terms = [(f"{_REQUIRED}[{index}]", term) for index, term in enumerate(affinity.get(_REQUIRED) or ())]
+        terms = [(f"{REQUIRED}[{index}]", term) for index, term in enumerate(affinity.get(REQUIRED) or ())]
         terms += [
-            (f"{_PREFERRED}[{index}].podAffinityTerm", weighted.get("podAffinityTerm") or {})
-            for index, weighted in enumerate(affinity.get(_PREFERRED) or ())
+            (f"{PREFERRED}[{index}].podAffinityTerm", weighted.get("podAffinityTerm") or {})
+            for index, weighted in enumerate(affinity.get(PREFERRED) or ())
         ]
         warnings += [
             f"{path}.{kind}.{location}.labelSelector: a null labelSelector results in matching no pod"
@@ -163,11 +162,11 @@ def _get_placement_warnings(spec: JsonObject, path: str) -> list[str]:
     ]
     affinity = (spec.get("affinity") or {}).get("nodeAffinity") or {}
     subpath = f"{path}.affinity.nodeAffinity"
-    for index, term in enumerate((affinity.get(_REQUIRED) or {}).get("nodeSelectorTerms") or ()):
-        warnings += get_selector_term_warnings(term, f"{subpath}.{_REQUIRED}.nodeSelectorTerms[{index}]")
-    for index, term in enumerate(affinity.get(_PREFERRED) or ()):
+    for index, term in enumerate((affinity.get(REQUIRED) or {}).get("nodeSelectorTerms") or ()):
+        warnings += get_selector_term_warnings(term, f"{subpath}.{REQUIRED}.nodeSelectorTerms[{index}]")
+    for index, term in enumerate(affinity.get(PREFERRED) or ()):
         warnings += get_selector_term_warnings(
-            term.get("preference") or {}, f"{subpath}.{_PREFERRED}[{index}].preference", check_values=True
+            term.get("preference") or {}, f"{subpath}.{PREFERRED}[{index}].preference", check_values=True
         )
     for index, constraint in enumerate(spec.get("topologySpreadConstraints") or ()):
         location = f"{path}.topologySpreadConstraints[{index}]"
