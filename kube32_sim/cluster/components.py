@@ -14,7 +14,7 @@ from kube32_sim.apiserver.bootstrap import create_rules_writer
 from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.custom_types import CRDController
-from kube32_sim.apiserver.registry.rbac import AGGREGATION_MANAGER, ClusterRoleAggregator
+from kube32_sim.apiserver.registry.rbac import AGGREGATION_MANAGER, ClusterRoleAggregator, build_rbac_authorizer
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.server.handler import ApiHandler
 from kube32_sim.cluster.backend import ApiBackend, build_backend
@@ -33,6 +33,7 @@ from kube32_sim.features.external_kubelets import ExternalKubelets
 from kube32_sim.features.faults.resource import FaultScenarioResource
 from kube32_sim.kubelet.runtime.exec import ContainerExecutor
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
+from kube32_sim.kubelet.runtime.skipped_programs import SkippedPrograms
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.interface import Store
 
@@ -143,6 +144,7 @@ def _build_runtime(
         fails_unsimulated=options.on_unsimulated == "fail",
     )
     runtime.follow_store(deps.store)
+    runtime.skipped_programs = SkippedPrograms(deps.store, build_rbac_authorizer)
     return runtime
 
 

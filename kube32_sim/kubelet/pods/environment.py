@@ -5,15 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim.annotations import ASSUME_SECRETS, ASSUME_SECRETS_FOR, get_installation_name
-from kube32_sim.client import NAMESPACES, SERVICE_ACCOUNTS, Client, Resource
+from kube32_sim.client import Client, Resource
+from kube32_sim.kubelet.pods.missing_objects import handle_missing_object
 from kube32_sim.kubelet.runtime.pod_data import PodData
 from kube32_sim.kubelet.runtime.pod_runtime import PodRuntime
 from kube32_sim.kubelet.state.rejection import CONFIG_ERROR, Rejection
 
-CERTIFICATES = Resource("cert-manager.io", "v1", "certificates")
 _KINDS = {
     "configMapRef": "ConfigMap",
     "configMapKeyRef": "ConfigMap",
@@ -28,14 +26,13 @@ async def check_environment(runtime: PodRuntime, pod: JsonObject) -> tuple[Rejec
     Return one rejection for each container that cannot be configured. Secrets that the simulator assumes to exist never
     cause a rejection. The data that was read becomes `environment_sources` in the pod's record.
     """
-    client = runtime.client
     sources: dict[tuple[str, str], JsonObject] = {}
     rejections = []
     for section in ("initContainers", "containers", "ephemeralContainers"):
         for container in pod["spec"].get(section) or ():
             problem = ""
             if "env" in container or "envFrom" in container:
-                problem = await _check_references(client, pod, container, sources)
+                problem = await _check_references(runtime, container, sources)
             if not problem and any("subPathExpr" in mount for mount in container.get("volumeMounts") or ()):
                 problem = await PodData(runtime).check_sub_paths(container)
             if problem:
@@ -45,13 +42,15 @@ async def check_environment(runtime: PodRuntime, pod: JsonObject) -> tuple[Rejec
 
 
 async def _check_references(
-    client: Client, pod: JsonObject, container: JsonObject, sources: dict[tuple[str, str], JsonObject]
+    runtime: PodRuntime, container: JsonObject, sources: dict[tuple[str, str], JsonObject]
 ) -> str:
     for kind, reference in _iter_references(container):
-        problem = await _check_reference(client, pod["metadata"]["namespace"], kind, reference, sources)
+        problem = await _check_reference(runtime.client, runtime.key[0], kind, reference, sources)
         if not problem or reference.get("optional"):
             continue
-        if not (kind == "Secret" and await is_assumed_secret(client, pod, reference.get("name", ""))):
+        name = reference.get("name", "")
+        key = reference["key"] if (f"{kind.lower()}s", name) in sources else ""
+        if not await handle_missing_object(runtime, container["name"], kind, name, key):
             return problem
     return ""
 
@@ -72,27 +71,6 @@ async def _check_reference(
     if key is not None and key not in sources[resource, name]:
         return f"couldn't find key {key} in {kind} {namespace}/{name}"
     return ""
-
-
-async def is_assumed_secret(client: Client, pod: JsonObject, name: str) -> bool:
-    """Return whether a pod may start although the Secret `name`, or a key in it, is missing.
-
-    Simulated containers cannot create Secrets. A Secret is therefore assumed to exist if the namespace's annotations
-    allow that or a cert-manager Certificate names the Secret, unless the `ASSUME_SECRETS` annotation forbids it.
-    """
-    namespace = pod["metadata"]["namespace"]
-    try:
-        annotations = get_annotations(await client.get(NAMESPACES, "", namespace))
-        if ASSUME_SECRETS in annotations:
-            return bool(annotations[ASSUME_SECRETS] == "true")
-        if installations := annotations.get(ASSUME_SECRETS_FOR):
-            account = await client.get(SERVICE_ACCOUNTS, namespace, pod["spec"].get("serviceAccountName", "default"))
-            if get_installation_name(pod, account) in installations.split(","):
-                return True
-        certificates = await client.list(CERTIFICATES, namespace)  # 404 unless cert-manager is installed
-        return any(get_nested(certificate, "spec.secretName") == name for certificate in certificates.items)
-    except ApiError:
-        return False
 
 
 def _iter_references(container: JsonObject) -> Iterator[tuple[str, JsonObject]]:

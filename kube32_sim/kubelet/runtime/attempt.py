@@ -190,8 +190,9 @@ class AttemptRuntime:
     async def _run_probe(self, kind: ProbeKind, probe: ProbeRun) -> None:
         settings = self._owner.get_container_spec(self.name)[f"{kind}Probe"]
         if "exec" not in settings:
-            # Network probes are not run. Their result is assumed once the container's script first blocks or exits,
-            # which wakes the kubelet without this task.
+            # A network probe is not sent. Its result is known now that the pod's containers have started, or else after
+            # their scripts' first turns, which wake the kubelet too.
+            self._owner.wake()
             return
         command = settings["exec"]["command"]
         result: ProbeResult | str = self._find_obstacle(command)

@@ -55,7 +55,7 @@ class ContainerExecutor:
             pod, container, command, streams
         )
         if isinstance(outcome, str):
-            raise _report_not_simulated(pod, command, outcome)
+            raise _report_not_simulated(self._runtime, pod, command, outcome)
         return outcome
 
     def _ask_behavior(self, pod: JsonObject, spec: JsonObject, command: Sequence[str]) -> ExecResult | None:
@@ -108,10 +108,12 @@ class ContainerExecutor:
             await attempt.forward_input(streams, close=bool(find_container(pod, container)[0].get("stdinOnce")))
 
 
-def _report_not_simulated(pod: JsonObject, command: Sequence[str], obstacle: str) -> RemoteCommandError:
-    """Log that a command is not simulated, and return the error for the client.
+def _report_not_simulated(
+    runtime: ContainerRuntime, pod: JsonObject, command: Sequence[str], obstacle: str
+) -> RemoteCommandError:
+    """Warn that a command is not simulated, and return the error for the client.
 
-    The log is the only evidence if the client reads neither stderr nor the exit code.
+    The log and pytest's warning are the only evidence if the client reads neither stderr nor the exit code.
     """
     message = (
         f"kube32-sim: the command is not simulated: {obstacle}; "
@@ -119,4 +121,6 @@ def _report_not_simulated(pod: JsonObject, command: Sequence[str], obstacle: str
     )
     metadata = pod["metadata"]
     log.warning("`%.200s` in pod %s/%s: %s", shlex.join(command), metadata["namespace"], metadata["name"], message)
+    if runtime.on_warning is not None:
+        runtime.on_warning(f"pod/{metadata['name']}", f"exec of `{shlex.join(command):.200}`: {message}")
     return RemoteCommandError(message, unsimulated.EXIT_CODE)

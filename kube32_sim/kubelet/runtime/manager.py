@@ -18,6 +18,7 @@ from kube32_sim.kubelet.runtime.interface import ContainerKind
 from kube32_sim.kubelet.runtime.mounted_sources import SourceKey, SourceUsers, compute_next_sync
 from kube32_sim.kubelet.runtime.pod_runtime import PodRuntime
 from kube32_sim.kubelet.runtime.records import PodRecord
+from kube32_sim.kubelet.runtime.skipped_programs import SkippedPrograms
 from kube32_sim.kubelet.runtime.sources import is_ended_by_annotation
 from kube32_sim.kubelet.runtime.volumes import PersistentVolumes
 from kube32_sim.storage.interface import Store
@@ -43,6 +44,7 @@ class ContainerRuntime:
         fails_unsimulated: `--on-unsimulated` is `fail`.
         records: By pod UID and node, because kube32 rebinds an evicted pod under its UID.
         local_programs: Set once the cluster has a rule for them.
+        skipped_programs: Set if the kubelets run in the server, and so can see its roles.
         pods: The pods that the kubelets track, by UID.
         faultless_specs: A cache of the hashes of the inputs for which the start checks have found nothing.
         on_warning: Receives the subject and text of each warning, instead of the log.
@@ -64,6 +66,7 @@ class ContainerRuntime:
         self.volumes = PersistentVolumes()
         self.behaviors = BehaviorSet(self._on_behaviors_changed)
         self.local_programs: LocalPrograms | None = None
+        self.skipped_programs: SkippedPrograms | None = None
         self.pods: dict[str, PodRuntime] = {}
         self.source_users: SourceUsers = {}
         self.faultless_specs: set[int] = set()

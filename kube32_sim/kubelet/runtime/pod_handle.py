@@ -8,6 +8,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.client import Client
 from kube32_sim.kubelet.runtime.records import AttemptRecord, PodRecord
+from kube32_sim.kubelet.runtime.unsimulated import Notice
 from kube32_sim.kubelet.runtime.volumes import VolumeLocation
 
 
@@ -44,7 +45,7 @@ class PodHandle(Protocol):
     def warn(self, text: str) -> None:
         """Tell the user about a limit of the simulation that affects the pod."""
 
-    def add_notice(self, name: str, subject: str, notice: str) -> None:
+    def add_notice(self, name: str, subject: str, notice: Notice) -> None:
         """Tell the user what is assumed about a container, once for each subject. The Event needs a `wake`."""
 
     def wake(self) -> None:

@@ -32,13 +32,13 @@ from kube32_sim.kubelet.runtime.interface import (
     ProbeResult,
     RuntimeFeatures,
     SetupFault,
-    find_handler_port,
     find_volume,
     is_wasm_container,
     iter_containers,
 )
 from kube32_sim.kubelet.runtime.job_attempts import count_earlier_failures, find_job
 from kube32_sim.kubelet.runtime.mounted_sources import SourceUsers, list_mounted_sources
+from kube32_sim.kubelet.runtime.network_probes import find_probe_failure, may_listen
 from kube32_sim.kubelet.runtime.program import (
     MAX_TERMINATION_MESSAGE_LENGTH,
     RUNC_ERROR_PREFIX,
@@ -46,6 +46,7 @@ from kube32_sim.kubelet.runtime.program import (
     ProgramExit,
 )
 from kube32_sim.kubelet.runtime.records import AttemptRecord, PodRecord
+from kube32_sim.kubelet.runtime.skipped_programs import SkippedPrograms
 from kube32_sim.kubelet.runtime.stock_images import find_stock_image
 from kube32_sim.kubelet.runtime.usage import PodUsage, simulate_pod_usage
 from kube32_sim.kubelet.runtime.volumes import (
@@ -80,6 +81,7 @@ class SharedRuntime(Protocol):
     fails_unsimulated: bool
     behaviors: BehaviorSet
     local_programs: LocalPrograms | None
+    skipped_programs: SkippedPrograms | None
     volumes: PersistentVolumes
     records: dict[tuple[str, str], PodRecord]
     pods: dict[str, PodRuntime]
@@ -247,13 +249,32 @@ class PodRuntime:
             return ProbeResult(behavior.probes[kind], f"{behavior.display_name} sets probes.{kind} to false")
         command = (spec[f"{kind}Probe"].get("exec") or {}).get("command")
         if not command:
-            result = _check_probe_port(spec, spec[f"{kind}Probe"])
-            return unsimulated.assume_probe_result(self._get_record(attempt), kind) if result.success else result
+            return self._answer_network_probe(self._get_record(attempt), kind, has_started=running is not None)
         if behavior is not None and (answer := behavior.find_exec_answer(command)) is not None:
             return ProbeResult(answer.exit_code == 0, answer.stdout + answer.stderr)
         if self._node.runtime.strict:
             return _SUCCESS
         return None if running is None else running.get_probe_result(kind, due)
+
+    def _answer_network_probe(self, record: AttemptRecord, kind: ProbeKind, *, has_started: bool) -> ProbeResult | None:
+        """Return the result of a probe that is not sent, or None until it is known what the pod's containers run."""
+        failure = self._find_probe_failure(record, kind)
+        if failure is None:
+            return unsimulated.assume_probe_result(record, kind)
+        # A server may be about to start: in a container that starts with this one, or in a script's first turn.
+        is_early = not has_started or any(each.record.is_script_starting for each in self.running.values())
+        return None if is_early and not failure.errored else failure
+
+    def _find_probe_failure(self, record: AttemptRecord, kind: ProbeKind) -> ProbeResult | None:
+        spec = self.get_container_spec(record.attempt.name)
+        running = [record, *(each.record for each in self.running.values())]
+        return find_probe_failure(self.pod, spec, spec[f"{kind}Probe"], self.pod_ip, running)
+
+    def _review_network_probes(self, changed: AttemptRecord) -> None:
+        """Sync the pod again if an attempt that has started or ended may change the result of another one's probes."""
+        is_relevant = may_listen(changed) and not all(may_listen(each.record) for each in self.running.values())
+        if is_relevant and _has_probes(self.pod):
+            self.wake()
 
     def get_hook_result(self, attempt: Attempt, kind: HookKind) -> HookResult | None:
         return self._get_record(attempt).hooks.get(kind)
@@ -315,7 +336,7 @@ class PodRuntime:
         elif error := sources.find_start_error(spec, record):
             record.exit = ProgramExit(START_ERROR_EXIT_CODE, attempt.started_at, START_ERROR, RUNC_ERROR_PREFIX + error)
         elif record.local_rule is None and sources.runs_program(spec, record):
-            record.is_script_starting = any(field.endswith("Probe") for field in spec)
+            record.is_script_starting = _has_probes(self.pod)
         return record
 
     def _get_run(self, record: AttemptRecord) -> AttemptBehavior:
@@ -395,6 +416,7 @@ class PodRuntime:
             self._report_skipped_command(record)
             self._set_unknown_writer(record, is_running=True)
         self.running[attempt.name] = AttemptRuntime(self, record)
+        self._review_network_probes(record)
         return self.running[attempt.name]
 
     def sync_volumes(self, now: float) -> None:
@@ -433,6 +455,7 @@ class PodRuntime:
     def _stop(self, name: str) -> None:
         if (attempt := self.running.pop(name, None)) is not None:
             attempt.stop()
+            self._review_network_probes(attempt.record)
             self.sync_volumes(self.clock.now())
             if attempt.record.obstacle or attempt.record.local_rule is not None:
                 self._set_unknown_writer(attempt.record, is_running=False)
@@ -515,6 +538,8 @@ class PodRuntime:
     def _report_skipped_command(self, record: AttemptRecord) -> None:
         """Tell the user about a command that is not run, unless it is a server that keeps running, as servers do."""
         pod = self.pod
+        if self.shared.skipped_programs is not None and self._node.features.reports_assumptions:
+            self.shared.skipped_programs.add(pod)
         spec, kind = self.cached.find_container(record.attempt.name)
         if record.exit is not None:
             self._write_log(record, f"{record.exit.message}\n".encode(errors="replace"), "stderr", record.exit.time)
@@ -544,7 +569,7 @@ class PodRuntime:
         for kind in get_args(ProbeKind):
             probe = spec.get(f"{kind}Probe")
             is_described = record.behavior is not None and kind in record.behavior.probes
-            if probe and "exec" not in probe and not is_described and _check_probe_port(spec, probe).success:
+            if probe and "exec" not in probe and not is_described and self._find_probe_failure(record, kind) is None:
                 subject = f"{kind} probe"
                 if record.local_rule is None:
                     self.add_notice(name, subject, unsimulated.format_network_probe_notice(kind))
@@ -552,18 +577,17 @@ class PodRuntime:
                     self.add_notice(name, subject, unsimulated.format_request_notice(subject, obstacle))
                 self.wake()
 
-    def add_notice(self, name: str, subject: str, notice: str) -> None:
+    def add_notice(self, name: str, subject: str, notice: unsimulated.Notice) -> None:
         """Tell the user what is assumed about a container, once for each subject, such as "preStop hook"."""
         is_new = (name, subject) not in self.record.notices
-        self.record.notices[name, subject] = notice
+        self.record.notices[name, subject] = str(notice)
         if is_new:
-            message = unsimulated.format_message(name, notice)
-            self.warn(message)
+            self.warn(unsimulated.format_message(name, notice))
             # A board normally records only kube32's own Events. A local program really runs, so its user expects its
             # probes and Services to work, and must be told on any node if they do not.
             attempt = self.record.attempts.get(name)
             if self._node.features.reports_assumptions or (attempt is not None and attempt.local_rule is not None):
-                self.record.new_notices += (message,)
+                self.record.new_notices += (unsimulated.format_message(name, notice.text),)
 
     def _set_unknown_writer(self, record: AttemptRecord, *, is_running: bool) -> None:
         record.forget_files()
@@ -646,9 +670,5 @@ def _limits_disk_usage(pod: JsonObject) -> bool:
     return any("ephemeral-storage" in (get_nested(spec, "resources.limits") or ()) for spec, _ in iter_containers(pod))
 
 
-def _check_probe_port(spec: JsonObject, probe: JsonObject) -> ProbeResult:
-    """Answer a network probe, which succeeds unless it names a port that its container does not declare."""
-    port = (probe.get("httpGet") or probe.get("tcpSocket") or {}).get("port")
-    if not isinstance(port, str) or find_handler_port(spec, probe) is not None:
-        return _SUCCESS
-    return ProbeResult(success=False, output=f'strconv.Atoi: parsing "{port}": invalid syntax', errored=True)
+def _has_probes(pod: JsonObject) -> bool:
+    return any(field.endswith("Probe") for spec, _ in iter_containers(pod) for field in spec)

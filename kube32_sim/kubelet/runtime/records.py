@@ -54,7 +54,8 @@ class AttemptRecord:
         start_failure: Why the program could not be started. It overrides all sources of behavior.
         given_up_at: The Unix time at which the obstacle arose, if the program had started.
         is_startup_crash: Its behavior makes it fail at startup, so its assumed startup and readiness probes fail too.
-        is_script_starting: It has probes, and its script has not yet had its first turn, in which it might exit.
+        is_script_starting: Its pod has probes, and its script has not yet had its first turn, in which it might exit or
+            turn out not to be simulated.
         lacks_history: The attempt started before a restart or a snapshot load, so what it did until then is unknown.
         has_unknown_files: Something that is not simulated may have written to the container's own files.
         exit: Set once the program has exited. A ContainerBehavior can keep the container running after that.

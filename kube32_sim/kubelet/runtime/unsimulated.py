@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from math import inf
-from typing import get_args
+from typing import NamedTuple, get_args
 
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
@@ -29,8 +29,9 @@ CRASHED = ProbeResult(success=False, output="the container crashes at startup, b
 
 _SUCCESS = ProbeResult(success=True)
 _MAX_COMMAND_LENGTH = 80
+_MAX_COMMAND_LENGTH_IN_EVENT = 40
 _START_PREFIX = "its start assumes that "
-_START_SUFFIX = "; the simulator cannot check that, and otherwise it would not start on a real node"
+_UNCHECKED = "; the simulator cannot check that"
 _SERVER_ALTERNATIVE = 'duration="forever" to keep it running'
 _ASSUMPTION_ADVICE = {
     "variable": "the image might set any variable that the manifest does not; to be certain, set it in env",
@@ -38,6 +39,21 @@ _ASSUMPTION_ADVICE = {
     "shell": "a real image may have another shell, such as dash; to be certain, use only POSIX features or run bash",
     "account": "the image's /etc/passwd and /etc/group are unknown; to be certain, use `id -u`",
 }
+
+
+class Notice(NamedTuple):
+    """What the user is told about an assumption.
+
+    Attributes:
+        text: What is assumed, and why. The Event has only this, so that it does not bury a pod's real failures.
+        advice: What the user can do about it. `why`, pytest and the log add this, by way of `str`.
+    """
+
+    text: str
+    advice: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.text}; {self.advice}" if self.advice else self.text
 
 
 def get_assumed_duration(pod: JsonObject, spec: JsonObject, kind: ContainerKind) -> float:
@@ -92,7 +108,7 @@ def describe_skipped_command(behavior: ContainerBehavior | None, obstacle: str) 
     return f"its command is not run: {obstacle}"
 
 
-def format_command_notice(spec: JsonObject, record: AttemptRecord, outcome: str) -> str:
+def format_command_notice(spec: JsonObject, record: AttemptRecord, outcome: str) -> Notice:
     """Say why a container's own command is not run, what happens instead, and how to change that."""
     command = [*(spec.get("command") or ()), *(spec.get("args") or ())]
     image = spec.get("image", "")
@@ -110,65 +126,67 @@ def format_command_notice(spec: JsonObject, record: AttemptRecord, outcome: str)
         remedy = f"give {record.behavior.display_name} an exit code, a duration or a script"
     else:
         remedy = "change that script, or give the behavior an exit code or a duration instead"
-    return f"{skipped}; {outcome}; to describe it, {remedy}"
+    return Notice(f"{skipped}; {outcome}", f"to describe it, {remedy}")
 
 
-def format_exec_notice(subject: str, command: Sequence[str], obstacle: str) -> str:
+def format_exec_notice(subject: str, command: Sequence[str], obstacle: str) -> Notice:
     """Like `format_command_notice`, for a `subject` such as "readiness probe" or "preStop hook"."""
-    return (
-        f"its {subject} {_quote(command)} is not run: {obstacle}; by default it succeeds; "
-        "to describe it, add an exec entry to a ContainerBehavior"
+    return Notice(
+        f"its {subject} {_quote(command, _MAX_COMMAND_LENGTH_IN_EVENT)} is not run: {obstacle}; by default it succeeds",
+        "to describe it, add an exec entry to a ContainerBehavior",
     )
 
 
-def format_assumption_notice(subject: str, kind: str, clauses: Sequence[str]) -> str:
+def format_assumption_notice(subject: str, kind: str, clauses: Sequence[str]) -> Notice:
     """Say what a `subject` such as "command" has assumed in order to continue. `kind` is one of the shell's."""
-    return f"its {subject} assumes that {', and that '.join(clauses)}; {_ASSUMPTION_ADVICE[kind]}"
+    return Notice(f"its {subject} assumes that {', and that '.join(clauses)}{_UNCHECKED}", _ASSUMPTION_ADVICE[kind])
 
 
-def format_start_notice(clauses: Sequence[str]) -> str:
-    return f"{_START_PREFIX}{', and that '.join(dict.fromkeys(clauses))}{_START_SUFFIX}"
+def format_start_notice(clauses: Sequence[str], advice: str = "otherwise it would not start on a real node") -> Notice:
+    return Notice(f"{_START_PREFIX}{', and that '.join(dict.fromkeys(clauses))}{_UNCHECKED}", advice)
 
 
 def parse_start_notice(message: str) -> str:
     """Return the clauses in the message of an Event that `format_start_notice` has worded, or "" for any other."""
-    return message.partition(_START_PREFIX)[2].removesuffix(_START_SUFFIX)
+    return message.partition(_START_PREFIX)[2].removesuffix(_UNCHECKED)
 
 
-def format_network_probe_notice(kind: str) -> str:
-    return (
-        f"its {kind} probe is not run: there is no pod network; by default it succeeds, although the container's "
-        f"script listens on no port; to describe it, set probes.{kind} in a ContainerBehavior"
+def format_network_probe_notice(kind: str) -> Notice:
+    return Notice(
+        f"its {kind} probe is not run: there is no pod network; by default it succeeds",
+        f"the container's script listens on no port; to describe the probe, set probes.{kind} in a ContainerBehavior",
     )
 
 
-def format_request_notice(subject: str, obstacle: str) -> str:
+def format_request_notice(subject: str, obstacle: str) -> Notice:
     """Say why a `subject` such as "preStop hook" sends no request."""
-    return f"its {subject} is not run: {obstacle}; by default it succeeds"
+    return Notice(f"its {subject} is not run: {obstacle}; by default it succeeds")
 
 
-def format_ignored_handlers_notice(spec: JsonObject) -> str:
-    """Say which of a container's probes and hooks a board ignores, or return "" if it has none."""
+def format_ignored_handlers_notice(spec: JsonObject) -> Notice | None:
+    """Say which of a container's probes and hooks a board ignores, or return None if it has none."""
     subjects = [f"{kind} probe" for kind in get_args(ProbeKind) if spec.get(f"{kind}Probe")]
     subjects += [f"{kind} hook" for kind in get_args(HookKind) if get_hook(spec, kind)]
     if not subjects:
-        return ""
+        return None
     first, *others = subjects
-    return (
+    return Notice(
         f"its {first} is not run{''.join(f', nor is its {other}' for other in others)}: boards run no probes or "
-        "hooks, so the container is ready whether or not its program responds; use --profile kubernetes for Linux nodes"
+        "hooks, so the container is ready whether or not its program responds",
+        "use --profile kubernetes for Linux nodes",
     )
 
 
-def format_missing_shell_notice(image: str) -> str:
-    return (
+def format_missing_shell_notice(image: str) -> Notice:
+    return Notice(
         f'its image "{image}" is not run: the simulated shell provides its commands, but the image has no shell and '
-        "no utilities, so they would fail to start on a real node; use an image that has them, such as busybox"
+        "no utilities",
+        "they would fail to start on a real node, so use an image that has them, such as busybox",
     )
 
 
-def format_message(container: str, notice: str) -> str:
-    """Return the text that the Event, the status, the log, `why` and pytest all show."""
+def format_message(container: str, notice: Notice | str) -> str:
+    """Prefix a notice, or the part of it that goes into the Event, with the container's name."""
     return f"Container {container}: {notice}"
 
 
@@ -177,6 +195,6 @@ def is_notice(event: JsonObject) -> bool:
     return event.get("reason") == REASON and event.get("message", "").startswith("Container ")
 
 
-def _quote(command: Sequence[str]) -> str:
+def _quote(command: Sequence[str], limit: int = _MAX_COMMAND_LENGTH) -> str:
     text = " ".join(" ".join(command).split())
-    return f"`{text}`" if len(text) <= _MAX_COMMAND_LENGTH else f"`{text[:_MAX_COMMAND_LENGTH]}...`"
+    return f"`{text}`" if len(text) <= limit else f"`{text[:limit]}...`"

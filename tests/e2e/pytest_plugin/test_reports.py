@@ -152,6 +152,27 @@ def test_assumes(kube32):
 """
 
 
+IGNORED_EXEC = """
+from kubernetes import client, config, stream
+
+def test_ignores_the_exit_code(kube32):
+    spec = {"containers": [{"name": "c", "image": "db:1"}]}
+    kube32.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "db"}, "spec": spec})
+    kube32.wait_for("pod/db", "condition=Ready")
+    config.load_kube_config()
+    connect = client.CoreV1Api().connect_get_namespaced_pod_exec
+    assert "ERROR" not in stream.stream(connect, "db", "default", command=["psql", "-l"], stdout=True)
+"""
+
+
+@pytest.mark.slow
+def test_exec_that_is_not_simulated_causes_a_warning(suite: Suite) -> None:
+    suite.write(test_app=IGNORED_EXEC)
+    result = suite.run()
+    result.assert_outcomes(passed=1)
+    result.stdout.fnmatch_lines(["*ApiWarning: pod/db: exec of `psql -l`: *not simulated*on_exec*"])
+
+
 def test_command_that_is_not_simulated_fails_its_job_and_is_reported_once(suite: Suite) -> None:
     suite.write(test_app=NOT_SIMULATED)
     result = suite.run("--tb=short", "-rN")

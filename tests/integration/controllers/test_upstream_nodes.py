@@ -26,7 +26,7 @@ from kube32_sim.client import (
     Resource,
 )
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.kubelet.pods.environment import CERTIFICATES
+from kube32_sim.kubelet.pods.missing_objects import CERTIFICATES
 from tests.support.objects import claim_manifest, config_map, container, deployment, job, node, pod, pod_template
 
 

@@ -100,3 +100,41 @@ def test_assumed_host_path_is_named(cluster: BlockingCluster, capsys) -> None:
     assert warning.startswith(f"NotSimulated: Container main: its start assumes that {assumption};")
     main.run(["why", "pod/builder", "--server", cluster.url])
     assert assumption in capsys.readouterr().out
+
+
+def list_notices(cluster: BlockingCluster) -> list[str]:
+    return [event["message"] for event in cluster.list("events", fields="reason=NotSimulated")]
+
+
+def test_pod_that_starts_without_its_secret_names_it(cluster: BlockingCluster, capsys) -> None:
+    assert main.run(["preview", "-f", str(find_case(80)), "--server", cluster.url]) == 0
+    assert 'the missing Secret "databse"' in capsys.readouterr().err
+    cluster.apply(find_case(80))
+    cluster.advance(5)
+    assert get_container(cluster, "web")["ready"]
+    (notice,) = list_notices(cluster)
+    assert 'the missing Secret "databse"' in notice
+
+
+def test_pod_that_waits_for_a_program_says_how_to_let_it_start(cluster: BlockingCluster, capsys) -> None:
+    cluster.apply(find_case(81))
+    cluster.advance(5)
+    assert not get_container(cluster, "agent")["ready"]
+    (notice,) = list_notices(cluster)
+    assert 'ConfigMap "bundle", which pod default/publisher may create' in notice
+    assert "kubectl create" in notice
+    main.run(["why", "pod/agent", "--server", cluster.url])
+    assert capsys.readouterr().out.count(notice.removeprefix("Container main: ")) == 1
+    cluster.client.create(CONFIG_MAPS, "default", {"metadata": {"name": "bundle"}})
+    cluster.advance(5)
+    assert get_container(cluster, "agent")["ready"]
+
+
+def test_events_are_short_and_leave_the_remedy_to_why(cluster: BlockingCluster, capsys) -> None:
+    cluster.apply(find_case(83))
+    cluster.advance(5)
+    notices = list_notices(cluster)
+    assert sorted(notice.split()[1] for notice in notices) == ["first:", "second:", "third:"]
+    assert len("".join(notices)) <= 500
+    main.run(["why", "pod/agent", "--server", cluster.url])
+    assert "use a ContainerBehavior" in capsys.readouterr().out

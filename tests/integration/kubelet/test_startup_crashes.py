@@ -55,7 +55,6 @@ async def test_crashing_container_is_never_ready(pods: PodCluster, behavior: Jso
         ({"runs": [{"exitCode": 0}]}, container(readinessProbe=HTTP)),
         ({"script": "sleep 5; exit 1"}, container(readinessProbe=HTTP)),
         ({}, script("echo starting; nginx", startupProbe=HTTP, readinessProbe=HTTP)),
-        ({}, container(command=["sleep", "60"], readinessProbe=HTTP)),
     ],
 )
 async def test_other_container_is_ready_at_once(pods: PodCluster, behavior: JsonObject, main: JsonObject) -> None:

@@ -50,7 +50,8 @@ async def test_container_of_a_job_follows_the_option(pods: PodCluster, command: 
     assert await pods.get_state(name=name) == choose(pods, "Completed:0")
     (notice,) = await list_notices(pods)
     assert reason in notice.partition(" is not run: ")[2]
-    assert warnings.pop_warnings() == [f"pod/{name}: {notice}"]
+    (warning,) = warnings.pop_warnings()
+    assert warning.startswith(f"pod/{name}: {notice}; to describe it, ")
 
 
 async def test_failed_container_has_the_reason_and_the_remedy_in_its_status_and_log() -> None:
@@ -111,11 +112,12 @@ async def test_sidecar_runs_until_it_is_stopped(pods: PodCluster) -> None:
 
 
 async def test_init_container_succeeds(pods: PodCluster) -> None:
+    warnings = pods.cluster.log_requests()
     await pods.create(script("true"), initContainers=[container("init", **PYTHON)], restartPolicy="Never")
     assert (await pods.get_status())["phase"] == "Succeeded"
     (notice,) = await list_notices(pods)
     assert notice.startswith("Container init: its command is not run")
-    assert "`python app.py`" in notice
+    assert "`python app.py`" in warnings.pop_warnings()[0]
 
 
 @pytest.mark.parametrize(
@@ -194,11 +196,12 @@ async def test_preview_assumes_even_if_the_server_fails(tmp_path: Path) -> None:
     ],
 )
 async def test_notice_says_what_a_matching_behavior_lacks(pods: PodCluster, behavior: JsonObject, remedy: str) -> None:
+    warnings = pods.cluster.log_requests()
     await pods.set_behavior(**behavior)
     await pods.create(containers=[container(**PYTHON)], restartPolicy="Never")
     await pods.advance(2)
-    (notice,) = await list_notices(pods)
-    assert remedy in notice
+    (warning,) = warnings.pop_warnings()
+    assert remedy in warning
 
 
 @pytest.mark.parametrize(

@@ -103,7 +103,7 @@ async def _check_awaited_objects(worker: PodWorker, context: NodeContext, *, has
     pod = worker.pod
     client = context.client
     if has_volumes:
-        if error := await check_volumes(client, pod):
+        if error := await check_volumes(worker.runtime, pod):
             return error
         # Look the volumes up again, because a claim may have been bound since the last time.
         volumes = worker.entry.volumes = await list_attachable_volumes(client, pod)

@@ -11,8 +11,9 @@ from kube32_sim.apis.csi import find_csi_volume, requires_attachment
 from kube32_sim.client import CLAIMS, CSI_DRIVERS, SERVICE_ACCOUNTS, Client, Resource, find_object
 from kube32_sim.kubelet.linux.start_checks.findings import build_mount_rejection
 from kube32_sim.kubelet.linux.start_checks.inputs import find_bound_volume
-from kube32_sim.kubelet.pods.environment import is_assumed_secret
+from kube32_sim.kubelet.pods.missing_objects import handle_missing_object
 from kube32_sim.kubelet.runtime.mounted_sources import iter_projection_sources
+from kube32_sim.kubelet.runtime.pod_runtime import PodRuntime
 from kube32_sim.kubelet.state.rejection import FAILED_MOUNT, Rejection
 from kube32_sim.scheduler.kubernetes.volume_matching import is_accessible
 
@@ -33,13 +34,13 @@ def list_used_volumes(spec: JsonObject) -> list[JsonObject]:
     return [volume for volume in volumes if volume["name"] in used]
 
 
-async def check_volumes(client: Client, pod: JsonObject) -> Rejection | None:
+async def check_volumes(runtime: PodRuntime, pod: JsonObject) -> Rejection | None:
     """Return a rejection for the first volume that a container uses and that cannot be mounted, or None."""
     namespace = pod["metadata"]["namespace"]
     for volume in list_used_volumes(pod["spec"]):
         ephemeral = "ephemeral" in volume
         claim = get_claim_name(pod, volume)
-        if claim and (problem := await _check_claim(client, pod, claim, ephemeral=ephemeral)):
+        if claim and (problem := await _check_claim(runtime.client, pod, claim, ephemeral=ephemeral)):
             message = f"Unable to attach or mount volumes: error processing PVC {namespace}/{claim}"
             return Rejection(FAILED_MOUNT, f"{message}: {problem}")
         sources = list(iter_projection_sources(volume))
@@ -47,7 +48,7 @@ async def check_volumes(client: Client, pod: JsonObject) -> Rejection | None:
             sources.append(("secret", reference))
         for kind, source in sources:
             if kind in ("configMap", "secret") and (
-                problem := await _check_volume_source(client, pod, kind.lower(), source)
+                problem := await _check_volume_source(runtime, "Secret" if kind == "secret" else "ConfigMap", source)
             ):
                 return build_mount_rejection(volume["name"], problem)
     return None
@@ -90,22 +91,23 @@ async def _check_claim(client: Client, pod: JsonObject, name: str, *, ephemeral:
     return "" if (claim.get("status") or {}).get("phase") == "Bound" else "PVC is not bound"
 
 
-async def _check_volume_source(client: Client, pod: JsonObject, kind: str, source: JsonObject) -> str:
-    """Return why a ConfigMap or Secret cannot be mounted, or ""."""
+async def _check_volume_source(runtime: PodRuntime, kind: str, source: JsonObject) -> str:
+    """Return why a ConfigMap or Secret cannot be mounted, or "". Assumptions are reported for the first container."""
     name = source.get("secretName") or source.get("name", "")
     if source.get("optional"):
         return ""
+    container = runtime.pod["spec"]["containers"][0]["name"]
     try:
-        obj = await client.get(Resource("", "v1", f"{kind}s"), pod["metadata"]["namespace"], name)
+        obj = await runtime.client.get(Resource("", "v1", f"{kind.lower()}s"), runtime.key[0], name)
     except ApiError as error:
-        problem = f'{kind} "{name}" not found' if error.code == 404 else error.message
-    else:
-        keys = {*(obj.get("data") or ()), *(obj.get("binaryData") or ())}
-        prefix = "references non-existent secret" if kind == "secret" else "configmap references non-existent config"
-        problem = next(
-            (f"{prefix} key: {item['key']}" for item in source.get("items") or () if item["key"] not in keys), ""
-        )
-    return "" if problem and kind == "secret" and await is_assumed_secret(client, pod, name) else problem
+        problem = f'{kind.lower()} "{name}" not found' if error.code == 404 else error.message
+        return "" if await handle_missing_object(runtime, container, kind, name) else problem
+    keys = {*(obj.get("data") or ()), *(obj.get("binaryData") or ())}
+    prefix = "references non-existent secret" if kind == "Secret" else "configmap references non-existent config"
+    for item in source.get("items") or ():
+        if item["key"] not in keys and not await handle_missing_object(runtime, container, kind, name, item["key"]):
+            return f"{prefix} key: {item['key']}"
+    return ""
 
 
 async def list_attachable_volumes(client: Client, pod: JsonObject) -> tuple[str, ...]:

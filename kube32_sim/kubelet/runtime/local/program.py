@@ -46,7 +46,7 @@ from kube32_sim.kubelet.runtime.program import (
     ProgramListener,
 )
 from kube32_sim.kubelet.runtime.records import AttemptRecord
-from kube32_sim.kubelet.runtime.unsimulated import format_message, is_task
+from kube32_sim.kubelet.runtime.unsimulated import Notice, format_message, is_task
 from kube32_sim.storage.logs import Stream
 
 # A local program gets this much real time to start up, before the cluster's clock may run faster again. A program whose
@@ -199,7 +199,7 @@ class LocalProgram:
         for subject in list_requests_to_node(self._owner.pod, self._spec):
             self._add_notice(
                 f"host of the {subject}",
-                f"its {subject} would not reach it on a real node, where a loopback address leads to the node itself; "
+                f"its {subject} would not reach it on a real node, where a loopback address leads to the node itself",
                 "remove `host`",
             )
         if get_nested(self._spec, "securityContext.readOnlyRootFilesystem"):
@@ -367,8 +367,8 @@ class LocalProgram:
     def _warn(self, text: str) -> None:
         self._owner.warn(format_message(self._spec["name"], text))
 
-    def _add_notice(self, subject: str, notice: str) -> None:
-        self._owner.add_notice(self._spec["name"], subject, notice)
+    def _add_notice(self, subject: str, text: str, advice: str = "") -> None:
+        self._owner.add_notice(self._spec["name"], subject, Notice(text, advice))
         if self._owner.record.new_notices:
             self._owner.wake()
 

@@ -236,7 +236,7 @@ class ContainerShell:
         if error is None:
             return
         subject = f"background process of its {self._describe(scheduled)}"
-        self._add_notice(subject, f"a {subject} is not run: {error}")
+        self._add_notice(subject, unsimulated.Notice(f"a {subject} is not run: {error}"))
         # The real process could write to any of the container's files.
         for location in self._owner.list_written_volumes(self._record.attempt.name):
             location.volume.forget()
@@ -249,7 +249,7 @@ class ContainerShell:
         if has_process and session.has_written and not isinstance(session.result, NotSimulated):
             subject = self._describe(scheduled)
             notice = f"its {subject} is not run on the host, so its local program does not see the changes to files"
-            self._add_notice(f"files of the {subject}", notice)
+            self._add_notice(f"files of the {subject}", unsimulated.Notice(notice))
 
     def _describe(self, scheduled: ScheduledSession) -> str:
         """Return what a session is to its container, such as "command" or "preStop hook"."""
@@ -260,7 +260,7 @@ class ContainerShell:
             return "exec command"
         return f"{self._hooks[session]} hook" if session in self._hooks else "exec probe"
 
-    def _add_notice(self, subject: str, notice: str) -> None:
+    def _add_notice(self, subject: str, notice: unsimulated.Notice) -> None:
         # Only the first notice about a subject becomes an Event. Do not overwrite it, so that `kube32-sim why` shows
         # the same text as that Event.
         name = self._record.attempt.name

@@ -191,7 +191,7 @@ class ShellProgram:
     def _end_startup(self, *, is_waiting: bool) -> None:
         """Let the container's network probes be answered, now that its script has had its first turn.
 
-        If the script `is_waiting`, tell the user that those probes succeed although it listens on no port. That cannot
+        If the script `is_waiting`, tell the user which of them succeed although it listens on no port. That cannot
         be said earlier, because many scripts start a real server, and are given up in their first turn.
         """
         if self._record.is_script_starting:

@@ -182,7 +182,7 @@ def test_probe_of_localhost_gets_the_event_unless_the_pod_shares_the_nodes_netwo
 ) -> None:
     container = {"readinessProbe": build_probe(1, host="localhost")}
     start(cluster, build_local_pod("echo; exec sleep 600", container=container, hostNetwork=has_host_network))
-    assert ("remove `host`" in str(list_messages(cluster, "pod/p", "NotSimulated"))) != has_host_network
+    assert ("would not reach it" in str(list_messages(cluster, "pod/p", "NotSimulated"))) != has_host_network
 
 
 @pytest.mark.parametrize(
@@ -232,9 +232,9 @@ def test_board_reports_the_probes_and_hooks_that_it_ignores(port: int) -> None:
         start(boards, build_local_pod("echo up; exec sleep 600", container=handlers))
         boards.settle()
         [message] = list_messages(boards, "pod/p", "NotSimulated")
-        for text in ("readiness probe", "liveness probe", "preStop hook", "--profile kubernetes"):
+        for text in ("readiness probe", "liveness probe", "preStop hook"):
             assert text in message
-        assert message in str(boards.cluster.log_requests().pop_warnings())
+        assert f"{message}; use --profile kubernetes" in str(boards.cluster.log_requests().pop_warnings())
         assert message.partition(": ")[2] in explain(boards)
         for name in ("simulated", "plain"):
             assert list_messages(boards, f"pod/{name}", "NotSimulated") == []
