@@ -54,7 +54,7 @@ class Access:
     exec_plugin: ExecPlugin | None = None
 
 
-def build_kubeconfig(access: Access) -> JsonObject:
+def build_kubeconfig(access: Access, name: str = CONTEXT_NAME) -> JsonObject:
     """Build a kubeconfig with a single cluster, user and context."""
     cluster: JsonObject = {"server": access.server}
     if access.ca is not None:
@@ -76,10 +76,10 @@ def build_kubeconfig(access: Access) -> JsonObject:
     return {
         "apiVersion": "v1",
         "kind": "Config",
-        "clusters": [{"name": CONTEXT_NAME, "cluster": cluster}],
-        "users": [{"name": CONTEXT_NAME, "user": user}],
-        "contexts": [{"name": CONTEXT_NAME, "context": {"cluster": CONTEXT_NAME, "user": CONTEXT_NAME}}],
-        "current-context": CONTEXT_NAME,
+        "clusters": [{"name": name, "cluster": cluster}],
+        "users": [{"name": name, "user": user}],
+        "contexts": [{"name": name, "context": {"cluster": name, "user": name}}],
+        "current-context": name,
         "preferences": {},
     }
 
@@ -96,16 +96,22 @@ def write_kubeconfig(path: Path, access: Access) -> Path:
     Raises:
         KubeconfigError: The existing file defines other clusters, is not a regular file, or cannot be written.
     """
-    import yaml
-
     path = to_absolute_path(path)
     if kind := describe_special_file(path):
         raise KubeconfigError(f"the kubeconfig {path} is {kind}; specify a regular file with --kubeconfig")
     old_server = read_server_url(path)
     if old_server not in ("", access.server):
         log.warning("overwriting %s, which pointed to %s; it now points to %s", path, old_server, access.server)
+    save_kubeconfig(path, build_kubeconfig(access))
+    return path
+
+
+def save_kubeconfig(path: Path, document: JsonObject) -> None:
+    """Replace a file atomically, with mode 0600. Raise KubeconfigError if it cannot be written."""
+    import yaml
+
     dumper = getattr(yaml, "CSafeDumper", yaml.SafeDumper)  # libyaml is optional, and several times as fast.
-    text = yaml.dump(build_kubeconfig(access), Dumper=dumper, sort_keys=False)
+    text = yaml.dump(document, Dumper=dumper, sort_keys=False)
     try:
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         # Write a temporary file (mode 0600) and rename it, so that readers never see a partial kubeconfig.
@@ -122,7 +128,6 @@ def write_kubeconfig(path: Path, access: Access) -> Path:
         raise KubeconfigError(
             f"cannot write the kubeconfig {path}: {error.strerror}; choose another with --kubeconfig"
         ) from None
-    return path
 
 
 def read_server_url(path: Path) -> str:
@@ -134,7 +139,7 @@ def read_server_url(path: Path) -> str:
     path = path.expanduser()
     if not path.exists():
         return ""
-    clusters = _index_entries(_load_kubeconfig(path), "clusters", "cluster", path)
+    clusters = _index_entries(load_kubeconfig(path), "clusters", "cluster", path)
     foreign = [name for name in clusters if name != CONTEXT_NAME]
     if foreign:
         raise KubeconfigError(
@@ -216,7 +221,7 @@ def read_access(paths: list[Path], context_name: str = "", server: str = "") -> 
         KubeconfigError: A file is invalid or the context does not exist.
         ExecPluginError: The plugin did not return a credential.
     """
-    documents = [(path, _load_kubeconfig(path)) for path in paths]
+    documents = [(path, load_kubeconfig(path)) for path in paths]
     source = os.pathsep.join(str(path) for path in paths)
     current = context_name or next(
         (name for _, document in documents if (name := document.get("current-context"))), None
@@ -332,7 +337,8 @@ def _get_username(user: JsonObject, source: str) -> str:
     return name
 
 
-def _load_kubeconfig(path: Path) -> JsonObject:
+def load_kubeconfig(path: Path) -> JsonObject:
+    """Parse a kubeconfig. Raise KubeconfigError if it is unreadable or not a YAML mapping."""
     try:
         document, _ = yamltext.loads(path.read_bytes())
     except OSError as error:

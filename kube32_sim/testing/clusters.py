@@ -24,6 +24,7 @@ class FixtureCluster:
 
     fixture: str
     cluster: BlockingCluster
+    title: str
     first_request: int = 0
 
 
@@ -31,7 +32,7 @@ CLUSTERS = pytest.StashKey[list[FixtureCluster]]()
 
 
 def start_cluster(
-    config: pytest.Config, fixture: str, markers: Iterable[Mapping[str, Any]], kubeconfig: Path
+    config: pytest.Config, fixture: str, markers: Iterable[Mapping[str, Any]], kubeconfig: Path, kind_name: str = ""
 ) -> BlockingCluster:
     """Start a fixture's cluster with the pytest settings and the markers' options, and add it to `CLUSTERS`.
 
@@ -53,7 +54,8 @@ def start_cluster(
         raise pytest.UsageError(replace_flags(str(error), fixture)) from None
     ensure_isolation(config).allow(cluster)
     cluster.operations.reword_hints = partial(reword_hints, fixture=fixture)
-    config.stash.setdefault(CLUSTERS, []).append(FixtureCluster(fixture, cluster))
+    title = f'kind cluster "{kind_name}"' if kind_name else f"cluster of the {fixture} fixture"
+    config.stash.setdefault(CLUSTERS, []).append(FixtureCluster(fixture, cluster, title))
     return cluster
 
 

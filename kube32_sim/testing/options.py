@@ -20,6 +20,7 @@ ACCEPT_MARKER = "kube32_accept"
 ISOLATE_SETTING = "kube32_isolate"
 RUN_PLUGIN = "kube32-run"  # registered only in the process of an exploration's run
 SUITE_PLUGIN = "kube32-suite"  # registered only with --kube32-cluster
+KIND_PLUGIN = "kube32-kind"  # registered only with --kube32-kind
 RESERVED_OPTIONS = {
     "kubeconfig": "the fixture writes its own file; read the path from its kubeconfig attribute",
     "host": "the fixture listens on 127.0.0.1",
@@ -79,6 +80,12 @@ def add_options(parser: pytest.Parser) -> None:
         action="store_true",
         help="Start the kube32_session cluster and set KUBECONFIG before any conftest.py is imported, so that a suite "
         "written for kind runs unchanged. Configure it with settings, as in -o kube32_profile=kubernetes.",
+    )
+    group.addoption(
+        "--kube32-kind",
+        action="store_true",
+        help="Put a stand-in for the kind command first on PATH, so that a suite that creates its own kind clusters "
+        "gets simulated ones, without Docker.",
     )
     group.addoption(
         "--kube32-explore",

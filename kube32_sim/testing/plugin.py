@@ -27,6 +27,7 @@ from kube32_sim.testing.isolation import ensure_isolation
 from kube32_sim.testing.options import (
     ACCEPT_MARKER,
     FIXTURE,
+    KIND_PLUGIN,
     RUN_PLUGIN,
     SETTINGS,
     SUITE_PLUGIN,
@@ -80,6 +81,10 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
     sys.meta_path.insert(0, importer)
     early_config.add_cleanup(partial(sys.meta_path.remove, importer))
     ensure_isolation(early_config)
+    if early_config.known_args_namespace.kube32_kind:
+        from kube32_sim.testing.kind.plugin import KindStandIn  # This loads the whole simulator.
+
+        early_config.pluginmanager.register(KindStandIn(early_config), KIND_PLUGIN)
     if early_config.known_args_namespace.kube32_cluster:
         early_config.pluginmanager.register(SuiteCluster(early_config), SUITE_PLUGIN)
 
@@ -100,11 +105,12 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", text)
     config.stash.setdefault(CLUSTERS, [])
     ensure_isolation(config)  # If a conftest.py loads the plugin, the earlier hook is not called.
-    if config.option.kube32_cluster and not config.pluginmanager.has_plugin(SUITE_PLUGIN):
-        raise pytest.UsageError(
-            "--kube32-cluster must set KUBECONFIG before any conftest.py is imported, but the plugin was loaded later; "
-            f"add -p {__name__}"
-        )
+    for flag, plugin in (("--kube32-cluster", SUITE_PLUGIN), ("--kube32-kind", KIND_PLUGIN)):
+        if config.getoption(flag) and not config.pluginmanager.has_plugin(plugin):
+            raise pytest.UsageError(
+                f"{flag} must set KUBECONFIG before any conftest.py is imported, but the plugin was loaded later; "
+                f"add -p {__name__}"
+            )
     explores = config.option.kube32_explore or config.option.kube32_fault is not None
     if explores and not config.pluginmanager.has_plugin(RUN_PLUGIN):
         # Import this only on request, because it loads the whole simulator, which would slow down every pytest run.
@@ -131,7 +137,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     for entry in item.config.stash[CLUSTERS]:
         has_requests = entry.cluster.cluster.log_requests().count > entry.first_request
         is_used = entry.fixture in getattr(item, "fixturenames", ()) or (
-            item.config.option.kube32_cluster and has_requests
+            (item.config.option.kube32_cluster or item.config.option.kube32_kind) and has_requests
         )
         if entry.cluster.is_closed or not is_used:
             continue
@@ -143,7 +149,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
         except Exception as error:  # An exception in this hook would abort the whole run.
             lines = [f"  cannot describe the cluster: {error!r}"]
         if lines:
-            report.sections.append((f"kube32-sim: cluster of the {entry.fixture} fixture", "\n".join(lines)))
+            report.sections.append((f"kube32-sim: {entry.title}", "\n".join(lines)))
         item.stash[_FAILURE] = "\n".join([item.stash.get(_FAILURE, report.longreprtext), *lines])
 
 
@@ -152,6 +158,8 @@ def pytest_runtest_teardown(item: pytest.Item) -> None:
     """Show the API's warnings in pytest's summary, because most clients hide them."""
     clusters = item.config.stash[CLUSTERS]
     texts: list[str] = []
+    if (kind := item.config.pluginmanager.get_plugin(KIND_PLUGIN)) is not None:
+        texts, kind.warnings = kind.warnings, []
     for entry in clusters:
         request_log = entry.cluster.cluster.log_requests()
         entry.first_request = request_log.count

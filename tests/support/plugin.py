@@ -12,7 +12,8 @@ from tests.support.programs import DEFAULT_KUBECTL
 from tests.support.servers import CLONE
 
 SETTINGS = "[pytest]\nasyncio_default_fixture_loop_scope = function\n"
-DISABLED_PLUGINS = ("-p", "no:schemathesis", "-p", "no:cacheprovider", "-p", "no:hypothesispytest")
+_UNUSED_PLUGINS = ("schemathesis", "cacheprovider", "hypothesispytest", "pytest-kind", "pytest-kubernetes")
+DISABLED_PLUGINS = tuple(f"-pno:{name}" for name in _UNUSED_PLUGINS)
 
 
 def install_entry_points(directory: Path) -> Path:

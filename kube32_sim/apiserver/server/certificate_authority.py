@@ -60,7 +60,7 @@ def create_ca_certificate(key: bytes, now: float) -> bytes:
     """Create a self-signed, PEM-encoded CA certificate for `key` that is valid for ten years."""
     ca_key = _load_private_key(key)
     certificate = (
-        _create_builder(CA_COMMON_NAME, ca_key.public_key(), now, CA_VALIDITY_DAYS)
+        _create_builder(_to_x509_name(CA_COMMON_NAME), ca_key.public_key(), now, CA_VALIDITY_DAYS)
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
         .add_extension(_CA_KEY_USAGE, critical=True)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(ca_key.public_key()), critical=False)
@@ -86,24 +86,38 @@ def issue_server_certificate(hosts: Sequence[str], now: float, authority: Certif
 
     It is valid for `hosts`, the default hostnames and the loopback addresses.
     """
+    usage = x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH])
+    names = x509.SubjectAlternativeName(_build_alt_names(hosts))
+    return _issue_certificate(_to_x509_name("kube32-sim"), [names, usage], now, authority)
+
+
+def issue_client_certificate(user: str, group: str, now: float, authority: CertificateAuthority) -> tuple[bytes, bytes]:
+    """Issue a one-year client certificate and return it with its private key, both PEM-encoded."""
+    subject = x509.Name([x509.NameAttribute(NameOID.ORGANIZATION_NAME, group), *_to_x509_name(user)])
+    return _issue_certificate(subject, [x509.ExtendedKeyUsage([ExtendedKeyUsageOID.CLIENT_AUTH])], now, authority)
+
+
+def _issue_certificate(
+    subject: x509.Name, extensions: list[x509.ExtensionType], now: float, authority: CertificateAuthority
+) -> tuple[bytes, bytes]:
     ca_key = _load_private_key(authority.key)
     key = ec.generate_private_key(ec.SECP256R1())
+    builder = _create_builder(subject, key.public_key(), now, SERVER_VALIDITY_DAYS)
+    for extension in extensions:
+        builder = builder.add_extension(extension, critical=False)
     certificate = (
-        _create_builder("kube32-sim", key.public_key(), now, SERVER_VALIDITY_DAYS)
-        .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
-        .add_extension(x509.SubjectAlternativeName(_build_alt_names(hosts)), critical=False)
-        .add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH]), critical=False)
+        builder.add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
         .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(ca_key.public_key()), critical=False)
         .sign(ca_key, hashes.SHA256())
     )
     return certificate.public_bytes(serialization.Encoding.PEM), _encode_private_key(key)
 
 
-def _create_builder(name: str, key: ec.EllipticCurvePublicKey, now: float, days: int) -> x509.CertificateBuilder:
+def _create_builder(name: x509.Name, key: ec.EllipticCurvePublicKey, now: float, days: int) -> x509.CertificateBuilder:
     """Create a certificate builder with the common fields, backdated by an hour to allow for clock skew."""
     start = to_datetime(now)
     return (
-        x509.CertificateBuilder(_to_x509_name(CA_COMMON_NAME), _to_x509_name(name), key)
+        x509.CertificateBuilder(_to_x509_name(CA_COMMON_NAME), name, key)
         .serial_number(x509.random_serial_number())
         .not_valid_before(start - datetime.timedelta(hours=1))
         .not_valid_after(start + datetime.timedelta(days=days))

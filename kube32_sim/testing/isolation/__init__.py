@@ -72,6 +72,12 @@ class Isolation:
             self._defaults.enter()
             self.guard.install()
 
+    def retarget_process(self, target: Target) -> None:
+        """Follow the kubeconfig of an isolated process to the cluster that it now selects."""
+        if self._is_process_isolated:
+            self._defaults.process_target = target
+            self._defaults.configure_clients(keep_loaded=True)
+
     def allow(self, cluster: BlockingCluster) -> None:
         """Allow connections to a cluster that the plugin has just started."""
         self.guard.own_ports.add(cluster.port)
@@ -152,7 +158,7 @@ class Isolation:
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
     def pytest_runtest_setup(self, item: pytest.Item) -> Generator[None, Any, None]:
         if self._is_process_isolated:
-            self._defaults.configure_clients(only_unset=True)  # The suite may have imported a library since.
+            self._defaults.configure_clients(keep_loaded=True)  # The suite may have imported a library since.
         self._resume(not CLUSTER_FIXTURES.isdisjoint(getattr(item, "fixturenames", ())))
         yield
 

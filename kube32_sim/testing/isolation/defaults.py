@@ -16,6 +16,7 @@ from collections.abc import Collection, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
+from weakref import WeakKeyDictionary
 
 import pytest
 
@@ -100,6 +101,7 @@ class Defaults:
         self._replaced_kubeconfigs = {*user_kubeconfigs, *split_kubeconfigs(os.environ.get("KUBECONFIG", ""))}
         self._outer_attributes: dict[tuple[Any, str], Any] = {}
         self._outer_options: dict[str, Any] = {}
+        self._hosts: WeakKeyDictionary[Any, str] = WeakKeyDictionary()  # of the configurations that were created here
         # The key is a process ID and a real home. Exploration's forks run at the same time, so each needs its own.
         self._homes: dict[tuple[int, Path], Path] = {}
         # Exit handlers run in reverse order. Register this one early, so that those of the suite still have a home.
@@ -173,14 +175,19 @@ class Defaults:
         self.configure_clients()
         self.redirect_options()
 
-    def configure_clients(self, *, only_unset: bool = False) -> None:
-        """Set the default `Configuration` of the imported libraries, as their `load_kube_config` would."""
+    def configure_clients(self, *, keep_loaded: bool = False) -> None:
+        """Set the default `Configuration` of the imported libraries, as their `load_kube_config` would.
+
+        With `keep_loaded`, a configuration that the suite has loaded itself stays in place.
+        """
         access = self._target.access
+        host = access.server if access else NOWHERE
         for package in _PACKAGES:
             cls = _find_class(f"{package}.client.configuration", "Configuration")
-            if cls is None or (only_unset and cls._default is not None):
+            if cls is None or (keep_loaded and cls._default and self._hosts.get(cls._default, host) == host):
                 continue
-            configuration = cls(host=access.server if access else NOWHERE)
+            configuration = cls(host=host)
+            self._hosts[configuration] = host
             if access and access.token:
                 # The name of the key depends on the library's version.
                 configuration.api_key = dict.fromkeys(("authorization", "BearerToken"), f"Bearer {access.token}")

@@ -1,0 +1,38 @@
+"""Add a cluster to a kubeconfig file or remove it, and keep the file's other entries."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import yaml
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.client.kubeconfig import Access, build_kubeconfig, load_kubeconfig, save_kubeconfig
+from kube32_sim.testing.isolation.defaults import NOWHERE_KUBECONFIG
+from kube32_sim.testing.kind.command import KindError
+
+_SECTIONS = ("clusters", "users", "contexts")
+
+
+def edit_kubeconfig(path: Path, context: str, access: Access | None) -> JsonObject:
+    """Replace the entries named `context` and select them, or remove them if `access` is None. Return the result.
+
+    Raises:
+        KindError, KubeconfigError: The file is invalid or cannot be written.
+    """
+    old = load_kubeconfig(path) if path.is_file() else {}
+    if old == yaml.safe_load(NOWHERE_KUBECONFIG):
+        old = {}
+    added = build_kubeconfig(access, context) if access else {}
+    new = added | old
+    for section in filter(new.__contains__, _SECTIONS):
+        entries = old.get(section) or []
+        if not isinstance(entries, list) or not all(isinstance(entry, dict) for entry in entries):
+            raise KindError(f"{path} is not a kubeconfig: {section} must be a list of mappings")
+        new[section] = [entry for entry in entries if entry.get("name") != context] + added.get(section, [])
+    if access or old.get("current-context") == context:
+        new["current-context"] = context if access else ""
+    # A suite may pass /dev/null to have no file written, and saving would replace that device.
+    if new != old and not (path.is_char_device() or path.is_fifo()):
+        save_kubeconfig(path, new)
+    return new

@@ -1,0 +1,207 @@
+"""The pytest plugin that `--kube32-kind` registers, which installs the stand-in and carries out its commands."""
+
+from __future__ import annotations
+
+import atexit
+import json
+import os
+import shlex
+import shutil
+import socket
+import sys
+import tempfile
+import threading
+from argparse import Namespace
+from collections.abc import Generator
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import pytest
+import yaml
+
+from kube32_sim.client.kubeconfig import Access, build_kubeconfig
+from kube32_sim.cluster.sync import BlockingCluster
+from kube32_sim.options import OptionError
+from kube32_sim.options.platforms import require_posix
+from kube32_sim.testing.clusters import raise_background_errors, start_cluster
+from kube32_sim.testing.isolation import ensure_isolation
+from kube32_sim.testing.isolation.defaults import NOWHERE_KUBECONFIG, Target
+from kube32_sim.testing.kind import command
+from kube32_sim.testing.kind.bootstrap import bootstrap
+from kube32_sim.testing.kind.command import KindError
+from kube32_sim.testing.kind.config import DEFAULT_NAME, plan_cluster
+from kube32_sim.testing.kind.kubeconfigs import edit_kubeconfig
+from kube32_sim.testing.options import SESSION_FIXTURE
+
+KIND_VERSION = "0.32.0"
+_OPTIONS = {"profile": "kubernetes", "tls_self_signed": True, "nodes": 0}
+_MAX_TEMP_DIR_LENGTH = 70  # The path of a Unix socket is limited to 104 bytes on macOS.
+
+
+class _Reply(NamedTuple):
+    output: str = ""
+    notice: str = ""  # for standard error, unless the command is quiet
+    error: str = ""
+
+
+class _KindCluster(NamedTuple):
+    handle: BlockingCluster
+    access: Access
+    nodes: list[str]
+
+
+class KindStandIn:
+    """Serves `kind` commands, one at a time, from before the first conftest.py is imported until the process exits.
+
+    Attributes:
+        warnings: The warnings that pytest has yet to show.
+    """
+
+    def __init__(self, config: pytest.Config) -> None:
+        options = config.known_args_namespace
+        if options.kube32_explore or options.kube32_fault is not None:
+            raise pytest.UsageError("--kube32-kind cannot be used with --kube32-explore or --kube32-fault")
+        try:
+            require_posix("--kube32-kind")
+        except OptionError as error:
+            raise pytest.UsageError(str(error)) from None
+        self.warnings: list[str] = []
+        self._config = config
+        self._isolation = ensure_isolation(config)
+        self._clusters: dict[str, _KindCluster] = {}
+        self._unchecked: list[BlockingCluster] = []  # whose background errors have not been raised
+        self._warned_about: set[str] = set()
+
+        # Only this user can enter the directory, and so reach the socket. It outlives the suite's exit handlers, whose
+        # `kind delete cluster` would otherwise find the real kind.
+        parent = "/tmp" if len(tempfile.gettempdir()) > _MAX_TEMP_DIR_LENGTH else None
+        self._directory = Path(tempfile.mkdtemp(prefix="kube32-kind-", dir=parent))
+        atexit.register(shutil.rmtree, self._directory, ignore_errors=True)
+        self._default_kubeconfig = self._directory / "kubeconfig"
+        if not options.kube32_cluster:
+            self._default_kubeconfig.write_text(NOWHERE_KUBECONFIG)
+            self._isolation.isolate_process(Target(self._default_kubeconfig))
+        self._program = self._install_program()
+
+    def _install_program(self) -> Path:
+        listener = socket.create_server(str(self._directory / "socket"), family=socket.AF_UNIX)
+        threading.Thread(target=self._serve, args=[listener], name="kube32-sim kind", daemon=True).start()
+        words = shlex.join([sys.executable, "-I", "-S", command.__file__, listener.getsockname()])
+        program = self._directory / "kind"
+        program.write_text(f'#!/bin/sh\nexec {words} "$@"\n')
+        program.chmod(0o700)
+        # The shell would silently skip a program that it cannot run, and find the real kind.
+        if not os.access(program, os.X_OK):
+            raise pytest.UsageError(f"--kube32-kind: cannot run {program}; set TMPDIR to a directory without noexec")
+        os.environ["PATH"] = os.pathsep.join([str(self._directory), *os.get_exec_path()])
+        return program
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_configure(self, config: pytest.Config) -> None:
+        """Make pytest-kind use the stand-in. It ignores PATH, and would download the real kind."""
+        if getattr(config.option, "kind_bin", "") is None:
+            config.option.kind_bin = str(self._program)
+            # Suites such as kr8s's construct a KindCluster themselves, and that class does not read the option.
+            if module := sys.modules.get("pytest_kind.cluster"):
+                module.KindCluster.ensure_kind = lambda cluster: setattr(cluster, "kind_path", self._program)
+
+    @pytest.hookimpl(trylast=True)
+    def pytest_runtest_teardown(self, nextitem: pytest.Item | None) -> None:
+        for cluster in [cluster for cluster in self._unchecked if cluster.is_closed or nextitem is None]:
+            self._unchecked.remove(cluster)
+            raise_background_errors(cluster)
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_unconfigure(self) -> Generator[None, Any, None]:
+        yield
+        while self._clusters:
+            self._clusters.popitem()[1].handle.close()
+
+    def _serve(self, listener: socket.socket) -> None:
+        while True:
+            # A command may be killed before it has read its reply.
+            with suppress(OSError), listener.accept()[0] as connection, connection.makefile() as lines:
+                try:
+                    reply = self._run(Namespace(**json.loads(lines.readline())))
+                except Exception as error:  # The command reports it, and this thread must survive to serve the next.
+                    reply = _Reply(error=str(error) or repr(error))
+                connection.sendall(json.dumps(reply).encode())
+
+    def _run(self, request: Namespace) -> _Reply:
+        name = request.name or DEFAULT_NAME
+        match request.command:
+            case "version":
+                return _Reply(KIND_VERSION if request.quiet else f"kind v{KIND_VERSION} kube32-sim {sys.platform}")
+            case "create cluster":
+                return self._create(request)
+            case "delete cluster":
+                return self._delete(name, request.kubeconfigs)
+            case "get clusters":
+                return _Reply("\n".join(sorted(self._clusters)), "" if self._clusters else "No kind clusters found.")
+            case "get nodes":
+                clusters = [cluster for key, cluster in self._clusters.items() if request.all_clusters or key == name]
+                nodes = "\n".join(node for cluster in clusters for node in cluster.nodes)
+                return _Reply(nodes, "" if nodes else f'No kind nodes found for cluster "{name}".')
+            case _ if name not in self._clusters:
+                raise KindError(f'no nodes found for cluster "{name}"; create it with "kind create cluster"')
+            case "get kubeconfig":
+                return _Reply(yaml.safe_dump(build_kubeconfig(self._clusters[name].access, f"kind-{name}")))
+            case "export kubeconfig":
+                return self._export(name, request.kubeconfigs)
+            case "export logs":
+                directory = request.directory or tempfile.mkdtemp(dir=self._directory)
+                os.makedirs(directory, exist_ok=True)
+                return _Reply(directory)
+            case _:  # Simulated nodes have every image, so there is nothing to load.
+                return _Reply()
+
+    def _create(self, request: Namespace) -> _Reply:
+        plan = plan_cluster(request)
+        if plan.name in self._clusters:
+            raise KindError(f'node(s) already exist for a cluster with the name "{plan.name}"')
+        kubeconfig = Path(tempfile.mkdtemp(dir=self._directory), "kubeconfig")
+        # Like `kube32_session`, these clusters are configured by settings, so their errors need the same hints.
+        cluster = start_cluster(self._config, SESSION_FIXTURE, [_OPTIONS], kubeconfig, kind_name=plan.name)
+        try:
+            access = bootstrap(cluster, plan.nodes)
+            self._clusters[plan.name] = _KindCluster(cluster, access, [node.name for node in plan.nodes])
+            reply = self._export(plan.name, request.kubeconfigs)
+        except BaseException:
+            self._clusters.pop(plan.name, None)
+            cluster.close()
+            raise
+        self._unchecked.append(cluster)
+        if ignored := [item for item in plan.ignored if item not in self._warned_about]:
+            self._warned_about.update(ignored)
+            self.warnings.append(f"kind create cluster: ignored {', '.join(ignored)}")
+        return reply
+
+    def _export(self, name: str, kubeconfigs: list[str]) -> _Reply:
+        path = next(filter(os.path.isfile, kubeconfigs), kubeconfigs[-1])
+        # Skipping the file would not be safe: the suite would go on to use the cluster that the file selects.
+        if self._belongs_to_user(path):
+            raise KindError(f"{path} is your own kubeconfig, which is never written; choose another with --kubeconfig")
+        self._edit(Path(path), name, self._clusters[name].access)
+        return _Reply(notice=f'Set kubectl context to "kind-{name}"')
+
+    def _delete(self, name: str, kubeconfigs: list[str]) -> _Reply:
+        if name in self._clusters:
+            self._clusters.pop(name).handle.close()
+        for path in kubeconfigs:
+            if not self._belongs_to_user(path):
+                self._edit(Path(path), name, None)
+        return _Reply(notice=f'Deleting cluster "{name}" ...')
+
+    def _belongs_to_user(self, path: str) -> bool:
+        return os.path.realpath(path) in map(os.path.realpath, self._isolation.guard.kubeconfigs)
+
+    def _edit(self, path: Path, name: str, access: Access | None) -> None:
+        """Edit a kubeconfig. If it is the default one, make the other defaults follow its current context."""
+        content = edit_kubeconfig(path, f"kind-{name}", access)
+        if path.resolve() == self._default_kubeconfig.resolve():
+            if not content.get("clusters"):
+                path.write_text(NOWHERE_KUBECONFIG)
+            current = self._clusters.get(content.get("current-context", "").removeprefix("kind-"))
+            access = current.handle.cluster.access if current else None
+            self._isolation.retarget_process(Target(self._default_kubeconfig, access))

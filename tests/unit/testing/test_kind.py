@@ -1,0 +1,63 @@
+"""Test how the stand-in for kind reads its command line and configuration file."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import pytest
+
+from kube32_sim.client.kubeconfig import Access
+from kube32_sim.testing.kind.command import KindError, parse_request
+from kube32_sim.testing.kind.config import NodePlan, plan_cluster
+from kube32_sim.testing.kind.kubeconfigs import edit_kubeconfig
+from kube32_sim.version import KUBERNETES
+
+HEADER = "kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\n"
+
+
+def test_default_cluster_has_one_node_without_a_taint() -> None:
+    plan = plan_cluster(parse_request(["-q", "create", "cluster", "-v", "3", f"--image=kindest/node:{KUBERNETES}"]))
+    assert plan == ("kind", [NodePlan("kind-control-plane", {"node-role.kubernetes.io/control-plane": ""}, [])], [])
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ("", "not simulated"),
+        ("delete clusters --all", "not simulated"),
+        ("get kubeconfig --internal", '"--internal" is not simulated'),
+        ("load docker-image", "required: images"),
+        ("create cluster extra", '"extra" is not simulated'),
+        ("create cluster --name ../Up", "not a valid cluster name"),
+        ("create cluster --wait soon", "--wait: "),
+    ],
+)
+def test_invalid_command_line_is_rejected(arguments: str, message: str) -> None:
+    with pytest.raises(KindError, match=message):
+        plan_cluster(parse_request(arguments.split()))
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ("{", "invalid YAML"),
+        ("[]", "the document must be a mapping"),
+        ("kind: Cluster", "apiVersion must be"),
+        (HEADER + "node: []", "unknown field node"),
+        (HEADER + "nodes: 3", "nodes must be a list"),
+        (HEADER + "nodes: [worker]", "must be a mapping"),
+        (HEADER + "nodes: [{role: master}]", "not a valid node role"),
+        (HEADER + "nodes: [{role: worker}]", "at least one control-plane node"),
+    ],
+)
+def test_invalid_configuration_is_rejected(tmp_path: Path, text: str, message: str) -> None:
+    (tmp_path / "kind.yaml").write_text(text)
+    with pytest.raises(KindError, match=message):
+        plan_cluster(parse_request(["create", "cluster", f"--config={tmp_path}/kind.yaml"]))
+
+
+def test_special_file_is_not_replaced_by_a_kubeconfig(tmp_path: Path) -> None:
+    os.mkfifo(tmp_path / "pipe")
+    edit_kubeconfig(tmp_path / "pipe", "kind-kind", Access("https://localhost"))
+    assert (tmp_path / "pipe").is_fifo()
