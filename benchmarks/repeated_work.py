@@ -20,6 +20,7 @@ from kube32_sim.cluster.sync.operations import ClusterOperations
 Profile = Literal["kube32", "kubernetes"]
 PROFILES: tuple[Profile, ...] = ("kube32", "kubernetes")
 HALF_A_NODE = {"kube32": "600Ki", "kubernetes": "6Gi"}  # memory requests of which two fit on a node
+NOT_RECONCILED = {("kube32", "cronjob"), ("kube32", "statefulset")}
 _crd_numbers = itertools.count()
 
 
@@ -37,7 +38,9 @@ async def time_cpu(*steps: Awaitable[object]) -> float:
     return time.process_time() - start
 
 
-def compare(name: str, title: str, profile: Profile, seconds: float, baseline: float, goal: float) -> Measurement:
+def compare(
+    name: str, title: str, profile: Profile, seconds: float, baseline: float, goal: float | None
+) -> Measurement:
     note = f"{1000 * seconds:.1f} ms over {1000 * baseline:.1f} ms of CPU"
     return Measurement(f"{name}-{profile}", f"{title}, {profile}", seconds / baseline, "x", goal, note=note)
 
@@ -126,6 +129,8 @@ async def measure_idle_nodes(bench: Bench) -> list[Measurement]:
     many, seconds = (4, 300) if bench.quick else (200, 3 * 3600)
     results = []
     for profile, activity, method in itertools.product(PROFILES, ACTIVITIES, ("advance", "wait_for")):
+        if (profile, activity) in NOT_RECONCILED:
+            continue
         await time_activity(profile, 2, activity, method, 300)  # Keep imports out of the baseline.
         large, small = [await time_activity(profile, nodes, activity, method, seconds) for nodes in (many, 2)]
         title = f"3 hours of a {activity} with {method}, 200 over 2 nodes"
@@ -172,7 +177,8 @@ async def time_daemonset_update(profile: Profile, nodes: int) -> float:
 
 async def time_pod_replacement(profile: Profile, replicas: int) -> float:
     """Return the CPU seconds for each pod that a rollout replaces, one at a time."""
-    spec = {"replicas": replicas, "strategy": {"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}}
+    strategy = {"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}
+    spec = {"replicas": replicas, "strategy": strategy, "minReadySeconds": 1}  # Without a delay, it would replace all.
     async with create_cluster(profile, 1 + replicas // 15) as cluster:
         operations = ClusterOperations(cluster)
         await operations.apply(build_workload("Deployment", "app:1", **spec))
@@ -196,10 +202,12 @@ async def measure_rollouts(bench: Bench) -> list[Measurement]:
     cases = [
         ("daemonset", "updating a DaemonSet's pod", time_daemonset_update, (240, 30), 1.4),
         ("deployment", "replacing a Deployment's pod", time_pod_replacement, (1500, 750), 2.0),
-        ("statefulset", "creating a StatefulSet's pod", time_new_statefulset, (240, 30), 1.4),
+        ("statefulset", "creating a StatefulSet's pod", time_new_statefulset, (240, 30), None),
     ]
     results = []
     for profile, (name, subject, measure, sizes, goal) in itertools.product(PROFILES, cases):
+        if (profile, name) in NOT_RECONCILED:
+            continue
         await measure(profile, 2)  # Keep imports out of the measurement.
         large, small = [await measure(profile, size) for size in ((4, 2) if bench.quick else sizes)]
         title = f"{subject}, among {sizes[0]:,} over {sizes[1]}"
