@@ -53,3 +53,6 @@ DEVICES = ("kube32.io", "devices")
 FIRMWARE_ROLLOUTS = ("kube32.io", "firmwarerollouts")
 BLOBS = ("sim.kube32.io", "blobs")
 CONTAINER_BEHAVIORS = ("sim.kube32.io", "containerbehaviors")
+
+WRITTEN_ROUTINELY = (NODES, LEASES, EVENTS)
+"""The resources whose writes may be deferred. See `util/deferred_writes.py`."""

@@ -7,13 +7,13 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from functools import partial
 from typing import Any
 
 import orjson
 
-from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery import errors, group_resources
 from kube32_sim.apimachinery.field_selectors import compile_field_selector
 from kube32_sim.apimachinery.options import parse_delete_options, parse_resource_version
 from kube32_sim.apimachinery.resources import ResourceType
@@ -21,6 +21,7 @@ from kube32_sim.apimachinery.selectors import parse_label_selector
 from kube32_sim.apimachinery.serializer import decode, field_validation
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
+from kube32_sim.apimachinery.util.clock import is_tracked_by_virtual_clock
 from kube32_sim.apis import conversion
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 from kube32_sim.apiserver.admission.request import UPDATE
@@ -147,7 +148,35 @@ class LocalClient(EventClient, HeartbeatClient):
         request = WriteRequest(
             resource_type, scope, name, subresource, user=self._user, manager=self._field_manager, strict=self._strict
         )
+        self._flush_heartbeats(resource_type, scope, name)
         return request if self._warn is None else request._replace(warn=partial(self._warn, resource_type, name))
+
+    def _flush_heartbeats(self, resource_type: ResourceType, namespace: str = "", name: str = "") -> None:
+        """Write the deferred heartbeats that a request could see, or that must precede it."""
+        deferred = self._registry.clock.deferred_writes
+        if not deferred:
+            return
+        resource = resource_type.group_resource
+        if resource in (group_resources.NODES, group_resources.LEASES):
+            deferred.flush(name)
+        elif resource == group_resources.PODS:
+            # The scheduler takes a board's heartbeat as a report on all earlier changes to its pods.
+            pod = self._registry.store.get(resource, f"{namespace}/{name}")
+            if pod is not None and (node := pod.get_field_value("spec.nodeName")):
+                deferred.flush(node)
+        elif not resource_type.is_stored or resource_type.group == "admissionregistration.k8s.io":
+            deferred.flush()  # A snapshot shows every heartbeat, and a new policy could reject them.
+
+    async def _prepare_read(self, resource_type: ResourceType) -> None:
+        clock = self._registry.clock
+        # A task that the clock tracks would wait for itself. No controller or kubelet reads the counts of Events.
+        if (
+            clock.deferred_writes
+            and resource_type.group_resource == group_resources.EVENTS
+            and not is_tracked_by_virtual_clock()
+        ):
+            await clock.wait_until_idle()
+        await self._registry.ensure_fresh(resource_type)
 
     @staticmethod
     def _to_version(resource_type: ResourceType, obj: JsonObject) -> JsonObject:
@@ -181,7 +210,7 @@ class LocalClient(EventClient, HeartbeatClient):
 
     async def get(self, resource: Resource, namespace: str, name: str) -> JsonObject:
         resource_type = self._resolve_type(resource, "get")
-        await self._registry.ensure_fresh(resource_type)
+        await self._prepare_read(resource_type)
         stored = self._registry.get(self._build_request(resource_type, namespace, name))
         if resource_type.converter is not None:
             stored = await convert_stored(resource_type, stored)
@@ -197,8 +226,9 @@ class LocalClient(EventClient, HeartbeatClient):
         at: str = "",
     ) -> ListResult:
         resource_type = self._resolve_type(resource, "list")
-        await self._registry.ensure_fresh(resource_type)
+        await self._prepare_read(resource_type)
         selection = _parse_selection(resource_type, namespace, label_selector, field_selector)
+        self._flush_heartbeats(resource_type)
         if not resource_type.is_stored:
             page = await self._registry.virtual.list_page(resource_type, selection)
         else:
@@ -276,8 +306,10 @@ class LocalClient(EventClient, HeartbeatClient):
                         yield WatchEvent(kind, self._convert_stored_object(resource_type, stored), stored.get_object)
                 await signal.wait()
 
+        sees_routine_writes = heartbeats and resource_type.group_resource in group_resources.WRITTEN_ROUTINELY
         try:
-            yield iter_events()
+            with self._registry.clock.deferred_writes.forbid() if sees_routine_writes else nullcontext():
+                yield iter_events()
         finally:
             watcher.stop()
 
@@ -318,6 +350,12 @@ class LocalClient(EventClient, HeartbeatClient):
         request = self._build_request(resource_type, event["metadata"]["namespace"], event["metadata"]["name"])
         del event["apiVersion"], event["kind"]
         await self._event_writer.create(request, event)
+
+    async def repeat_event(self, namespace: str, name: str, fields: JsonObject) -> None:
+        request = self._build_request(self._resolve_type(EVENTS), namespace, name)._replace(
+            time=fields["lastTimestamp"]
+        )
+        await self._registry.patch(request, lambda current: orjson.loads(orjson.dumps(current | fields)))
 
     async def update(self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "") -> JsonObject:
         resource_type = self._resolve_type(resource, "update")

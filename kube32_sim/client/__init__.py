@@ -255,6 +255,10 @@ class EventClient(ABC):
     async def create_event(self, event: JsonObject) -> None:
         """Store an Event from `recorder.build_event`, which must not be used again. Raise ApiError like `create`."""
 
+    @abstractmethod
+    async def repeat_event(self, namespace: str, name: str, fields: JsonObject) -> None:
+        """Set top-level fields of an Event, as if at their `lastTimestamp`. Raise ApiError like `patch`."""
+
 
 class HeartbeatClient(ABC):
     """Optional fast path of an in-process client, for writes that change only a timestamp."""

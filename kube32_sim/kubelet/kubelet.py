@@ -100,7 +100,7 @@ class Kubelet:
         )
         self.lease = LeaseRenewer(self._node, clock, heartbeat.renew_interval, state.renewals)
         self._status = StatusReporter(
-            self._node, clock, heartbeat.report_interval, state.reports, self._signal.set, self._is_work_due
+            self._node, clock, heartbeat.report_interval, state.reports, self._signal.set, state.get_next_deadline
         )
 
         runtime = runtime or ContainerRuntime(clock, LogStore())
@@ -227,6 +227,7 @@ class Kubelet:
         self._signal.set()
 
     def _on_pod_event(self, event: WatchEvent) -> None:
+        self._clock.deferred_writes.flush(self.name)
         self._status.note_activity()
         if self.state.fault.kind == "partitioned":
             self.state.missed_events[event.object["metadata"]["uid"]] = event
@@ -238,11 +239,11 @@ class Kubelet:
 
     # The loop.
 
-    def _is_work_due(self) -> bool:
-        return self.state.get_next_deadline() <= self._clock.now()
-
     async def _run_round(self) -> None:
         """Apply faults and resets, sync the pods that are due, and report the node's status."""
+        # The round may silence the node, after which the heartbeats of its idle time could no longer be written.
+        self._clock.deferred_writes.flush(self.name)
+        self.lease.note_activity()
         await self._throttle.acquire()
         if self._node.fault != self.state.fault:
             self._apply_fault(self._node.fault)

@@ -16,7 +16,7 @@ from typing import NamedTuple, Protocol
 from kube32_sim.apimachinery.meta import find_condition, get_conditions, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
-from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time, parse_time
 from kube32_sim.client import LEASES, NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
@@ -293,8 +293,9 @@ class NodeMonitorBase(Controller):
         if old is None:
             self._observe_lease(name, stored.get_object())
         else:  # A heartbeat changes only renewTime, so the Lease need not be decoded.
+            at = min(event.time, parse_time(event.heartbeat))  # A deferred heartbeat is written late.
             self._renewals[name] = LeaseRenewal(
-                time=event.heartbeat, duration=old.duration, at=event.time, fresh=self._has_reconciled
+                time=event.heartbeat, duration=old.duration, at=at, fresh=self._has_reconciled
             )
         health = self._nodes.get(name)
         return health is None or health.watched

@@ -1,8 +1,10 @@
 """Real and virtual clocks. No other module reads the system time or sleeps.
 
 A `VirtualClock` moves only when advanced. It fires timers in order of deadline and then of registration, and lets the
-work that each one triggers finish before firing the next. While only heartbeats and other routine work are due, it
-skips to their last occurrence, so that idle time is free. `ticking_clock.py` defines a variant that moves by itself.
+work that each one triggers finish before firing the next. It skips heartbeats and other routine work, so that idle
+time and idle nodes are free (`deferred_writes.py`). `ticking_clock.py` defines a variant that moves by itself.
+
+`VirtualClock._move` is the only loop that moves a clock. Advances, steps and ticks differ in where they end.
 
 To detect when that work has finished, a clock counts busy tasks. A task started with `spawn` is busy unless it is
 waiting in `sleep` or on a `Signal`, as work queues and in-process watches do.
@@ -14,15 +16,24 @@ import asyncio
 import math
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextlib import AbstractAsyncContextManager, contextmanager
 from contextvars import ContextVar, copy_context
 from datetime import UTC, datetime, timedelta
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Any
 
 from kube32_sim.apimachinery.util.crashes import CrashMonitor
-from kube32_sim.apimachinery.util.timers import Callback, PeriodicTimerQueue, RoutineWork, TimerQueue, do_nothing
+from kube32_sim.apimachinery.util.deferred_writes import DeferredWrites
+from kube32_sim.apimachinery.util.timers import (
+    Callback,
+    PeriodicTimer,
+    PeriodicTimerQueue,
+    RoutineWork,
+    SkippableWork,
+    TimerQueue,
+    do_nothing,
+)
 from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 
 EPOCH = 1_767_225_600.0  # 2026-01-01T00:00:00Z, the default start of a virtual clock
@@ -228,6 +239,7 @@ class Clock(ABC):
     def __init__(self) -> None:
         self.task_counter = ActiveTaskCounter()
         self.crashes = CrashMonitor()
+        self.deferred_writes = DeferredWrites()
 
     def start(self) -> None:  # noqa: B027
         """Let a ticking clock begin to move. Other clocks need not be started or stopped."""
@@ -269,13 +281,13 @@ class Clock(ABC):
 
     @abstractmethod
     def call_periodically(
-        self, first: float, period: float, callback: Callback, can_skip: Callable[[], bool]
+        self, first: float, period: float, callback: Callback, work: SkippableWork | None = None, node: str = ""
     ) -> Callback:
         """Schedule a callback for the time `first` and every `period` seconds; return a function that cancels it.
 
-        A virtual clock fires periodic timers before other timers of the same time. Between two other timers, it fires
-        only the last occurrence if `can_skip` returns True. Return True only if an occurrence would cause no other
-        work, and the next occurrence would overwrite all its effects.
+        A virtual clock fires periodic timers before other timers of the same time. Until `work` is busy, it may call
+        `work.skip_until` for only the last occurrence instead, as one of the `deferred_writes` of `node`. Work is busy
+        if an occurrence would cause other work, or if the next one would not overwrite all its effects.
         """
 
     @abstractmethod
@@ -369,7 +381,7 @@ class RealClock(Clock):
         return asyncio.get_running_loop().call_later(delay, self.crashes.run_timer, callback).cancel
 
     def call_periodically(
-        self, first: float, period: float, callback: Callback, can_skip: Callable[[], bool]
+        self, first: float, period: float, callback: Callback, work: SkippableWork | None = None, node: str = ""
     ) -> Callback:
         due = first
         cancel: Callback = do_nothing
@@ -421,6 +433,7 @@ class VirtualClock(Clock):
         self._routine = TimerQueue()
         self._routine_work: dict[RoutineWork, None] = {}  # of the timers in `_routine`
         self._advance_lock = asyncio.Lock()
+        self._ceiling = math.inf  # see `TickingClock.set_ceiling`
         self._moving_to = -math.inf  # the end of the advance or step that is in progress
         self._burst_waiters = 0
         self._woken = 0  # timers fired since the last yield to the event loop
@@ -469,13 +482,13 @@ class VirtualClock(Clock):
         return cancel
 
     def call_periodically(
-        self, first: float, period: float, callback: Callback, can_skip: Callable[[], bool]
+        self, first: float, period: float, callback: Callback, work: SkippableWork | None = None, node: str = ""
     ) -> Callback:
         if first > MAX_TIME:
             return do_nothing
         deadline = max(round_to_micros(first), self.now())
         self._on_timer_added(deadline)
-        return self._periodic.add(deadline, period, callback, can_skip)
+        return self._periodic.add(deadline, period, callback, work, node)
 
     def _on_timer_added(self, when: float) -> None:
         """Let a subclass learn the time of a new timer."""
@@ -489,7 +502,7 @@ class VirtualClock(Clock):
         return (
             self._due.get_next_deadline() <= until
             or any(work.get_busy_time() <= until for work in self._routine_work)
-            or self._periodic.get_busy_time() <= until
+            or self._periodic.is_busy_by(until)
         )
 
     def _get_next_timer_time(self) -> float:
@@ -508,7 +521,8 @@ class VirtualClock(Clock):
             cancel()
 
     async def wait_until_idle(self) -> None:
-        await self.task_counter.wait_until_idle()
+        with self.deferred_writes.forbid():
+            await self.task_counter.wait_until_idle()
 
     async def wait_for_timer_burst(self) -> None:
         end = min(self._moving_to, self._now + self._burst_seconds)
@@ -518,14 +532,6 @@ class VirtualClock(Clock):
                 await self.sleep(end - self._now)
             finally:
                 self._burst_waiters -= 1
-
-    @contextmanager
-    def _move_to(self, until: float) -> Iterator[None]:
-        self._moving_to = until
-        try:
-            yield
-        finally:
-            self._moving_to = -math.inf
 
     async def settle(self) -> None:
         await self.advance(0.0)
@@ -540,11 +546,11 @@ class VirtualClock(Clock):
             if until > MAX_TIME:
                 raise UsageValueError(f"cannot advance the clock beyond {format_rfc3339(MAX_TIME)}")
             await self.task_counter.wait_until_settled()
-            with self._move_to(until):
-                while self._fire_next_timers(until):
-                    if self.task_counter.is_busy or self._woken >= WAKEUPS_PER_YIELD:
-                        await self._drain()
-            self._now = max(self._now, until)
+            with self.deferred_writes.allow():
+                await self._move(lambda: until, self._drain_if_needed)
+            # The deferred writes have just been made, and controllers may react to them.
+            await self.task_counter.wait_until_settled()
+            await self._move(lambda: until, self._drain_if_needed)
             self.crashes.raise_if_crashed()
             return self._now
 
@@ -553,69 +559,96 @@ class VirtualClock(Clock):
         async with self._take_control():
             await self.task_counter.wait_until_settled()
             self.crashes.raise_if_crashed()
-            fire = self._fire_next_timers if skip_idle else self._fire_next_timer
-            with self._move_to(until):
-                if fire(until):
-                    await self._drain()
-                    while self._burst_waiters and fire(until):
-                        await self._drain()
+            return await self._move(
+                lambda: min(until, self._ceiling), self._drain, is_done=lambda: True, skip_idle=skip_idle
+            )
+
+    async def _move(
+        self,
+        get_end: Callable[[], float],
+        wait_for_work: Callable[[], Awaitable[None]],
+        *,
+        is_done: Callable[[], bool] = lambda: False,
+        skip_idle: bool = True,
+    ) -> bool:
+        """Fire timers in order, and return whether `is_done` stopped that before the end. Hold `_advance_lock`.
+
+        Args:
+            get_end: Returns the Unix time to move to, which a new ceiling can lower during the move.
+            wait_for_work: Waits for the work that a timer has caused.
+            is_done: Is asked after each timer, or after each burst of timers.
+        """
+        self._moving_to = get_end()
+        try:
+            while (skip_idle and self._skip_idle_time(get_end())) or self._fire_next_timer(get_end()):
+                await wait_for_work()
+                if not self._burst_waiters and is_done():
                     return True
-            self._now = max(self._now, until)
+            self._set_time(get_end())
             return False
+        finally:
+            self._moving_to = -math.inf
 
-    def _fire_next_timers(self, until: float) -> bool:
-        """Skip idle time if possible, or else fire the next timer. Return False if none is due by `until`."""
-        if self._routine_work and self._skip_routine_work(until):
-            return True
-        return self._skip_heartbeats(min(until, self.get_next_event_time())) or self._fire_next_timer(until)
+    def _set_time(self, time: float) -> None:
+        self._now = max(self._now, time)
+        # No request may see the new time with older heartbeats. Neither may a task that a ticking clock has overtaken.
+        if not self.deferred_writes.is_allowed or self.task_counter.is_busy:
+            self.deferred_writes.flush()
 
-    def _skip_heartbeats(self, horizon: float) -> bool:
-        """Fire only the last occurrence of the idle periodic timers by `horizon`. Return whether there were any."""
-        idle_timers = self._periodic.skip_idle_occurrences(self._now, horizon)
-        # Do not yield in between: no request may see the new time with heartbeats from before the skip.
-        for _ in range(idle_timers):
-            self._fire_periodic_timer(horizon)
-        return idle_timers > 0
-
-    def _skip_routine_work(self, until: float) -> bool:
-        """If the next timer is for routine work, jump over as much of that work as possible. Return whether it did."""
-        first = self._routine.get_next_deadline()
-        if not self._now <= first < self._periodic.get_next_deadline():
-            return False
-        period = max(work.get_period() for work in self._routine_work)
+    def _skip_idle_time(self, until: float) -> bool:
+        """Park the idle heartbeats that are due next, and jump over routine work. Return whether the clock jumped."""
         horizon = min(until, self._due.get_next_deadline())
+        # If the next timer is going to resume all heartbeats, parking helps only with those that are due twice by then.
+        resumed_at = until if self.deferred_writes.is_allowed else horizon
+        while self._periodic.get_next_deadline() <= min(horizon, self._routine.get_next_deadline()):
+            if not self._park_next_timer(resumed_at):
+                return False
+        first = self._routine.get_next_deadline()
+        if not self._now <= first < horizon:
+            return False
+        period = max((work.get_period() for work in self._routine_work), default=0.0)
         if horizon - period <= first:
             return False
-        busy_times = (self._periodic.get_busy_time(), *(work.get_busy_time() for work in self._routine_work))
-        end = round_to_micros(min(horizon, *busy_times) - period)
+        horizon = min([horizon, *(work.get_busy_time() for work in self._routine_work)])
+        while self._periodic.get_next_deadline() < horizon:
+            if not self._park_next_timer(MAX_TIME):
+                horizon = self._periodic.get_next_deadline()
+        end = round_to_micros(horizon - period)
         if end <= first:
             return False
-        while self._skip_heartbeats(end) or self._fire_periodic_timer(end):
-            pass
-        self._now = end
-        for work in self._routine_work:
+        self._set_time(end)
+        for work in tuple(self._routine_work):
             work.skip_until(end)
         return True
 
-    def _fire_next_timer(self, until: float) -> bool:
-        if self._fire_periodic_timer(min(until, self.get_next_event_time())):
-            return True
-        is_routine = self._routine.get_next_deadline() < self._due.get_next_deadline()
-        timer = (self._routine if is_routine else self._due).pop_due(until)
-        if timer is not None:
-            self._run_timer(*timer)
+    def _park_next_timer(self, until: float) -> bool:
+        if timer := self._periodic.park(self._now, until):
+            self.deferred_writes.add(partial(self._resume_timer, timer), timer.node)
         return timer is not None
 
-    def _fire_periodic_timer(self, until: float) -> bool:
-        when = self._periodic.get_next_deadline()
-        if when <= until:
-            self._run_timer(when, self._periodic.pop(self._now))
-        return when <= until
+    def _resume_timer(self, timer: PeriodicTimer) -> None:
+        self._periodic.resume(timer, self.now())
+        self._on_timer_added(self._periodic.get_next_deadline())
 
-    def _run_timer(self, when: float, callback: Callback) -> None:
-        self._now = max(self._now, when)  # never fire early, or the waiter would reschedule itself
+    def _fire_next_timer(self, until: float) -> bool:
+        """Fire the next timer, or return False if none is due by `until`."""
+        when = self._periodic.get_next_deadline()
+        if when <= min(until, self.get_next_event_time()):
+            timer: tuple[float, Callback] | None = when, self._periodic.pop(self._now)
+        else:
+            is_routine = self._routine.get_next_deadline() < self._due.get_next_deadline()
+            timer = (self._routine if is_routine else self._due).pop_due(until)
+        if timer is None:
+            return False
+        when, callback = timer
+        self._set_time(when)  # Never fire early, or the waiter would reschedule itself.
         self._woken += 1
         self.crashes.run_timer(callback)
+        return True
+
+    async def _drain_if_needed(self) -> None:
+        if self.task_counter.is_busy or self._woken >= WAKEUPS_PER_YIELD:
+            await self._drain()
 
     async def _drain(self) -> None:
         """Wait for the work that a timer triggered, or yield to the event loop if there is none."""

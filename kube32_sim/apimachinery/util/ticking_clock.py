@@ -44,8 +44,7 @@ class TickingClock(VirtualClock):
         self._offset = 0.0  # the time that the clock should show, minus the scaled monotonic time
         self._limit = -inf  # `now` does not pass this time: the next timer, or -inf while the clock is held
         self._limit_changed = asyncio.Event()
-        self._ceilings: dict[object, float] = {}  # by owner
-        self._ceiling = inf  # the lowest of them
+        self._ceilings: dict[object, float] = {}  # by owner; `_ceiling` is the lowest of them
         self._paused_seconds = 0.0  # simulated time that did not pass because the clock was at a ceiling
         self._is_overloaded = False
         self._task: asyncio.Task[None] | None = None
@@ -95,9 +94,6 @@ class TickingClock(VirtualClock):
             self._ceilings[owner] = round_to_micros(time)
         self._ceiling = max(self._now, min(self._ceilings.values(), default=inf))
         self._limit_changed.set()
-
-    async def step(self, until: float, *, skip_idle: bool = False) -> bool:
-        return await super().step(min(until, self._ceiling), skip_idle=skip_idle)
 
     def restore(self, stored: float) -> None:
         # A clock that follows the system time also counts the time for which the cluster was down.
@@ -158,11 +154,11 @@ class TickingClock(VirtualClock):
             try:
                 await self._wait_for_work()
                 batch_ends = self._real.monotonic() + MAX_BATCH_SECONDS
-                with self._move_to(until):
-                    while self._burst_waiters or self._real.monotonic() < batch_ends:
-                        if not self._fire_next_timers(min(until, self._ceiling)):  # A ceiling may be new.
-                            break
-                        await self._wait_for_work()
+                await self._move(
+                    lambda: min(until, self._ceiling),
+                    self._wait_for_work,
+                    is_done=lambda: self._real.monotonic() >= batch_ends,
+                )
             finally:
                 self._release()
 

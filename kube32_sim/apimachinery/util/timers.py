@@ -89,102 +89,130 @@ class TimerQueue:
         self._cancelled = 0
 
 
-class RoutineWork(Protocol):
-    """Work that a virtual clock may skip in idle time, because doing it once at the end has the same result."""
+class SkippableWork(Protocol):
+    """Repeated work that a virtual clock may skip, because doing it once at the end has the same result."""
 
     def get_busy_time(self) -> float:
-        """Return the Unix time of the first work that cannot be skipped, or infinity if there is none."""
+        """Return the Unix time from which the work cannot be skipped. It may be infinity, or in the past."""
+
+    def skip_until(self, time: float) -> None:
+        """Account for the work that was due by `time`, which the clock has reached or passed."""
+
+
+class RoutineWork(SkippableWork, Protocol):
+    """Skippable work that sets its own timers."""
 
     def get_period(self) -> float:
         """Return the seconds within which all of the routine work happens at least once."""
-
-    def skip_until(self, time: float) -> None:
-        """Account for the work that was due by `time`, which the clock has just reached."""
 
 
 def _to_micros(seconds: float) -> int:
     return int(seconds * MICROS + 0.5)
 
 
-@dataclass(slots=True)
-class _PeriodicTimer:
-    """`period` is in microseconds. `callback` is None once the timer is cancelled."""
+@dataclass(slots=True, eq=False)
+class PeriodicTimer:
+    """A timer of `Clock.call_periodically`. Times and durations are in microseconds.
 
+    Attributes:
+        due: The first occurrence that has been neither fired nor accounted for.
+        order: The place among simultaneous timers.
+        entry: The timer's valid entry in the queue. For a parked timer, it is later than `due`, or None.
+    """
+
+    due: int
+    order: int
     period: int
-    callback: Callback | None
-    can_skip: Callable[[], bool]
+    callback: Callback
+    work: SkippableWork | None
+    node: str
+    entry: tuple[int, int, PeriodicTimer] | None = None
 
+    def get_busy_time(self) -> float:
+        return -inf if self.work is None else self.work.get_busy_time()
 
-_Occurrence = tuple[int, int, _PeriodicTimer]  # time in microseconds, order of registration, timer
+    def skip_until(self, time: int) -> None:
+        """Let the work account for the last occurrence by `time`, if there is one."""
+        if self.work is not None and self.due <= time:
+            last = time - (time - self.due) % self.period
+            self.due = last + self.period
+            self.work.skip_until(last / MICROS)
 
 
 class PeriodicTimerQueue:
     """Periodic callbacks, ordered by their next time and then by registration.
 
-    Times are kept in whole microseconds, and a timer keeps its place among simultaneous ones. Skipping occurrences
-    therefore leaves the queue exactly as firing them would.
+    A *parked* timer leaves the queue until its work is busy or it is resumed, so it costs nothing meanwhile. Times are
+    whole microseconds, and a timer keeps its place among simultaneous ones. Parking and resuming a timer therefore
+    leaves the queue exactly as firing it would.
     """
 
     def __init__(self) -> None:
-        self._heap: list[_Occurrence] = []
+        self._heap: list[tuple[int, int, PeriodicTimer]] = []
         self._registered = 0
-        self._cancelled = 0
+        self._invalid = 0  # entries in the heap
 
-    def add(self, first: float, period: float, callback: Callback, can_skip: Callable[[], bool]) -> Callback:
+    def add(self, first: float, period: float, callback: Callback, work: SkippableWork | None, node: str) -> Callback:
         """Add a timer as `Clock.call_periodically` describes, and return a function that cancels it."""
-        timer = _PeriodicTimer(max(1, _to_micros(period)), callback, can_skip)
         self._registered += 1
-        heapq.heappush(self._heap, (_to_micros(first), self._registered, timer))
+        timer = PeriodicTimer(_to_micros(first), self._registered, max(1, _to_micros(period)), callback, work, node)
+        self._schedule(timer, timer.due)
         return partial(self._cancel, timer)
 
     def get_next_deadline(self) -> float:
         """Return the time of the next occurrence, or infinity if there is none."""
         heap = self._heap
-        while heap and heap[0][2].callback is None:
+        while heap and heap[0][2].entry is not heap[0]:
             heapq.heappop(heap)
-            self._cancelled -= 1
+            self._invalid -= 1
         return heap[0][0] / MICROS if heap else inf
 
-    def get_busy_time(self) -> float:
-        """Return the time of the next occurrence that cannot be skipped, or infinity if there is none."""
-        times = (due for due, _, timer in self._heap if timer.callback is not None and not timer.can_skip())
-        return min(times, default=inf) / MICROS
+    def is_busy_by(self, time: float) -> bool:
+        """Return whether an occurrence that cannot be skipped may be due by `time`."""
+        return any(
+            due / MICROS <= time and timer.entry and timer.get_busy_time() <= time for due, _, timer in self._heap
+        )
 
     def pop(self, now: float) -> Callback:
         """Return the callback that `get_next_deadline` referred to, and schedule its next occurrence after `now`."""
         due, order, timer = self._heap[0]
-        following = max(due, _to_micros(now)) + timer.period
-        heapq.heapreplace(self._heap, (following, order, timer))
-        return timer.callback or do_nothing
+        timer.skip_until(due - 1)
+        timer.due = max(due, _to_micros(now)) + timer.period
+        timer.entry = timer.due, order, timer
+        heapq.heapreplace(self._heap, timer.entry)
+        return timer.callback
 
-    def skip_idle_occurrences(self, now: float, horizon: float) -> int:
-        """Move each timer to its last occurrence by `horizon`, or before the first one that cannot be skipped.
-
-        Return the number of skippable occurrences that are now at the front of the queue.
-        """
-        heap = self._heap
-        end = _to_micros(horizon)
+    def park(self, now: float, until: float) -> PeriodicTimer | None:
+        """Park and return the timer that `get_next_deadline` referred to, if it is idle and due again by `until`."""
+        due, _, timer = self._heap[0]
         # An overdue timer changes its phase when it fires, so its later occurrences are not known yet.
-        if not heap or heap[0][0] + heap[0][2].period > end or heap[0][0] < _to_micros(now):
-            return 0
-        idle: list[_Occurrence] = []
-        while self.get_next_deadline() <= horizon:
-            due, _, timer = heap[0]
-            if not timer.can_skip():
-                end = due - 1
-                break
-            idle.append(heapq.heappop(heap))
-        for due, order, timer in idle:
-            skipped = max(0, (end - due) // timer.period)
-            heapq.heappush(heap, (due + skipped * timer.period, order, timer))
-        return len(idle)
+        if due + timer.period > _to_micros(until) or due < _to_micros(now):
+            return None
+        busy_time = timer.get_busy_time()
+        if busy_time <= (due + 1) / MICROS:
+            return None
+        first_busy = None
+        if busy_time * MICROS < inf:
+            first_busy = _to_micros(busy_time) + (due - _to_micros(busy_time)) % timer.period
+        self._schedule(timer, first_busy)
+        return timer
 
-    def _cancel(self, timer: _PeriodicTimer) -> None:
-        if timer.callback is None:
-            return
-        timer.callback = None
-        timer.can_skip = bool  # Release the owner.
-        self._cancelled += 1
-        if self._cancelled > max(SWEEP_THRESHOLD, len(self._heap) // 2):
-            self._heap = sorted(entry for entry in self._heap if entry[2].callback is not None)
-            self._cancelled = 0
+    def resume(self, timer: PeriodicTimer, now: float) -> None:
+        """Account for the occurrences that a parked timer has missed, and return it to the queue."""
+        if timer.work is not None:  # Otherwise, it has been cancelled.
+            timer.skip_until(min(_to_micros(now), timer.entry[0] - 1) if timer.entry else _to_micros(now))
+            self._schedule(timer, timer.due)
+
+    def _schedule(self, timer: PeriodicTimer, time: int | None) -> None:
+        """Move a timer to `time`, or remove it if that is None. Its old entry stays in the heap, but is invalid."""
+        self._invalid += timer.entry is not None
+        timer.entry = None if time is None else (time, timer.order, timer)
+        if timer.entry is not None:
+            heapq.heappush(self._heap, timer.entry)
+        if self._invalid > max(SWEEP_THRESHOLD, len(self._heap) // 2):
+            self._heap = sorted(entry for entry in self._heap if entry[2].entry is entry)
+            self._invalid = 0
+
+    def _cancel(self, timer: PeriodicTimer) -> None:
+        timer.callback, timer.work = do_nothing, None  # Release the owner.
+        self._schedule(timer, None)

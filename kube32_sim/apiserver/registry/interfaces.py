@@ -29,6 +29,7 @@ class WriteRequest(NamedTuple):
     strict: bool = False  # `--strict` applies: the last write wins, and a board's capacity is enforced
     size: int = 0  # bytes of input that the write processes; the steps of a large write are offloaded
     warn: Callable[[Sequence[str]], None] = lambda warnings: None  # receives all warnings, even if the write fails
+    time: str = ""  # when a deferred write was due, in RFC 3339; managedFields records it instead of the current time
 
     @property
     def key(self) -> str:

@@ -305,7 +305,7 @@ class Registry:
                     if not is_prepared:
                         self._renew_plan(write)
                         write.warnings.clear()
-                        write.context.now = self.clock.now_rfc3339()
+                        write.context.now = write.request.time or self.clock.now_rfc3339()
                         await self._preparer.prepare(write)
                     result = await self._committer.commit(write)
                     break

@@ -1,7 +1,7 @@
 """Record Kubernetes Events without blocking the caller.
 
 A repeated event increments the count of the existing Event object. Events are written one at a time, in the order in
-which they were recorded.
+which they were recorded. While the clock is advanced, the counts of repeated events are `DeferredWrites`.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ import logging
 from collections import OrderedDict
 from collections.abc import Mapping
 from dataclasses import dataclass
+from math import inf
 from types import MappingProxyType
 
 from kube32_sim.apimachinery.errors import ApiError
@@ -22,6 +23,7 @@ from kube32_sim.apimachinery.util.clock import (
     format_rfc3339_micro,
     yield_to_loop,
 )
+from kube32_sim.apimachinery.util.timers import Callback, do_nothing
 from kube32_sim.client import EVENTS, Client, EventClient, UnreachableError
 from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.storage.interface import StoreUnavailableError
@@ -111,7 +113,7 @@ def _build_series(emit: Emit, count: int, last_seen: float) -> JsonObject:
 
 
 class EventRecorder:
-    """Background writer that deduplicates events.
+    """Background writer that deduplicates events. Writing its deferred counts before they expire is `RoutineWork`.
 
     Args:
         host: Node name if the recorder belongs to a kubelet.
@@ -132,6 +134,8 @@ class EventRecorder:
         self._entries: OrderedDict[EventKey, _CachedEvent] = OrderedDict()
         self._queue: OrderedDict[_CachedEvent, Emit] = OrderedDict()
         self._signal = clock.new_signal()
+        self._deferred: dict[_CachedEvent, Emit | None] = {}  # None until an event has an unwritten count
+        self._cancel_timer: Callback = do_nothing
         self._last_suffix = 0
         self._dropped = 0
         self._lost = 0
@@ -157,7 +161,32 @@ class EventRecorder:
             entry = self._entries[key] = _CachedEvent(key, now, now)
         self._entries.move_to_end(key)
         self._evict_old(now)
+        if entry in self._deferred:
+            self._deferred[entry] = emit
+            return
+        # The first repetition is always written, which restarts the Event's TTL and shows whether it still exists.
         self._enqueue(entry, emit)
+        if entry.stored and self._clock.deferred_writes.is_allowed:
+            if not self._deferred:
+                self._clock.deferred_writes.add(self._write_deferred)
+                self._cancel_timer = self._clock.call_for_routine_work(now + TTL / 2, self._write_deferred, self)
+            self._deferred[entry] = None
+
+    def _write_deferred(self) -> None:
+        self._cancel_timer()
+        for entry, emit in self._deferred.items():
+            if emit is not None:
+                self._enqueue(entry, emit)
+        self._deferred.clear()
+
+    def get_busy_time(self) -> float:
+        return inf
+
+    def get_period(self) -> float:
+        return 0.0
+
+    def skip_until(self, time: float) -> None:
+        self._write_deferred()
 
     def repeat(self, emit: Emit, times: int, last_seen: float) -> None:
         """Count further occurrences of a recorded event, the last of them at the Unix time `last_seen`."""
@@ -264,8 +293,12 @@ class EventRecorder:
         """
         patch = {"count": entry.count, "lastTimestamp": format_rfc3339(entry.last_seen)}
         patch |= _build_series(emit, entry.count, entry.last_seen)
+        client = self._select_client(emit)
         try:
-            await self._select_client(emit).patch(EVENTS, _get_event_namespace(emit), entry.name, patch)
+            if isinstance(client, EventClient):
+                await client.repeat_event(_get_event_namespace(emit), entry.name, patch)
+            else:
+                await client.patch(EVENTS, _get_event_namespace(emit), entry.name, patch)
         except ApiError as error:
             if error.reason != "NotFound":
                 raise

@@ -362,6 +362,8 @@ class ControllerRunner:
         if self._reconcile_count % YIELD_EVERY == 0:
             await yield_to_loop()
         await self._pause_after_slow_reconcile()
+        if key:  # A node's key is its name. Its controllers must not take deferred heartbeats for missed ones.
+            self._clock.deferred_writes.flush(key)
         now = self._clock.now()
         started = stopwatch()
         self._metrics.adds += 1

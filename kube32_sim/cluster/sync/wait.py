@@ -408,12 +408,16 @@ class ConditionWaiter:
         # The condition can depend on a heartbeat or a futile retry only if it is about one of these resources.
         skip_idle = self._target.resource not in (NODES, LEASES, EVENTS, CLOCKS)
         driver = ClockDriver(cluster.clock, programs, seconds, skip_idle=skip_idle, is_repeated=is_repeated)
-        with closing(driver):
+        deferred = cluster.clock.deferred_writes
+        may_defer = skip_idle and isinstance(cluster.clock, VirtualClock)
+        with closing(driver), deferred.allow() if may_defer else deferred.forbid():
             await cluster.settle()
             has_time_left = True
             while True:
                 objects = await self._fetch()
                 if self._is_met(objects):
+                    if deferred:
+                        await cluster.clock.wait_until_idle()  # This also waits for the deferred writes.
                     return objects
                 if not has_time_left:
                     message = await self._format_timeout_message(objects, seconds, driver)
@@ -465,6 +469,7 @@ class ConditionWaiter:
         return message
 
     async def _format_failure(self, objects: list[JsonObject], problem: str) -> str:
+        self._cluster.clock.deferred_writes.flush()  # The forecast depends on the last heartbeats.
         lines = [f"{self._target.display_name}: {self._condition.text} {problem}"]
         waiting = [obj for obj in objects if not self._condition.is_met(obj)]
         if not objects:

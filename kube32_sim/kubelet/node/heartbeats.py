@@ -1,7 +1,8 @@
 """Decide when a kubelet renews its Lease and reports its Node's status.
 
-Routine heartbeats are written synchronously from periodic timers, which a simulated clock can skip while nothing else
-happens. Anything unusual, such as a changed object or a webhook, falls back to a regular request in a task.
+Routine heartbeats are written synchronously from periodic timers, which a simulated clock can skip while the node is
+idle: both classes are `SkippableWork`. Anything unusual, such as a changed object or a webhook, falls back to a regular
+request in a task.
 """
 
 from __future__ import annotations
@@ -34,13 +35,14 @@ class LeaseRenewer:
         self._clock = clock
         self._state = state
         self._request_needed = clock.new_signal()
+        self._is_quiet = False
         self._listeners: dict[Callback, None] = {}
 
     async def run(self) -> None:
         """Renew the Lease until cancelled, beginning at the state's `renew_at`."""
         state = self._state
         assert state.renew_at is not None
-        cancel = self._clock.call_periodically(state.renew_at, self.interval, self._on_timer, self._can_skip)
+        cancel = self._clock.call_periodically(state.renew_at, self.interval, self._on_timer, self, self._node.name)
         try:
             while True:
                 await self._request_needed.wait()
@@ -74,12 +76,20 @@ class LeaseRenewer:
         self._listeners[callback] = None
         return partial(self._listeners.pop, callback)
 
-    def _can_skip(self) -> bool:
+    def note_activity(self) -> None:
+        """Keep the next renewal from being skipped, because the node controller may be waiting for it."""
+        self._is_quiet = False
+
+    def skip_until(self, time: float) -> None:
+        if self._node.is_silent or self._node.renew_nowait(time):
+            self._state.renew_at = time + self.interval
+
+    def get_busy_time(self) -> float:
         if self._node.is_silent:
             # The node controller does not poll a healthy Lease, and learns of the first missed renewal through
             # `call_when_irregular`. The clock must not skip that renewal, but can skip the later missed ones.
-            return not self._state.was_routine
-        return self.is_routine
+            return -inf if self._state.was_routine else inf
+        return inf if self._is_quiet and self.is_routine else -inf
 
     def _on_timer(self) -> None:
         now = self._clock.now()
@@ -87,8 +97,8 @@ class LeaseRenewer:
         self._state.renew_at = now + self.interval
         if self._node.is_silent:
             self._on_irregular_renewal()
-        elif self._node.renew_nowait():
-            self._state.was_routine = True
+        elif self._node.renew_nowait(now):
+            self._state.was_routine = self._is_quiet = True
         else:
             self._state.requested_at = min(self._state.requested_at, due)
             self._request_needed.set()
@@ -105,7 +115,7 @@ class StatusReporter:
 
     Args:
         wake: Makes the kubelet sync its pods and then call `report_if_due`.
-        is_work_due: Returns whether a pod or the node has work due now, which the report must wait for.
+        get_next_deadline: Returns when a pod or the node next has work, which a simultaneous report must wait for.
     """
 
     def __init__(
@@ -115,20 +125,20 @@ class StatusReporter:
         interval: float,
         state: ReportState,
         wake: Callback,
-        is_work_due: Callable[[], bool],
+        get_next_deadline: Callable[[], float],
     ) -> None:
         self._node = node
         self._clock = clock
         self._interval = interval
         self._state = state
         self._wake = wake
-        self._is_work_due = is_work_due
+        self._get_next_deadline = get_next_deadline
         self._cancel_timer: Callback = do_nothing
 
     def start(self) -> None:
         """Set the timer for the state's `report_at`."""
         self._cancel_timer = self._clock.call_periodically(
-            self._state.report_at, self._interval, self._on_timer, self._can_skip
+            self._state.report_at, self._interval, self._on_timer, self, self._node.name
         )
 
     def stop(self) -> None:
@@ -144,14 +154,20 @@ class StatusReporter:
         self._state.is_due = False
         self.start()
 
-    def _can_skip(self) -> bool:
-        return self._state.is_quiet and (self._node.is_silent or self._node.can_report_nowait)
+    def get_busy_time(self) -> float:
+        is_idle = self._state.is_quiet and (self._node.is_silent or self._node.can_report_nowait)
+        return self._get_next_deadline() if is_idle else -inf
+
+    def skip_until(self, time: float) -> None:
+        if self._node.is_silent or self._node.report_nowait(time):
+            self._state.report_at = time + self._interval
 
     def _on_timer(self) -> None:
-        is_routine = self._state.is_current and not self._state.is_due and not self._is_work_due()
-        self._state.is_quiet = is_routine and (self._node.is_silent or self._node.report_nowait())
+        now = self._clock.now()
+        is_routine = self._state.is_current and not self._state.is_due and now < self._get_next_deadline()
+        self._state.is_quiet = is_routine and (self._node.is_silent or self._node.report_nowait(now))
         if self._state.is_quiet:
-            self._state.report_at = self._clock.now() + self._interval
+            self._state.report_at = now + self._interval
         else:
             self._state.is_due = True
             self._wake()

@@ -161,12 +161,12 @@ class NodeStatusManager:
     def can_renew_nowait(self) -> bool:
         return self.fault.kind != "slow" and self._lease_heartbeat is not None and self._lease_heartbeat.can_beat()
 
-    def renew_nowait(self) -> bool:
+    def renew_nowait(self, time: float) -> bool:
         """Try to renew the Lease of a node that is not silent. Return False if `renew` must be used instead."""
         writer = self._lease_heartbeat
         if writer is None or self.fault.kind == "slow":
             return False
-        return writer.beat(format_rfc3339_micro(self._clock.now()))
+        return writer.beat(format_rfc3339_micro(time))
 
     @property
     def can_report_nowait(self) -> bool:
@@ -175,12 +175,12 @@ class NodeStatusManager:
             self.fault.kind != "slow" and self.state.reported is not None and writer is not None and writer.can_beat()
         )
 
-    def report_nowait(self) -> bool:
+    def report_nowait(self, time: float) -> bool:
         """Try to refresh the heartbeat times of a node that is not silent. Return False if `report` must be used."""
         writer = self._node_heartbeat
         if writer is None or self.fault.kind == "slow" or self.state.reported is None:
             return False
-        if not writer.beat(format_rfc3339(self._clock.now())):
+        if not writer.beat(format_rfc3339(time)):
             return False
         self.state.heartbeat_revision = writer.revision
         return True

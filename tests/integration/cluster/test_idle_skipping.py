@@ -82,10 +82,14 @@ class Scenario:
         name = self.rng.choice(self.nodes)
         fault = self.rng.choice((*FAULTS, None))
         delay = self.rng.randrange(1, 600) / 2
+        looks = self.rng.random() < 0.5  # Otherwise, the fault meets a node whose heartbeats are deferred.
 
         async def inject() -> None:
             await self.cluster.clock.sleep(delay)
-            self.record_state()
+            if looks:
+                self.cluster.clock.deferred_writes.flush()
+                await self.cluster.clock.task_counter.wait_for_others()
+                self.record_state()
             with suppress(ApiError):
                 await self._annotate_node(name, fault)
 
@@ -119,6 +123,23 @@ class Scenario:
         }
         await self.client.create(PODS, "default", pod(f"p-{self.pods}", spec=spec, annotations=annotations))
 
+    async def create_script(self) -> None:
+        self.pods += 1
+        script = self.rng.choice(("sleep 10; exit 1", "while true; do sleep 5; done", "sleep 100"))
+        spec = {"containers": [container(command=["sh", "-c", script])]}
+        await self.client.create(PODS, "default", pod(f"p-{self.pods}", spec=spec))
+
+    async def label_pods_during_advance(self) -> None:
+        delay = self.rng.randrange(1, 300)
+
+        async def label() -> None:
+            await self.cluster.clock.sleep(delay)
+            for item in self.cluster.store.list(PODS.group_resource):
+                with suppress(ApiError):
+                    await self.client.patch(PODS, "default", item.name, {"metadata": {"labels": {"at": str(delay)}}})
+
+        self.tasks.append(self.cluster.clock.spawn(label(), "delayed labels"))
+
     async def delete_pod(self) -> None:
         await self.client.delete(PODS, "default", f"p-{self.rng.randrange(self.pods + 1)}")
 
@@ -131,6 +152,12 @@ class Scenario:
         await self.client.patch(DEPLOYMENTS, "default", "web", {"spec": {"replicas": self.rng.randrange(6)}})
 
     async def advance(self, seconds: float) -> None:
+        waits = self.rng.random() < 0.3
+        if self.skips and waits and seconds:
+            with pytest.raises(TimeoutError):
+                await self.cluster.wait_for("configmap/missing", "create", timeout=seconds)
+            await self.cluster.settle()
+            return
         if self.skips:
             await self.cluster.advance(seconds)
             return
@@ -144,7 +171,7 @@ class Scenario:
         self.transcript.append(f"{event.time:.6f} {event.type} {event.stored.key} {event.stored.raw.decode()}")
 
     def record_state(self) -> None:
-        for resource in (NODES, LEASES, EVENTS):
+        for resource in (PODS, NODES, LEASES, EVENTS):
             self.transcript += [item.raw.decode() for item in self.cluster.store.list(resource[::2])]
 
     async def create_objects(self) -> None:
@@ -167,6 +194,8 @@ class Scenario:
             self.reject_leases_for_a_while: 1,
             self.delete_node: 1,
             self.create_pod: 4,
+            self.create_script: 3,
+            self.label_pods_during_advance: 2,
             self.delete_pod: 2,
             self.change_load: 4,
             self.scale: 2,
@@ -377,9 +406,10 @@ async def start_pod_after_config_map(profile: str, spec: JsonObject) -> tuple[Js
     """Create a pod's ConfigMap late, and return the state of its container and the number of writes."""
     async with Cluster(profile=profile, clock="virtual") as cluster:
         await cluster.client.create(PODS, "default", pod("p", spec=spec))
-        await cluster.advance(200.5)
-        await cluster.client.create(CONFIG_MAPS, "default", {"metadata": {"name": "unrelated"}})
-        await cluster.advance(402.75)
+        with cluster.clock.deferred_writes.forbid():  # Every retry then shows in the heartbeats of all nodes.
+            await cluster.advance(200.5)
+            await cluster.client.create(CONFIG_MAPS, "default", {"metadata": {"name": "unrelated"}})
+            await cluster.advance(402.75)
         await cluster.client.create(CONFIG_MAPS, "default", {"metadata": {"name": "settings"}})
         await cluster.advance(30)
         status = (await cluster.client.get(PODS, "default", "p"))["status"]

@@ -462,7 +462,7 @@ async def test_wait_gives_other_programs_real_time_but_no_more_cluster_time(
 
 async def test_slow_program_still_has_cluster_time_for_what_it_creates() -> None:
     async with build_cluster(15, reconcile_interval="100ms") as cluster, aiohttp.ClientSession(cluster.url) as http:
-        cluster.clock.call_periodically(EPOCH + 1, 1, lambda: None, can_skip=lambda: False)  # There is always work.
+        cluster.clock.call_periodically(EPOCH + 1, 1, lambda: None)  # There is always work.
         await http.get("/version")
         wait = asyncio.create_task(cluster.wait_for("deployment/web", "condition=Available", timeout="1m"))
         await eventually(lambda: cluster.clock.now() >= EPOCH + 49, "the wait skips ahead")

@@ -99,7 +99,7 @@ async def test_clock_waits_for_work_again_after_an_overload(monkeypatch: pytest.
                 await yield_to_loop()
             await signal.wait()
 
-    clock.call_periodically(clock.now() + 1, 1, signal.set, can_skip=lambda: False)
+    clock.call_periodically(clock.now() + 1, 1, signal.set)
     worker = clock.spawn(work(), "worker")
     clock.task_counter.increment()
     clock.start()

@@ -29,8 +29,10 @@ class AdjustableClock(VirtualClock):
     def call_for_routine_work(self, when: float, callback: Callable[[], None], work: object) -> Callable[[], None]:
         return self.call_at(when, callback)  # `RealClock` skips nothing either.
 
-    def call_periodically(self, first: float, *arguments: Any) -> Callable[[], None]:
-        return super().call_periodically(first + self.behind, *arguments)
+    def call_periodically(
+        self, first: float, period: float, callback: Callable[[], None], *_: Any
+    ) -> Callable[[], None]:
+        return super().call_periodically(first + self.behind, period, callback)
 
     async def sleep(self, seconds: float) -> None:
         signal = self.new_signal()
