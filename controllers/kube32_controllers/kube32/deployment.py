@@ -59,12 +59,12 @@ def reconcile_deployment(deployment: JsonObject, pods: Sequence[WorkloadPod], no
     cause = _build_scaling_cause(deployment, len(active), len(stale))
     actions: list[Action] = []
     for number in range(min(missing, budget.pods)):
-        pod = build_pod_from_template(
+        new_pod = build_pod_from_template(
             deployment["spec"]["template"], reference, f"{name}-{current_hash}-", {HASH_LABEL: current_hash}
         )
         actions.append(
             build_pod_creation(
-                pod, reference, COMPONENT, emit_success=number < MAX_EVENTS, cause=cause, rejection=budget.rejection
+                new_pod, reference, COMPONENT, emit_success=number < MAX_EVENTS, cause=cause, rejection=budget.rejection
             )
         )
     created = len(actions)
