@@ -55,6 +55,7 @@ async def _run_with_signal_handlers(work: Work) -> None:
 def _raise_open_file_limit() -> None:
     """Raise the soft limit on open files to the hard limit, since every watch needs a connection."""
     if sys.platform != "win32":
+        # Windows does not have this module.
         import resource
 
         soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)

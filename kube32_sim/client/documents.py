@@ -11,6 +11,8 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
+from kube32_sim.apimachinery.serializer import field_validation, jsontext, yamltext
+
 _UTF16_BOMS = (b"\xff\xfe", b"\xfe\xff")
 _UTF8_BOM = b"\xef\xbb\xbf"
 _LINE = re.compile(r"\bline (\d+)")
@@ -41,8 +43,6 @@ def parse_documents(data: bytes) -> Iterator[Document]:
 
 def _parse_json_stream(data: bytes) -> list[Document] | None:
     """Parse concatenated JSON values. Return None for anything else, such as a YAML flow mapping."""
-    from kube32_sim.apimachinery.serializer import jsontext
-
     try:
         return [_parse_json_document(data)]
     except jsontext.JsonError:
@@ -55,8 +55,6 @@ def _parse_json_stream(data: bytes) -> list[Document] | None:
 
 
 def _parse_json_document(data: bytes) -> Document:
-    from kube32_sim.apimachinery.serializer import field_validation, jsontext
-
     value = jsontext.loads(data)
     may_have_duplicates = jsontext.may_have_duplicate_keys(data, jsontext.encode_within_limits(value))
     duplicates = field_validation.find_strict_errors(data, ()) if may_have_duplicates else ()
@@ -104,8 +102,6 @@ def _strip_directives(lines: Sequence[bytes]) -> bytes:
 
 
 def _parse_yaml_stream(data: bytes) -> Iterator[Document]:
-    from kube32_sim.apimachinery.serializer import yamltext
-
     # With a budget for each document, a stream of many small documents could still exhaust memory.
     alias_budget = yamltext.AliasBudget(yamltext.MAX_ALIASED_BYTES + _MAX_ALIAS_GROWTH * len(data))
     for line, part in _split_yaml_stream(data):

@@ -15,6 +15,7 @@ from typing import Any, BinaryIO
 
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.serializer.decode.diagnose import get_json_type_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.usage_errors import UsageTypeError, UsageValueError
 from kube32_sim.client.documents import parse_documents
@@ -243,8 +244,6 @@ def _validate_metadata(metadata: Any) -> Iterator[str]:
 
 
 def _describe_type(value: Any) -> str:
-    from kube32_sim.apimachinery.serializer.decode.diagnose import get_json_type_name
-
     if value is None:
         return "null"
     kind = get_json_type_name(value)

@@ -35,6 +35,7 @@ from kube32_sim.features.boards.external_faults import wrap_with_node_faults
 from kube32_sim.features.boards.overcommit import OvercommitDetector
 from kube32_sim.features.external_kubelets import ExternalKubelets
 from kube32_sim.features.faults.resource import FaultScenarioResource
+from kube32_sim.features.strict.filter import StrictFilter
 from kube32_sim.features.strict.warnings import wrap_with_warnings
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.interface import Store
@@ -149,6 +150,4 @@ def _build_authenticator(
 
 
 def _build_strict_filter(registry: Registry, documents: NonResourceHandler) -> RequestFilter:
-    from kube32_sim.features.strict.filter import StrictFilter  # Only --strict pays for this import.
-
     return StrictFilter(registry, documents)

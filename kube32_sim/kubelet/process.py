@@ -14,6 +14,8 @@ from kube32_sim.apimachinery.util.clock import Clock, RealClock, VirtualClock, y
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.throttle import WriteThrottle
 from kube32_sim.client import CLOCKS, CONTAINER_BEHAVIORS, Client, UnreachableError
+from kube32_sim.client.failover import FailoverClient
+from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.kubelet.kubelet import Kubelet
 from kube32_sim.kubelet.node_types import NodeType, get_builtin_node_types
@@ -233,9 +235,6 @@ def _connect(
 
     With several replicas, a request times out early enough to renew the Lease on another replica.
     """
-    from kube32_sim.client.failover import FailoverClient
-    from kube32_sim.client.http import HttpClient
-
     if len(servers) == 1:
         return HttpClient(servers[0], log_reachability=True, program=PROGRAM)
     timeout = heartbeat_config.lease_seconds / RENEWALS_PER_LEASE

@@ -42,6 +42,7 @@ def read_board_file(path: Path | None) -> dict[str, Any]:
     """Return the tables of a `--board-file`, keyed by type name. `kubelet/node_types.py` validates their fields."""
     if path is None:
         return {}
+    # A late import saves about 6 ms for commands without a board file.
     import tomllib
 
     try:

@@ -141,6 +141,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
         )
         if entry.cluster.is_closed or not is_used:
             continue
+        # A late import saves about 600 ms for pytest runs that start no cluster.
         from kube32_sim.testing.report import describe_cluster
 
         try:
@@ -218,6 +219,7 @@ def _close_cluster(cluster: BlockingCluster) -> None:
 @pytest.fixture(scope="session")
 def _kube32_loop() -> Iterator[None]:
     """Share one event loop thread among the clusters of all tests."""
+    # A late import saves about 600 ms for pytest runs that start no cluster.
     from kube32_sim.cluster.sync import acquire_loop, release_loop
 
     acquire_loop()

@@ -95,6 +95,7 @@ def loads(data: bytes, alias_budget: AliasBudget | None = None) -> tuple[Any, li
 
     Return the document's value (None if it is empty) and up to `MAX_STRICT_ERRORS` messages about duplicate keys.
     """
+    # A late import saves about 20 ms for commands that handle no YAML.
     import yaml
 
     is_large = len(data) >= _MIN_CACHED_BYTES
@@ -119,6 +120,7 @@ def loads(data: bytes, alias_budget: AliasBudget | None = None) -> tuple[Any, li
 
 @cache
 def _get_event_handlers() -> dict[type, Callable[[_ParserState, Any], None]]:
+    # A late import saves about 20 ms for commands that handle no YAML.
     import yaml
 
     return {
@@ -132,6 +134,7 @@ def _get_event_handlers() -> dict[type, Callable[[_ParserState, Any], None]]:
 
 
 def _parse_events(data: bytes) -> Iterator[Any]:
+    # A late import saves about 20 ms for commands that handle no YAML.
     import yaml
 
     if data.startswith(_UTF16_MARKS):

@@ -38,6 +38,7 @@ def create_event_loop() -> asyncio.AbstractEventLoop:
         loop = asyncio.ProactorEventLoop(_Proactor())
     else:
         try:
+            # Windows has no uvloop.
             import uvloop
         except ImportError:
             loop = asyncio.new_event_loop()

@@ -119,6 +119,7 @@ def _list_outbound_addresses() -> Iterator[str]:
 def _list_interface_addresses() -> Iterator[str]:
     if sys.platform != "linux":
         return
+    # Windows does not have this module.
     import fcntl
 
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:

@@ -14,6 +14,7 @@ from kube32_sim.apimachinery.group_resources import CRDS
 from kube32_sim.apimachinery.groupkinds import split_api_version
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
+from kube32_sim.apis.builtin import build_builtin_table
 
 if TYPE_CHECKING:
     from kube32_sim.apimachinery.resources import ResourceTable
@@ -83,8 +84,6 @@ def resolve_kind(group: str, version: str, kind: str, cluster: ObjectReader) -> 
 
 @cache
 def _get_builtin_resources() -> ResourceTable:
-    from kube32_sim.apis.builtin import build_builtin_table  # avoids an import cycle through the strategies
-
     return build_builtin_table()
 
 

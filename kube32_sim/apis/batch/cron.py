@@ -177,6 +177,7 @@ def _format_atoi_error(text: str, reason: str) -> str:
 @cache
 def _load_time_zone_names() -> frozenset[str]:
     """Return the IANA time zone names from the `tzdata` package, so that the result does not depend on the host."""
+    # A late import saves about 4 ms for clusters that use no time zones.
     from importlib.resources import files
 
     return frozenset(files("tzdata").joinpath("zones").read_text(encoding="utf-8").split())

@@ -48,6 +48,7 @@ def build_checker_environment(variables: Mapping[str, CelType], *, bindings: boo
         LibraryMissingError: The library is not installed, as on the platforms for which it has no build.
     """
     try:
+        # The CEL runtime is slow to load, and most clusters never need it.
         from cel_expr_python import cel
     except ModuleNotFoundError:
         raise LibraryMissingError from None
@@ -65,6 +66,7 @@ def build_checker_environment(variables: Mapping[str, CelType], *, bindings: boo
 
 @lru_cache(maxsize=8)
 def _get_checker_config(variables: tuple[tuple[str, str], ...], bindings: bool) -> object:
+    # The CEL runtime is slow to load, and most clusters never need it.
     from cel_expr_python import cel
 
     functions: dict[str, list[dict[str, str]]] = {}

@@ -35,7 +35,8 @@ def read_verification_keys(path: Path) -> list[VerificationKey]:
 
 
 def _load_public_key(block_type: str, pem: bytes) -> VerificationKey:
-    from cryptography import x509  # Most servers start without importing cryptography.
+    # A late import saves about 50 ms for servers without key files.
+    from cryptography import x509
     from cryptography.hazmat.primitives.serialization import load_pem_public_key
 
     if block_type.endswith("PRIVATE KEY"):

@@ -8,7 +8,7 @@ from kube32_sim.apimachinery import errors, leniency
 from kube32_sim.apimachinery.redaction import is_sensitive, redact_message
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import field_validation as strictness
-from kube32_sim.apimachinery.serializer import jsontext
+from kube32_sim.apimachinery.serializer import jsontext, yamltext
 from kube32_sim.apimachinery.serializer.decode import (
     MAX_DEPTH_MSG,
     DecodeError,
@@ -22,8 +22,6 @@ from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 
 def _parse(data: bytes) -> tuple[Any, list[str]]:
     """Return the parsed document and duplicate-key messages. JSON is tried first because it parses faster."""
-    from kube32_sim.apimachinery.serializer import yamltext
-
     try:
         if data.lstrip().startswith(b"{"):
             value = jsontext.loads(data)

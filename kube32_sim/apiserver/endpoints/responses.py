@@ -20,6 +20,7 @@ from aiohttp import hdrs, web
 from kube32_sim.apimachinery import paths
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.serializer import negotiation
+from kube32_sim.apimachinery.serializer.yamltext import is_plain_string
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.memoize import memoize_short_strings
 
@@ -57,6 +58,7 @@ def transcode(body: bytes, encoding: str) -> bytes:
 
 
 def to_protobuf(obj: JsonObject) -> bytes:
+    # A late import saves about 4 ms for clusters whose clients use no protobuf.
     from kube32_sim.apimachinery.serializer import protobuf
 
     return protobuf.encode(obj.get("apiVersion", ""), obj["kind"], obj)
@@ -64,6 +66,7 @@ def to_protobuf(obj: JsonObject) -> bytes:
 
 def encode_protobuf_frame(kind: str, obj: bytes) -> bytes:
     """Encode a watch event as protobuf, given the JSON of its object."""
+    # A late import saves about 4 ms for clusters whose clients use no protobuf.
     from kube32_sim.apimachinery.serializer import protobuf
 
     return protobuf.encode_event(kind, to_protobuf(orjson.loads(obj)))
@@ -81,6 +84,7 @@ def encode_websocket_message(data: bytes, *, binary: bool) -> bytes:
 
 def to_yaml(value: Any) -> bytes:
     """Serialize a value as YAML that YAML 1.1 and 1.2 parsers interpret identically."""
+    # A late import saves about 20 ms for clusters that handle no YAML.
     import yaml
 
     data: bytes = yaml.dump(value, Dumper=_get_yaml_dumper(), allow_unicode=True, encoding="utf-8", width=1 << 30)
@@ -89,9 +93,8 @@ def to_yaml(value: Any) -> bytes:
 
 @cache
 def _get_yaml_dumper() -> Any:
+    # A late import saves about 20 ms for clusters that handle no YAML.
     import yaml
-
-    from kube32_sim.apimachinery.serializer.yamltext import is_plain_string
 
     class Dumper(getattr(yaml, "CSafeDumper", yaml.SafeDumper)):  # type: ignore[misc]
         def ignore_aliases(self, data: Any) -> bool:

@@ -33,6 +33,7 @@ from kube32_sim.apiserver.endpoints.formats import (
     TableFormat,
     VersioningCodec,
 )
+from kube32_sim.apiserver.endpoints.kube32 import Kube32Handler
 from kube32_sim.apiserver.endpoints.list_stream import send_list
 from kube32_sim.apiserver.endpoints.log_stream import serve_log
 from kube32_sim.apiserver.endpoints.node_storage import NodeStorageHandler
@@ -119,8 +120,6 @@ class ResourceHandler:
 
     @cached_property
     def _kube32_handler(self) -> Callable[[RequestContext], Awaitable[web.Response]]:
-        from kube32_sim.apiserver.endpoints.kube32 import Kube32Handler
-
         return Kube32Handler(self._registry)
 
     async def wait_for_durable_response(self, context: RequestContext, response: web.StreamResponse) -> bool:

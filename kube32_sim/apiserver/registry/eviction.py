@@ -16,6 +16,7 @@ from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import kube32
 from kube32_sim.apis.core.pod.state import is_ready
+from kube32_sim.apis.kube32 import migration
 from kube32_sim.apiserver.registry.deletion import check_preconditions
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
@@ -58,8 +59,6 @@ async def _request_migration(registry: Registry, request: WriteRequest, pod: Jso
 
     Return True if the Checkpoint was created or already exists, or False if the pod must be deleted instead.
     """
-    from kube32_sim.apis.kube32 import migration
-
     digest = get_annotations(pod).get(kube32.WASM_SHA256, "")
     is_wasm = digest or pod["spec"]["containers"][0].get("image", "").startswith("wasm://")
     if (

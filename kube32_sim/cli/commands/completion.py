@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import argparse
 
+import shtab
+
 from kube32_sim.cli.arguments import build_parser
 from kube32_sim.cli.commands.output import require_stdout, write_stdout
 
@@ -12,8 +14,6 @@ FILE_METAVARS = frozenset(("FILE", "PATH", "FILE...", "MANIFEST"))
 
 def run(parsed: argparse.Namespace) -> int:
     """Print the completion script and return the exit code."""
-    import shtab
-
     require_stdout()
     parser = build_parser()
     parser.prog = "kube32-sim"  # complete the installed command, even if run.py started this process

@@ -6,6 +6,9 @@ import argparse
 
 from kube32_sim.apimachinery.types import Work
 from kube32_sim.apimachinery.validation.names import validate_dns1123_subdomain
+from kube32_sim.cli.process import run_until_stopped
+from kube32_sim.client.kubeconfig import find_servers
+from kube32_sim.kubelet.node_types import load_node_types
 from kube32_sim.options import (
     KUBELET_RULES_BY_PROFILE,
     OptionError,
@@ -19,15 +22,11 @@ from kube32_sim.options import (
 def run(parsed: argparse.Namespace) -> int:
     """Run the kubelets until the process is stopped, and return the exit code."""
     run_all_kubelets = _build_kubelet_runner(parsed)
-    from kube32_sim.cli.process import run_until_stopped
-
     run_until_stopped(run_all_kubelets)
     return 0
 
 
 def _build_kubelet_runner(parsed: argparse.Namespace) -> Work:
-    from kube32_sim.kubelet.node_types import load_node_types
-
     node_types = load_node_types(parsed.board_file)
     board = get_default_node_type(parsed.profile) if parsed.board is None else parsed.board
     if board not in node_types:
@@ -46,11 +45,10 @@ def _build_kubelet_runner(parsed: argparse.Namespace) -> Work:
         node_status_update_frequency=parsed.node_status_update_frequency,
         lease_interval=parsed.lease_interval,
     ).heartbeat
-    from kube32_sim.client.kubeconfig import find_servers
-
     servers = find_servers(parsed.server, parsed.kubeconfig, context=parsed.context)
 
     async def run_all_kubelets() -> None:
+        # This takes about 300 ms, so it waits until signals are handled.
         from kube32_sim.kubelet.process import run_kubelets
 
         await run_kubelets(servers, names, board, heartbeat, node_types, KUBELET_RULES_BY_PROFILE[parsed.profile])

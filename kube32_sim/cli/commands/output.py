@@ -19,6 +19,7 @@ def format_document(value: Any, output: str) -> str:
     """Serialize a value in the `-o` format, "json" or "yaml", with a trailing newline."""
     if output == "json":
         return json.dumps(value, indent=4) + "\n"
+    # A late import saves about 20 ms for commands that handle no YAML.
     import yaml
 
     return str(yaml.safe_dump(value, sort_keys=False))

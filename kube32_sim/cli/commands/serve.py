@@ -12,6 +12,7 @@ from dataclasses import replace
 
 from kube32_sim.apimachinery.util.hosts import describe_socket_error
 from kube32_sim.cli.arguments.serve import build_serve_options
+from kube32_sim.cli.process import run_until_stopped
 from kube32_sim.options import KUBECONFIG, CommandError, OptionError, ServeOptions
 from kube32_sim.storage.gc_pause import pause_gc
 
@@ -30,10 +31,10 @@ def run(parsed: argparse.Namespace) -> int:
 
 def run_server(options: ServeOptions) -> None:
     """Run a cluster until SIGTERM or SIGINT. Raises CommandError, OptionError or OSError if startup fails."""
-    from kube32_sim.cli.process import run_until_stopped
 
     async def serve_or_fail() -> None:
         with _collect_imports_once():
+            # This takes most of the startup time, so it waits until signals are handled.
             from kube32_sim.cli.server import serve
             from kube32_sim.storage.interface import StoreError, StoreUnavailableError
 

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError, FieldError
+from kube32_sim.apimachinery.serializer.field_validation import STRICT
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.apis.sim import GROUP, VERSION
@@ -485,7 +486,7 @@ _MATCH_FIELDS = {
 
 def decode_scenario(data: bytes) -> JsonObject:
     """Decode a FaultScenario from YAML or JSON. Raise ApiError for malformed input or unknown fields."""
-    from kube32_sim.apimachinery.serializer.field_validation import STRICT
+    # This loads the API server, which most actions of `kube32-sim faults` do not need.
     from kube32_sim.apiserver.endpoints import bodies
 
     resource_type = bodies.build_body_type(GROUP, VERSION, "FaultScenario")

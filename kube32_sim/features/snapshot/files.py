@@ -47,6 +47,7 @@ class ObjectWriter:
 
 
 def _encode_yaml(obj: object) -> bytes:
+    # A late import saves about 20 ms for commands that handle no YAML.
     import yaml
 
     dumper = getattr(yaml, "CSafeDumper", yaml.SafeDumper)

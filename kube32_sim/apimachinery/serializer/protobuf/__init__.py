@@ -10,6 +10,10 @@ from typing import Any
 from kube32_sim.apimachinery.errors import ApiError, bad_request
 from kube32_sim.apimachinery.redaction import REDACTED, SENSITIVE_KINDS
 from kube32_sim.apimachinery.serializer.jsontext import encode_within_limits
+from kube32_sim.apimachinery.serializer.protobuf.decoder import read_object
+from kube32_sim.apimachinery.serializer.protobuf.encoder import write
+from kube32_sim.apimachinery.serializer.protobuf.envelope import unwrap, wrap
+from kube32_sim.apimachinery.serializer.protobuf.messages import META, find_message_name, get_message_class
 from kube32_sim.apimachinery.types import JsonObject
 
 _PREVIEW_BYTES = 30
@@ -20,10 +24,8 @@ def decode(data: bytes, expected: tuple[str, str] = ("", "")) -> tuple[str, str,
 
     `expected` is the (apiVersion, kind) of the request path. It is used in error messages, and if the body omits them.
     """
+    # The protobuf runtime is slow to load, and most clusters never need it.
     from google.protobuf.message import DecodeError
-
-    from kube32_sim.apimachinery.serializer.protobuf.decoder import read_object
-    from kube32_sim.apimachinery.serializer.protobuf.envelope import unwrap
 
     try:
         api_version, kind, raw = unwrap(data)
@@ -61,9 +63,6 @@ def _build_unrecognized_error(data: bytes, kind: str, reason: str) -> ApiError:
 
 def encode(api_version: str, kind: str, obj: JsonObject) -> bytes:
     """Encode an object in an envelope. Raise ValueError for an unknown kind or a mistyped value."""
-    from kube32_sim.apimachinery.serializer.protobuf.envelope import wrap
-    from kube32_sim.apimachinery.serializer.protobuf.messages import find_message_name
-
     name = find_message_name(api_version, kind)
     if name is None:
         raise ValueError(f'no kind "{kind}" is registered for version "{api_version}"')
@@ -72,9 +71,6 @@ def encode(api_version: str, kind: str, obj: JsonObject) -> bytes:
 
 def serialize(message: str, obj: JsonObject) -> bytes:
     """Encode an object as the named message, without an envelope. Raise ValueError for a mistyped value."""
-    from kube32_sim.apimachinery.serializer.protobuf.encoder import write
-    from kube32_sim.apimachinery.serializer.protobuf.messages import get_message_class
-
     proto: Any = get_message_class(message)()
     try:
         write(message, proto, obj)
@@ -89,8 +85,6 @@ def encode_event(kind: str, obj: bytes) -> bytes:
 
     The result starts with the length of the event as four big-endian bytes.
     """
-    from kube32_sim.apimachinery.serializer.protobuf.messages import META, get_message_class
-
     event: Any = get_message_class(f"{META}.WatchEvent")()
     event.f1 = kind
     event.f2.f1 = obj

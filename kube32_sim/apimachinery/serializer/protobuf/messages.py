@@ -148,6 +148,7 @@ _descriptor_lock = Lock()  # large responses are encoded in worker threads
 def get_message_class(message: str) -> type[Message]:
     cls = _classes.get(message)
     if cls is None:
+        # The protobuf runtime is slow to load, and most clusters never need it.
         from google.protobuf.message_factory import GetMessageClass
 
         with _descriptor_lock:
@@ -166,6 +167,7 @@ class _DescriptorRegistry:
     """
 
     def __init__(self) -> None:
+        # The protobuf runtime is slow to load, and most clusters never need it.
         from google.protobuf.descriptor_pool import DescriptorPool
 
         self.pool: Any = DescriptorPool()
@@ -173,6 +175,7 @@ class _DescriptorRegistry:
         self._names: list[str] = []
 
     def add_message(self, message: str) -> None:
+        # The protobuf runtime is slow to load, and most clusters never need it.
         from google.protobuf.descriptor_pb2 import FileDescriptorProto
 
         # Unlike proto2, proto3 requires strings to be UTF-8.
@@ -226,6 +229,7 @@ def _add_map_field(descriptor: DescriptorProto, field: Field) -> None:
 
 
 def _add_field(descriptor: DescriptorProto, number: int, name: str, kind: str, *, repeated: bool = False) -> Any:
+    # The protobuf runtime is slow to load, and most clusters never need it.
     from google.protobuf.descriptor_pb2 import FieldDescriptorProto
 
     added = descriptor.field.add(number=number, name=name)

@@ -74,6 +74,7 @@ def _format_summary(placements: Sequence[Placement]) -> str:
 
 def _dump_yaml(document: JsonObject) -> str:
     """Serialize a document as block-style YAML, without sorting keys or folding lines."""
+    # A late import saves about 20 ms for commands that handle no YAML.
     import yaml
 
     dumper: Any = type("Dumper", (getattr(yaml, "CSafeDumper", yaml.SafeDumper),), {})

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from copy import deepcopy
+from difflib import get_close_matches
 from typing import Any
 
 from kube32_sim.apimachinery import quantity
@@ -68,9 +69,6 @@ RESOURCE_TYPES: Mapping[str, ResourceType] = {
 
 def describe_unknown_kind(manifest: Manifest) -> str:
     """Return kubectl's message for a kind that is not served, with a suggestion if it resembles a common kind."""
-    # Import this late, because only this error message needs it.
-    from difflib import get_close_matches
-
     message = f'no matches for kind "{manifest.kind}" in version "{manifest.api_version}"'
     by_singular = {resource_type.singular: resource_type for resource_type in RESOURCE_TYPES.values()}
     matches = get_close_matches(manifest.kind.lower(), by_singular, n=1, cutoff=0.8)
