@@ -11,6 +11,7 @@ from typing import Any
 import aiohttp
 import orjson
 
+from tests.support.objects import pod
 from tests.support.watch_oracle import EventSummary, Selection, WatchOracle, revision
 
 NAMESPACES = [f"crowd-{number}" for number in range(5)]
@@ -49,8 +50,7 @@ class Writer:
 
     def _pod(self, name: str, node: str) -> dict[str, Any]:
         labels = {"group": self._random.choice(GROUPS)}
-        spec = {"containers": [{"name": "c", "image": "i"}], **({"nodeName": node} if node else {})}
-        return {"metadata": {"name": name, "labels": labels}, "spec": spec}
+        return pod(name, labels=labels, spec={"nodeName": node} if node else {})
 
     async def _create(self) -> None:
         namespace, name = self._pick_shared_pod()

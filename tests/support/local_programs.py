@@ -12,6 +12,7 @@ import psutil
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.testing import Kube32
+from tests.support import objects
 from tests.support.certificates import certificates_for
 from tests.support.waiting import NEVER, until
 
@@ -35,8 +36,7 @@ FAMILY = f"sleep 600 & c=$!; daemon=$({_SETSID}sh -c 'sleep 600 >/dev/null 2>&1 
 def build_local_pod(script: str, *, name: str = "p", container: JsonObject | None = None, **spec: Any) -> JsonObject:
     """Return a pod that runs a script in the host's shell, and is not restarted unless `spec` says so."""
     main = {"name": "main", "image": IMAGE, "command": ["sh", "-c", script], **(container or {})}
-    spec = {"restartPolicy": "Never", "containers": [main], **spec}
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec}
+    return objects.named_pod(name, **{"restartPolicy": "Never", "containers": [main], **spec})
 
 
 def is_alive(process: str) -> bool:

@@ -82,6 +82,21 @@ def pod(
     return body if status is None else body | {"status": status}
 
 
+def named_pod(name: str, **spec: Any) -> JsonObject:
+    """Build the manifest of a Pod with the given fields in its spec."""
+    return with_kind("Pod", pod(name, spec=spec))
+
+
+def sized_pod(name: str, memory: str = "10Ki", **spec: Any) -> JsonObject:
+    """Build the manifest of a Pod that requests memory."""
+    return with_kind("Pod", pod(name, requests={"memory": memory}, spec=spec))
+
+
+def stored_pod(name: str, **fields: Any) -> JsonObject:
+    """Build a Pod with a namespace and a UID, for code that is tested without a server. See `pod` for the arguments."""
+    return pod(name, **{"namespace": "default", "uid": f"uid-{name}", **fields})
+
+
 def restarting_pod() -> JsonObject:
     """Build a pod in a crash loop. It keeps the cluster from being idle, so that a long advance takes real time."""
     return pod("restarting", annotations={"sim.kube32.io/run-seconds": "1"})

@@ -1,5 +1,7 @@
 """Node and pod builders for the scheduler and node lifecycle tests."""
 
+from tests.support import objects
+
 
 def node(name, *, allocatable=None, capacity=None, labels=None, ready=True, unschedulable=False, **metadata):
     status = {"conditions": [{"type": "Ready", "status": "True" if ready else "False"}]}
@@ -22,14 +24,6 @@ def pod(name, requests=None, *, phase="Pending", node_name="", status=None, crea
     if node_name:
         spec["nodeName"] = node_name
     spec.setdefault("containers", [container(requests)])
-    return {
-        "metadata": {
-            "name": name,
-            "namespace": "default",
-            "uid": f"uid-{name}",
-            "generation": 1,
-            "creationTimestamp": created,
-        },
-        "spec": {"schedulerName": "default-scheduler", **spec},
-        "status": {"phase": phase, **(status or {})},
-    }
+    spec.setdefault("schedulerName", "default-scheduler")
+    status = {"phase": phase, **(status or {})}
+    return objects.stored_pod(name, generation=1, creationTimestamp=created, spec=spec, status=status)

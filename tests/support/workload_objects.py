@@ -9,6 +9,7 @@ from kube32_controllers.upstream.daemonset import controller as daemonsets
 
 from kube32_sim.apimachinery.selectors import EVERYTHING
 from kube32_sim.apimachinery.util.clock import format_rfc3339
+from tests.support.objects import stored_pod
 
 NOW = 1_767_225_600.0
 _numbers = count(1)
@@ -26,28 +27,16 @@ def make_pod(owner, kind, *, ready=False, phase=None, age=100.0, name=None, labe
     name = name or f"{owner['metadata']['name']}-{next(_numbers):05d}"
     api_version = "batch/v1" if kind == "Job" else "apps/v1"
     since = format_rfc3339(NOW - age)
-    pod = {
-        "metadata": {
-            "name": name,
-            "namespace": "default",
-            "uid": f"uid-{name}",
-            "resourceVersion": "7",
-            "creationTimestamp": since,
-            "labels": {"app": "web", **(labels or {})},
-            "ownerReferences": [
-                {
-                    "apiVersion": api_version,
-                    "kind": kind,
-                    "name": owner["metadata"]["name"],
-                    "uid": owner["metadata"]["uid"],
-                    "controller": True,
-                    "blockOwnerDeletion": True,
-                }
-            ],
-        },
-        "spec": {"containers": [{"name": "app", "image": "app:1"}], **spec},
-        "status": {"phase": phase or ("Running" if ready else "Pending")},
-    }
+    reference = {"apiVersion": api_version, "kind": kind, **{key: owner["metadata"][key] for key in ("name", "uid")}}
+    pod = stored_pod(
+        name,
+        resourceVersion="7",
+        creationTimestamp=since,
+        labels={"app": "web", **(labels or {})},
+        ownerReferences=[{**reference, "controller": True, "blockOwnerDeletion": True}],
+        spec={"containers": [{"name": "app", "image": "app:1"}], **spec},
+        status={"phase": phase or ("Running" if ready else "Pending")},
+    )
     if ready:
         pod["status"]["conditions"] = [{"type": "Ready", "status": "True", "lastTransitionTime": since}]
     if deleting:

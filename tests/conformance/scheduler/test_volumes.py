@@ -6,12 +6,12 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from tests.conformance.scheduler.results import build_algorithm, simulate
-from tests.support.objects import claim_manifest, manifest, node, pod, with_kind
+from tests.support import objects
+from tests.support.objects import claim_manifest, manifest, node, with_kind
 
 
 def pod_with_volume(name: str, source: JsonObject, **spec: object) -> JsonObject:
-    metadata = {"name": name, "namespace": "default", "uid": name}
-    return with_kind("Pod", pod(name, spec={"volumes": [{"name": "v", **source}], **spec}) | {"metadata": metadata})
+    return with_kind("Pod", objects.stored_pod(name, uid=name, spec={"volumes": [{"name": "v", **source}], **spec}))
 
 
 def bound_claim(name: str, mode: str) -> list[JsonObject]:

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from tests.support import objects
 from tests.support.kubectl import Kubectl
 from tests.support.servers import Server, running_server
 from tests.support.waiting import NEVER, until
@@ -56,10 +57,6 @@ def workload(kind: str, **spec: Any) -> dict[str, Any]:
     return {"apiVersion": "apps/v1", "kind": kind, "metadata": {"name": name}, "spec": full_spec}
 
 
-def bare_pod(name: str, **spec: Any) -> dict[str, Any]:
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": pod_spec(**spec)}
-
-
 def create(kubectl: Kubectl, *objects: dict[str, Any]) -> None:
     items = {"apiVersion": "v1", "kind": "List", "items": list(objects)}
     kubectl("create", "-f", "-", stdin=json.dumps(items))
@@ -76,10 +73,10 @@ def test_drain_requires_flags_for_bare_daemonset_and_local_storage_pods(kubectl:
     create(
         kubectl,
         workload("DaemonSet"),
-        bare_pod("bare", nodeName="esp32-node-01"),
-        bare_pod("scratch", nodeName="esp32-node-01", volumes=[scratch]),
-        bare_pod("done", nodeName="esp32-node-01", restartPolicy="Never"),
-        bare_pod("elsewhere", nodeName="esp32-node-02"),
+        objects.named_pod("bare", **pod_spec(nodeName="esp32-node-01")),
+        objects.named_pod("scratch", **pod_spec(nodeName="esp32-node-01", volumes=[scratch])),
+        objects.named_pod("done", **pod_spec(nodeName="esp32-node-01", restartPolicy="Never")),
+        objects.named_pod("elsewhere", **pod_spec(nodeName="esp32-node-02")),
     )
     kubectl("annotate", "pod", "done", "sim.kube32.io/run-seconds=0")
     kubectl("rollout", "status", "daemonset/daemonset")

@@ -12,20 +12,13 @@ from kube32_controllers.common.util.pod_conditions import with_condition
 from kube32_sim.client import EVENTS, NODES, PODS
 from kube32_sim.client.runtime.controller import Create, Emit, Patch, Update
 from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
+from tests.support import objects
 from tests.support.control_plane import control_plane
 from tests.support.scheduling_objects import node, pod
 
 NODE_RESOURCES = {"memory": "100Ki", "esp32.io/gpio": "10"}
 NOW = "2026-01-01T00:00:10Z"
 TOO_BIG = "0/1 nodes are available: 1 Insufficient memory."
-
-
-def new_pod(name, memory="10Ki", **spec):
-    resources = {"requests": {"memory": memory}}
-    return {
-        "metadata": {"name": name},
-        "spec": {"containers": [{"name": "c", "image": "i", "resources": resources}], **spec},
-    }
 
 
 def condition(obj, kind="PodScheduled"):
@@ -181,7 +174,7 @@ async def failures(plane, name):
 
 async def test_retry_binds_pod_when_node_is_added():
     async with control_plane() as plane:
-        created = await plane.client.create(PODS, "default", new_pod("p"))
+        created = await plane.client.create(PODS, "default", objects.sized_pod("p"))
         assert condition(created)["message"] == "no nodes available to schedule pods"
         plane.run(plane.scheduler, 1.0)
         await plane.clock.advance(3.0)
@@ -197,7 +190,7 @@ async def test_retry_binds_pod_when_node_is_added():
 async def test_failure_events_aggregate_by_message_and_keep_transition_time():
     async with control_plane() as plane:
         await add_node(plane, "a")
-        await plane.client.create(PODS, "default", new_pod("p", "1Mi"))
+        await plane.client.create(PODS, "default", objects.sized_pod("p", "1Mi"))
         plane.run(plane.scheduler, 1.0)
         await plane.clock.advance(5.5)
         assert await failures(plane, "p") == [(TOO_BIG, 7)]
@@ -213,9 +206,9 @@ async def test_failure_events_aggregate_by_message_and_keep_transition_time():
 
 async def test_older_pod_is_scheduled_first_when_capacity_appears():
     async with control_plane() as plane:
-        await plane.client.create(PODS, "default", new_pod("z", "60Ki"))
+        await plane.client.create(PODS, "default", objects.sized_pod("z", "60Ki"))
         await plane.clock.advance(1.0)
-        await plane.client.create(PODS, "default", new_pod("a", "60Ki"))
+        await plane.client.create(PODS, "default", objects.sized_pod("a", "60Ki"))
         plane.run(plane.scheduler, 1.0)
         await plane.clock.advance(1.0)
         await add_node(plane, "n")
@@ -228,7 +221,7 @@ async def test_pods_created_at_once_do_not_overbook_a_node():
     async with control_plane() as plane:
         await add_node(plane, "a")
         for number in range(12):
-            await plane.client.create(PODS, "default", new_pod(f"p{number}", "10Ki"))
+            await plane.client.create(PODS, "default", objects.sized_pod(f"p{number}", "10Ki"))
         listed = (await plane.client.list(PODS, "default", field_selector="spec.nodeName=a")).items
         assert len(listed) == 10
 
@@ -245,7 +238,7 @@ async def test_unstored_binding_reserves_no_resources():
 async def test_an_idle_scheduler_writes_nothing():
     async with control_plane() as plane:
         await add_node(plane, "a")
-        await plane.client.create(PODS, "default", new_pod("p"))
+        await plane.client.create(PODS, "default", objects.sized_pod("p"))
         plane.run(plane.scheduler, 1.0)
         await plane.clock.advance(2.0)
         before = plane.store.revision

@@ -16,11 +16,12 @@ from kube32_sim.options import OptionError
 from kube32_sim.testing import Kube32
 from kube32_sim.testing.hints import reword_hints
 from kube32_sim.testing.report import describe_cluster
+from tests.support import objects
 
 
 def build_pod(name: str, **container: Any) -> dict[str, Any]:
     spec = {"restartPolicy": "Never", "containers": [{"name": "main", "image": "app:1", **container}]}
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": {"app": "web"}}, "spec": spec}
+    return objects.with_kind("Pod", objects.pod(name, labels={"app": "web"}, spec=spec))
 
 
 @pytest.fixture

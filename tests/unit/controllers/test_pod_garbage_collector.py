@@ -6,6 +6,7 @@ from kube32_controllers.common.pod_garbage_collector import PodGarbageCollector,
 from kube32_sim import Cluster
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS
 from kube32_sim.client.runtime.controller import Delete, Patch
+from tests.support import objects
 from tests.support.workload_objects import NOW, FakeLister, make_deployment, make_node, make_pod
 
 
@@ -116,13 +117,6 @@ def test_finished_pod_collection_is_enqueued_only_above_threshold():
     assert list(collector.map_to_keys(PODS, pods[0], lister)) == []
 
 
-def bound_pod(name, node, **metadata):
-    return {
-        "metadata": {"name": name, **metadata},
-        "spec": {"nodeName": node, "containers": [{"name": "c", "image": "i"}]},
-    }
-
-
 @pytest.fixture
 async def cluster():
     async with Cluster(profile="kubernetes", clock="virtual") as cluster:
@@ -151,8 +145,10 @@ async def test_deployment_replaces_pods_of_deleted_node(cluster):
 
 async def test_pods_bound_to_nonexistent_node_are_failed_and_deleted(cluster):
     client = cluster.client
-    await client.create(PODS, "default", bound_pod("p", "nowhere"))
-    await client.create(PODS, "default", bound_pod("held", "nowhere", finalizers=["example.com/hold"]))
+    await client.create(PODS, "default", objects.pod("p", spec={"nodeName": "nowhere"}))
+    await client.create(
+        PODS, "default", objects.pod("held", spec={"nodeName": "nowhere"}, finalizers=["example.com/hold"])
+    )
     await cluster.advance(39)
     assert await pod_names(cluster) == ["held", "p"]
     await cluster.advance(50)
@@ -168,7 +164,7 @@ async def test_pods_bound_to_nonexistent_node_are_failed_and_deleted(cluster):
 
 async def test_pods_keep_running_if_node_is_recreated_in_time(cluster):
     client = cluster.client
-    await client.create(PODS, "default", bound_pod("p", "linux-0"))
+    await client.create(PODS, "default", objects.pod("p", spec={"nodeName": "linux-0"}))
     await cluster.advance(30)
     before = await client.get(PODS, "default", "p")
     await client.delete(NODES, "", "linux-0")

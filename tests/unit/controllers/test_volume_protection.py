@@ -9,6 +9,7 @@ from kube32_controllers.common.volume_protection import (
 
 from kube32_sim.client import CLAIMS, PODS, VOLUME_ATTRIBUTES_CLASSES, VOLUMES
 from kube32_sim.client.runtime.controller import Patch
+from tests.support import objects
 from tests.support.workload_objects import NOW, FakeLister
 
 DELETED = "2026-01-01T00:00:00Z"
@@ -28,8 +29,7 @@ def claim(deleting=True, **spec):
 
 
 def pod(volumes, node="a"):
-    metadata = {"name": "web", "namespace": "default", "uid": "u"}
-    return {"metadata": metadata, "spec": {"nodeName": node, "volumes": volumes}}
+    return objects.stored_pod("web", uid="u", spec={"nodeName": node, "volumes": volumes})
 
 
 MOUNTED = [{"name": "v", "persistentVolumeClaim": {"claimName": "disk"}}]

@@ -2,8 +2,9 @@
 
 import json
 
-from tests.integration.features.preview.helpers import machine, named_pod
+from tests.integration.features.preview.helpers import machine
 from tests.support import objects
+from tests.support.objects import named_pod
 
 NOW = "2026-03-01T12:00:00Z"
 LAST_WEEK = "2026-02-22T12:00:00Z"

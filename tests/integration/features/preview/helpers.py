@@ -110,7 +110,3 @@ def to_manifests(*objects: JsonObject) -> list[Manifest]:
 def requesting(cpu: str, **fields: Any) -> list[JsonObject]:
     """Build the containers of a pod that requests CPU."""
     return [objects.container(resources={"requests": {"cpu": cpu}}, **fields)]
-
-
-def named_pod(name: str, **spec: Any) -> JsonObject:
-    return {**objects.pod_manifest(**spec), "metadata": {"name": name}}

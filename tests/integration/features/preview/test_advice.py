@@ -3,7 +3,8 @@
 import pytest
 
 from tests.integration.features.preview.exports import bound_claim, failing, mounting, node, running, workload
-from tests.integration.features.preview.helpers import named_pod, requesting
+from tests.integration.features.preview.helpers import requesting
+from tests.support.objects import named_pod
 
 NODES = [node("a"), node("b")]
 

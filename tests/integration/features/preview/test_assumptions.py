@@ -23,8 +23,9 @@ from tests.integration.features.preview.exports import (
     workload,
     write_export,
 )
-from tests.integration.features.preview.helpers import autoscaler, budget, named_pod, nodes_of, requesting
+from tests.integration.features.preview.helpers import autoscaler, budget, nodes_of, requesting
 from tests.support import objects
+from tests.support.objects import named_pod
 
 NODES = [node("a"), node("b")]
 DRAIN = ("--drain", "a")

@@ -16,8 +16,9 @@ from tests.integration.features.preview.exports import (
     webhook,
     workload,
 )
-from tests.integration.features.preview.helpers import named_pod, requesting
+from tests.integration.features.preview.helpers import requesting
 from tests.support import objects
+from tests.support.objects import named_pod
 
 NODES = [node("a"), node("b")]
 DRAIN = ("--drain", "a")

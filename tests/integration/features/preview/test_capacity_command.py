@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
-from typing import Any
 
 import pytest
 import yaml
@@ -31,21 +30,17 @@ def node(name: str, zone: str, memory: str = "100Ki", **labels: str) -> JsonObje
     }
 
 
-def pod(name: str, memory: str, **spec: Any) -> JsonObject:
-    return objects.with_kind("Pod", objects.pod(name, requests={"memory": memory}, spec=spec))
-
-
 def deployment(name: str, replicas: int, memory: str) -> JsonObject:
     labels = {"app": name}
-    template = {"metadata": {"labels": labels}, "spec": pod(name, memory)["spec"]}
+    template = {"metadata": {"labels": labels}, "spec": objects.sized_pod(name, memory)["spec"]}
     return objects.with_kind("Deployment", objects.deployment(name, replicas, template=template))
 
 
 @pytest.fixture
 def files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Write two 100Ki nodes, a bound pod, an unschedulable pod and two Deployments."""
-    bound = {**pod("old", "40Ki", nodeName="a"), "status": {"phase": "Pending"}}
-    big = {**pod("big", "120Ki"), "status": {"phase": "Pending"}}
+    bound = {**objects.sized_pod("old", "40Ki", nodeName="a"), "status": {"phase": "Pending"}}
+    big = {**objects.sized_pod("big", "120Ki"), "status": {"phase": "Pending"}}
     nodes = [node("a", "left"), node("b", "right", board="s3"), bound, big]
     write(tmp_path / "nodes.yaml", *nodes)
     write(tmp_path / "web.yaml", deployment("web", 4, "50Ki"))
@@ -118,7 +113,7 @@ def test_explain_suggests_change_for_pending_cluster_pod(profile: str, capsys: p
 def test_explain_suggests_two_changes_when_no_single_change_helps(
     files: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    candidate = pod("huge", "900Ki", nodeSelector={"board": "p4"})
+    candidate = objects.sized_pod("huge", "900Ki", nodeSelector={"board": "p4"})
     write(files / "huge.yaml", candidate)
     status = preview_json(capsys, "-f", "huge.yaml", "--explain", "huge")["status"]
     assert status["changes"] == []
@@ -132,7 +127,7 @@ def test_explain_suggests_two_changes_for_oversized_pod_and_cordoned_node(
 ) -> None:
     cordoned = {**node("b", "right", board="s3"), "spec": {"unschedulable": True}}
     write(files / "nodes.yaml", node("a", "left"), cordoned)
-    write(files / "s3.yaml", pod("s3", "900Ki", nodeSelector={"board": "s3"}))
+    write(files / "s3.yaml", objects.sized_pod("s3", "900Ki", nodeSelector={"board": "s3"}))
     for profile in ("kube32", "kestrel"):
         pair = preview_json(capsys, "-f", "s3.yaml", "--explain", "s3", "--profile", profile)["status"]["pair"]
         assert [change["kind"] for change in pair] == ["request", "selector"]
@@ -147,16 +142,16 @@ def test_explain_suggests_fixes_for_cordoned_and_unready_node(files: Path, capsy
     dead = {**node("a", "left"), "spec": {"unschedulable": True}}
     dead["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
     write(files / "nodes.yaml", dead)
-    write(files / "huge.yaml", pod("huge", "90Ki", nodeSelector={"topology.kubernetes.io/zone": "left"}))
+    write(files / "huge.yaml", objects.sized_pod("huge", "90Ki", nodeSelector={"topology.kubernetes.io/zone": "left"}))
     (change,) = preview_json(capsys, "-f", "huge.yaml", "--explain", "huge")["status"]["changes"]
     assert change["text"] == "add one atoms3-lite board in zone left"
-    write(files / "huge.yaml", pod("huge", "90Ki", nodeSelector={"kubernetes.io/hostname": "a"}))
+    write(files / "huge.yaml", objects.sized_pod("huge", "90Ki", nodeSelector={"kubernetes.io/hostname": "a"}))
     pair = preview_json(capsys, "-f", "huge.yaml", "--explain", "huge")["status"]["pair"]
     assert [(change["kind"], change["object"]) for change in pair] == [("uncordon", "node/a"), ("ready", "node/a")]
 
 
 def test_explain_reports_when_no_change_helps(files: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    write(files / "lost.yaml", pod("lost", "900Ki", nodeSelector={"board": "p4", "color": "red"}))
+    write(files / "lost.yaml", objects.sized_pod("lost", "900Ki", nodeSelector={"board": "p4", "color": "red"}))
     assert preview("-f", "lost.yaml", "--explain", "lost") == 1
     assert capsys.readouterr().out.endswith("No single change helps, and no pair of changes was found.\n")
 
@@ -191,7 +186,7 @@ def test_explain_and_how_many_work_against_running_server(tmp_path: Path, capsys
     write(tmp_path / "web.yaml", deployment("web", 1, "100Ki"))
     with running_server(tmp_path, "--nodes", "2", "--board", "esp32-c3", "--authorization-mode", "RBAC") as server:
         http = server.http()
-        http.post("/api/v1/namespaces/default/pods", pod("big", "300Ki"))
+        http.post("/api/v1/namespaces/default/pods", objects.sized_pod("big", "300Ki"))
         connection = ("--kubeconfig", str(server.kubeconfig))
         assert main.run(["preview", "--explain", "pod/big", *connection]) == 1
         change = capsys.readouterr().out.splitlines()[3]
@@ -214,7 +209,7 @@ def test_how_many_option_prints_count_and_limiting_factor(capsys: pytest.Capture
 
 
 def test_how_many_option_keeps_existing_pods_of_workload(files: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    owned = {**pod("web-x", "90Ki", nodeName="b"), "status": {"phase": "Pending"}}
+    owned = {**objects.sized_pod("web-x", "90Ki", nodeName="b"), "status": {"phase": "Pending"}}
     owner = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web", "uid": "1", "controller": True}
     owned["metadata"]["ownerReferences"] = [owner]
     write(files / "nodes.yaml", node("a", "left"), node("b", "right"), owned)
@@ -246,7 +241,7 @@ def test_wide_output_includes_per_node_tables(capsys: pytest.CaptureFixture[str]
 
 def test_how_many_option_reports_unlimited_capacity(files: Path, capsys: pytest.CaptureFixture[str]) -> None:
     write(files / "nodes.yaml", machine("a"), machine("b"))
-    write(files / "idle.yaml", pod("idle", "0"))
+    write(files / "idle.yaml", objects.sized_pod("idle", "0"))
     arguments = ("-f", "idle.yaml", "--how-many", "--survive", "node", "--profile", "kestrel")
     status = preview_json(capsys, *arguments)["status"]
     assert (status["capacity"]["bounded"], status["capacity"]["rounds"]) == (False, None)

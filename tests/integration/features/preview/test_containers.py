@@ -2,8 +2,9 @@
 
 import pytest
 
-from tests.integration.features.preview.helpers import machine, named_pod, nodes_of, web
+from tests.integration.features.preview.helpers import machine, nodes_of, web
 from tests.support import objects
+from tests.support.objects import named_pod
 
 MACHINES = [machine("a")]
 

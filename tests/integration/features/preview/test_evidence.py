@@ -23,8 +23,9 @@ from tests.integration.features.preview.exports import (
     updated,
     workload,
 )
-from tests.integration.features.preview.helpers import budget, named_pod
+from tests.integration.features.preview.helpers import budget
 from tests.support import objects
+from tests.support.objects import named_pod
 
 NODES = [node("a"), node("b")]
 WEB = running("web", "a")

@@ -6,8 +6,9 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.cli import main
-from tests.integration.features.preview.helpers import budget, machine, named_pod, nodes_of, requesting, web
+from tests.integration.features.preview.helpers import budget, machine, nodes_of, requesting, web
 from tests.support import objects
+from tests.support.objects import named_pod
 
 MACHINES = [machine("a"), machine("b")]
 READY = {"type": "Ready", "status": "True"}

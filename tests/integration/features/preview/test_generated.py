@@ -18,9 +18,10 @@ from kube32_sim.apis.core.pod.state import is_active, is_ready
 from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.cli import main
 from kube32_sim.client import PODS, Resource
-from tests.integration.features.preview.helpers import HOSTNAME, board, budget, machine, named_pod, requesting, web
+from tests.integration.features.preview.helpers import HOSTNAME, board, budget, machine, requesting, web
 from tests.support import objects
 from tests.support.kubectl import Kubectl
+from tests.support.objects import named_pod
 from tests.support.seeds import choose_size, seeds
 
 ZONE = "topology.kubernetes.io/zone"

@@ -22,6 +22,7 @@ from tests.integration.features.preview.translated import (
     state_of,
     submitted_pods,
 )
+from tests.support import objects
 from tests.unit.kestrel.sequences import sequence
 from tests.unit.kestrel.shorthand import node, pod, term
 
@@ -411,7 +412,10 @@ def test_anti_affinity_shorthand_separates_pods():
 
 
 def test_finalize_shows_evicted_pod_as_pending():
-    low, high = unbound_pod("low", "3"), unbound_pod("high", "3")
+    low, high = (
+        objects.pod("low", namespace="default", requests={"cpu": "3"}),
+        objects.pod("high", namespace="default", requests={"cpu": "3"}),
+    )
     high["spec"]["priority"] = 10
     nodes = [simple_node("n1", 4000)]
     candidates = [CandidatePod(low), CandidatePod(high)]
@@ -425,7 +429,10 @@ def test_finalize_shows_evicted_pod_as_pending():
 
 
 def test_finalize_shows_evicted_pod_on_its_new_node():
-    low, high = unbound_pod("low", "3"), unbound_pod("high", "4")
+    low, high = (
+        objects.pod("low", namespace="default", requests={"cpu": "3"}),
+        objects.pod("high", namespace="default", requests={"cpu": "4"}),
+    )
     high["spec"] |= {"priority": 10, "nodeSelector": {"kubernetes.io/hostname": "n1"}}
     nodes = [simple_node("n1", 4000), simple_node("n2", 3000)]
     candidates = [CandidatePod(low), CandidatePod(high)]
@@ -436,9 +443,9 @@ def test_finalize_shows_evicted_pod_on_its_new_node():
 
 
 def test_priority_class_resolves_priority_of_existing_pod():
-    existing = {**unbound_pod("old", "3"), "status": {"phase": "Running"}}
+    existing = {**objects.pod("old", namespace="default", requests={"cpu": "3"}), "status": {"phase": "Running"}}
     existing["spec"] |= {"nodeName": "n1", "priorityClassName": "low"}
-    candidate = unbound_pod("new", "3")
+    candidate = objects.pod("new", namespace="default", requests={"cpu": "3"})
     candidate["spec"]["priority"] = 5
     state = ClusterState([simple_node("n1", 4000)], [existing])
     assert "unknown PriorityClass 'low'; the node is excluded" in format_warnings(PodPlacer(state).warnings)[-1]
@@ -449,15 +456,12 @@ def test_priority_class_resolves_priority_of_existing_pod():
 def test_unready_nodes_warn():
     unready = simple_node("n1", 4000)
     unready["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
-    warnings = format_warnings(PodPlacer(ClusterState([unready], [unbound_pod("w", "1")]), []).warnings)
+    warnings = format_warnings(
+        PodPlacer(ClusterState([unready], [objects.pod("w", namespace="default", requests={"cpu": "1"})]), []).warnings
+    )
     assert "node n1 is not Ready: Kestrel checks only taints and may still place pods there" in warnings
     unready["spec"] = {"taints": [{"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}]}
     assert format_warnings(PodPlacer(ClusterState([unready], []), []).warnings) == []
-
-
-def unbound_pod(name, cpu):
-    container = {"name": "c", "image": "i", "resources": {"requests": {"cpu": cpu}}}
-    return {"metadata": {"name": name, "namespace": "default"}, "spec": {"containers": [container]}}
 
 
 def simple_node(name, cpu):

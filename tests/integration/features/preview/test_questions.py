@@ -6,17 +6,9 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.cli import main
-from tests.integration.features.preview.helpers import (
-    HOSTNAME,
-    WEB,
-    autoscaler,
-    budget,
-    machine,
-    named_pod,
-    requesting,
-    web,
-)
+from tests.integration.features.preview.helpers import HOSTNAME, WEB, autoscaler, budget, machine, requesting, web
 from tests.support import objects
+from tests.support.objects import named_pod
 
 MACHINES = [machine("a"), machine("b")]
 AGENT = {**web(1, containers=requesting("1")), "kind": "DaemonSet", "metadata": {"name": "agent"}}

@@ -6,8 +6,9 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.cli import main
-from tests.integration.features.preview.helpers import named_pod, nodes_of, requesting, web
+from tests.integration.features.preview.helpers import nodes_of, requesting, web
 from tests.support import objects
+from tests.support.objects import named_pod
 
 
 @pytest.fixture(

@@ -17,7 +17,6 @@ from kube32_sim.features.preview.source.state import ClusterState
 from tests.integration.features.preview.helpers import (
     autoscaler,
     machine,
-    named_pod,
     nodes_of,
     preview,
     requesting,
@@ -25,7 +24,7 @@ from tests.integration.features.preview.helpers import (
     web,
 )
 from tests.support import objects
-from tests.support.objects import with_kind
+from tests.support.objects import named_pod, with_kind
 
 ADMISSION = "admissionregistration.k8s.io/v1"
 POD_RULE = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}

@@ -8,7 +8,8 @@ from kube32_sim.features.preview.output.warning_texts import TEXTS
 from kube32_sim.features.preview.output.warnings import format_warnings, summarize_warnings
 from kube32_sim.features.preview.warnings import SEVERITIES, PreviewWarning, Severity, Warnings
 from tests.integration.features.preview.exports import node, running, service, webhook, workload
-from tests.integration.features.preview.helpers import named_pod, requesting
+from tests.integration.features.preview.helpers import requesting
+from tests.support.objects import named_pod
 
 EVERY_KIND = [PreviewWarning(kind, ("a",), ("x", "y", "z")) for kind in reversed(SEVERITIES)]
 NODES = [node("a"), node("b")]

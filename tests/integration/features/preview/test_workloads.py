@@ -2,9 +2,10 @@
 
 import pytest
 
-from tests.integration.features.preview.helpers import machine, named_pod, nodes_of, requesting
+from tests.integration.features.preview.helpers import machine, nodes_of, requesting
 from tests.integration.features.preview.preview_objects import CONTAINER, manifest, pod, template, workload
 from tests.support import objects
+from tests.support.objects import named_pod
 
 
 @pytest.fixture

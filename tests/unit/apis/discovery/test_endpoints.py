@@ -5,6 +5,7 @@ import re
 
 import pytest
 
+from tests.support import objects
 from tests.support.endpoints import compute_endpoints, compute_slices
 
 
@@ -22,11 +23,11 @@ def make_service(**spec):
 
 def make_pod(name, address=None, *, ready=True, phase="Running", ports=(), deleting=False, **spec):
     number = int(re.sub(r"\D", "", name) or 0)
-    pod = {
-        "metadata": {"name": name, "namespace": "default", "uid": f"uid-{name}"},
-        "spec": {"nodeName": "esp32-0", "containers": [{"name": "c", "ports": list(ports)}], **spec},
-        "status": {"phase": phase, "conditions": [{"type": "Ready", "status": "True" if ready else "False"}]},
-    }
+    pod = objects.stored_pod(
+        name,
+        spec={"nodeName": "esp32-0", "containers": [{"name": "c", "ports": list(ports)}], **spec},
+        status={"phase": phase, "conditions": [{"type": "Ready", "status": "True" if ready else "False"}]},
+    )
     address = address or f"10.244.{number // 256}.{number % 256}"
     if address != "none":
         pod["status"]["podIP"] = address

@@ -11,6 +11,7 @@ from kube32_sim.apimachinery.util.causes import ObjectRef
 from kube32_sim.apimachinery.util.clock import EPOCH, format_rfc3339
 from kube32_sim.features.why.causal_chain import EVENT, OBJECT, CausalLink
 from kube32_sim.features.why.resource import derive_links_from_events, derive_links_from_pod, merge_chains
+from tests.support import objects
 
 POD_REF = ObjectRef("Pod", "default", "p", "u")
 
@@ -20,12 +21,9 @@ def at(seconds: float) -> str:
 
 
 def pod(conditions: list[JsonObject] | None = None, node: str = "", **metadata: Any) -> JsonObject:
-    named = {"name": "p", "namespace": "default", "uid": "u", "resourceVersion": "9", "creationTimestamp": at(0)}
-    return {
-        "metadata": named | metadata,
-        "spec": {"nodeName": node} if node else {},
-        "status": {"conditions": conditions or []},
-    }
+    metadata = {"name": "p", "uid": "u", "resourceVersion": "9", "creationTimestamp": at(0), **metadata}
+    spec = {"nodeName": node} if node else {}
+    return objects.stored_pod(spec=spec, status={"conditions": conditions or []}, **metadata)
 
 
 def link(seconds: float, reason: str, causes: tuple[int, ...] = ()) -> CausalLink:
