@@ -53,6 +53,7 @@ ApiFaultName: TypeAlias = (
     | Annotated[Literal["close"], FaultKind("AFTER", default="0s")]
     | Annotated[Literal["close-before"], FaultKind("EVENT", needs_value=True)]
     | Annotated[Literal["late"], FaultKind("DELAY", default="1s")]
+    | Annotated[Literal["silent"], FaultKind("DURATION", default="1h")]
     | Annotated[Literal["expire"], FaultKind("SILENCE", default="1s")]
     | Annotated[Literal["expire-before"], FaultKind("EVENT", needs_value=True)]
 )

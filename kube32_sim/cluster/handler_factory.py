@@ -87,6 +87,7 @@ def build_handlers(
         liveness_error=lambda: deps.store.connection_error,
         has_crashed=lambda: deps.clock.crashes.has_crashed,
     )
+    fault_middleware = FaultMiddleware(faults, registry.store)
     handler = ApiHandler(
         registry=registry,
         broadcaster=broadcaster,
@@ -97,15 +98,16 @@ def build_handlers(
         request_metrics=request_metrics,
         inflight=inflight,
         commands=commands,
-        middleware=_list_middleware(profile, registry, faults),
+        middleware=_list_middleware(profile, registry, fault_middleware),
         inner_middleware=_list_inner_middleware(profile, deps.store, external_kubelets, record_event),
         request_filter=_build_strict_filter(registry, non_resource_handler) if profile.api.strict else None,
+        intercept_non_resource=fault_middleware.intercept_non_resource,
     )
     return handler, non_resource_handler
 
 
-def _list_middleware(profile: Profile, registry: Registry, faults: FaultScenarioResource) -> list[Middleware]:
-    middleware: list[Middleware] = [FaultMiddleware(faults, registry.store).wrap]
+def _list_middleware(profile: Profile, registry: Registry, faults: FaultMiddleware) -> list[Middleware]:
+    middleware: list[Middleware] = [faults.wrap]
     if profile.api.warn_about_boards:
         middleware.append(partial(wrap_with_warnings, registry.blobs))
     return middleware

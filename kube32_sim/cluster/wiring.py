@@ -7,11 +7,13 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
+from aiohttp import web
 from kube32_controllers.common.scheduler import Scheduler
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
+from kube32_sim.apimachinery.paths import Endpoint, RequestInfo, RequestTarget
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.special_files import read_with_timeout
 from kube32_sim.apis.metrics import NODE_METRICS, POD_METRICS
 from kube32_sim.apis.sim import GROUP
@@ -138,12 +140,21 @@ class FaultMiddleware:
 
         return handle
 
+    def intercept_non_resource(self, request: web.BaseRequest, info: RequestInfo, user: User) -> web.Response | None:
+        if self._faults.active is None:
+            return None
+        from kube32_sim.features.faults.middleware import fail_discovery_in_outage
+
+        return fail_discovery_in_outage(self._faults.active, request, info, user)
+
     async def _track_stream(self, handler: HandlerFunc, context: RequestContext, accept: str) -> Any:
         if self._faults.create_watch_fault is not None and context.info.verb == "watch" and context.stream is None:
             # Import this only when it is needed, so that clusters without faults start faster.
             from kube32_sim.features.faults.streams import FaultyStream
 
-            context.stream = partial(FaultyStream, self._faults.create_watch_fault(), self._faults.ensure_active())
+            context.stream = partial(
+                FaultyStream, self._faults.create_watch_fault(), self._faults.ensure_active(), context
+            )
         self._open_streams.add(context)
         try:
             return await handler(context, accept)

@@ -117,7 +117,7 @@ def _build_effect_schemas() -> dict[str, JsonObject]:
     )
     watch = describe_object(
         "A disruption of an established watch. If match.resources names pods/log, pods/exec or pods/attach, `after` "
-        "with the ending Close or Reset also ends a followed log or a session.",
+        "and `silence` with the ending Close or Reset also apply to a followed log or a session.",
         {
             "afterEvents": describe_integer("End the watch after this many events, excluding bookmarks."),
             "beforeEvent": describe_integer(
@@ -128,8 +128,9 @@ def _build_effect_schemas() -> dict[str, JsonObject]:
             ),
             "after": describe_string(f"End the watch after this much real time. {_DURATION}"),
             "silence": describe_string(
-                "Send nothing for this much real time before the watch ends. The silence begins at `after`, "
-                f"`afterEvents` or `beforeEvent`, or else after the initial events. {_DURATION}"
+                "Send nothing for this much real time before the stream ends, even if its timeout passes or its "
+                "container exits. The silence begins at `after`, `afterEvents` or `beforeEvent`. Otherwise it begins "
+                f"after a watch's initial events, or before a log's first line. {_DURATION}"
             ),
             "delay": describe_string(f"Send each event at least this much later, in real time. {_DURATION}"),
             "ending": describe_string(

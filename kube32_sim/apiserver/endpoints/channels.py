@@ -54,10 +54,8 @@ class StreamOptions:
 class ChannelConnection:
     """The WebSocket of an exec or attach request. Implements `ProcessStreams`.
 
-    With `tty`, stderr is merged into stdout. The terminal's size is ignored.
-
-    Attributes:
-        before_send: Called before output or the final Status is sent. It may call `mute`.
+    With `tty`, stderr is merged into stdout. The terminal's size is ignored. While the request is stalled, output is
+    held back until `flush` is called.
     """
 
     def __init__(self, context: RequestContext, options: StreamOptions, clock: Clock, streams: StreamTracker) -> None:
@@ -72,7 +70,9 @@ class ChannelConnection:
         self.socket = websockets.WebSocket(context, self._protocol)
         self.has_stdin = options.stdin
         self.tty = options.tty
-        self.before_send: Callable[[], None] = lambda: None
+        self._context = context
+        self._held = bytearray()
+        self._flushed = asyncio.Event()
         self._is_muted = False
         self._input: deque[bytes] = deque()
         self._input_bytes = 0
@@ -162,34 +162,45 @@ class ChannelConnection:
         elif self._options.stderr:
             self._write(Channel.STDERR, data)
 
-    def write_status(self, status: JsonObject) -> None:
-        """Send the result. Before version 4, only a failure is reported, as plain text."""
-        self.before_send()
+    async def finish(self, status: JsonObject) -> None:
+        """Send the result and close the socket. Before version 4, only a failure is reported, as plain text."""
+        while self._context.is_stalled and not self._is_muted:
+            self._flushed.clear()
+            await self._flushed.wait()
         if self._protocol.startswith(("v4", "v5")):
             self._send(Channel.STATUS, orjson.dumps(status))
         elif status["status"] == "Failure":
             self._send(Channel.STATUS, status["message"].encode())
+        await self.socket.close()
 
     def _write(self, channel: Channel, data: bytes) -> None:
-        self.before_send()
         for piece in websockets.split_data(data):
             self._send(channel, piece)
         unread = self.get_backlog_bytes()
-        if unread > MAX_OUTPUT_BACKLOG_BYTES:
+        if unread + len(self._held) > MAX_OUTPUT_BACKLOG_BYTES:
+            self._held.clear()
             self.terminate()
         elif unread > SLOW_READER_BYTES:
             self._streams.record_backlog(self, unread)
 
     def mute(self) -> None:
-        """Drop all further output, including the final Status."""
+        """Drop the output that is held back and all that follows, including the final Status."""
         self._is_muted = True
+        self.flush()
 
     def _send(self, channel: Channel, data: bytes) -> None:
-        transport = self._request.transport
-        if transport is None or transport.is_closing() or self.socket.closed or self._is_muted:
-            return
         payload = b"%d%b" % (channel, b64encode(data)) if self._base64 else bytes((channel,)) + data
-        transport.write(encode_websocket_message(payload, binary=not self._base64))
+        self._held += encode_websocket_message(payload, binary=not self._base64)
+        if not self._context.is_stalled:
+            self.flush()
+
+    def flush(self) -> None:
+        """Send the output that is held back, or drop it if the connection is muted or closed."""
+        transport = self._request.transport
+        if transport is not None and not (transport.is_closing() or self.socket.closed or self._is_muted):
+            transport.write(bytes(self._held))
+        self._held.clear()
+        self._flushed.set()
 
     def get_backlog_bytes(self) -> int:
         transport = self._request.transport

@@ -9,7 +9,9 @@ from typing import Any
 
 from aiohttp import HttpVersion11, web
 
+from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.options import parse_log_options
+from kube32_sim.apis.sim.annotations import get_node_fault
 from kube32_sim.apiserver.endpoints import websockets
 from kube32_sim.apiserver.endpoints.non_resource import TEXT_CONTENT_TYPE
 from kube32_sim.apiserver.endpoints.request_context import RequestContext
@@ -19,8 +21,8 @@ from kube32_sim.apiserver.registry import logs
 from kube32_sim.apiserver.registry.logs import AttemptIdentity, LogContents, LogFormatter
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.storage.logs import LogChunk
-from kube32_sim.storage.objects import StoredObject
-from kube32_sim.storage.watch import PassthroughEncoder, Selection, WatchBroadcaster, Watcher
+from kube32_sim.storage.objects import Event, StoredObject
+from kube32_sim.storage.watch import PassthroughEncoder, Selection, WatchBroadcaster
 
 MAX_PENDING_BYTES = 8 << 20  # a client that falls further behind is disconnected
 EXIT_GRACE_SECONDS = 1.0  # real time to wait for the last lines, which a board uploads just after reporting the exit
@@ -65,17 +67,31 @@ def watch_attempt(
     broadcaster: WatchBroadcaster,
     context: RequestContext,
     run: AttemptIdentity,
+    *,
     on_end: Callable[[], None],
-    on_unreachable: Callable[[], None],
-) -> Watcher:
-    """Call `on_end`, possibly more than once, when the requested pod is deleted or its status no longer shows `run`.
-
-    Call `on_unreachable` when the pod of an unreachable node is marked as not ready, which is about when a real API
-    server gives up on its connection to the kubelet.
+    on_lost: Callable[[], None],
+    on_reachable: Callable[[], None],
+) -> Callable[[], None]:
+    """Watch the requested pod and its node, keep `context.is_cut_off` up to date, and return a function that stops.
 
     The caller must not yield to the event loop between reading the pod and this call, or the end could be missed.
+    Each callback may be called more than once.
+
+    Args:
+        on_end: The pod was deleted, or its status no longer shows `run`.
+        on_lost: The pod of an unreachable node has ended. On a Linux node, it is enough that the pod is marked as not
+            ready, which is about when a real API server gives up on its connection to the kubelet.
+        on_reachable: Output that was held back can now be sent.
     """
     read_at = context.observed_revision
+    node = registry.get(context.to_write_request()).get_object()["spec"].get("nodeName", "")
+    context.is_cut_off = get_node_fault(logs.get_node(registry, node)).silences_node
+
+    def on_node_event(event: Event) -> None:
+        if event.stored.name == node:
+            context.is_cut_off = get_node_fault(event.stored.get_object()).silences_node
+            if not context.is_stalled:
+                on_reachable()
 
     def on_events(events: Sequence[tuple[str, StoredObject]]) -> None:
         for kind, stored in events:
@@ -83,17 +99,27 @@ def watch_attempt(
             if stored.revision <= read_at:
                 continue
             pod = stored.get_object()
-            if kind == "DELETED" or logs.has_run_ended(pod, run):
+            if has_ended := kind == "DELETED" or logs.has_run_ended(pod, run):
                 on_end()
-            elif logs.is_kubelet_unreachable(registry, pod):
-                on_unreachable()
+            if (
+                context.is_cut_off
+                and not context.is_silent
+                and (has_ended or logs.is_kubelet_unreachable(registry, pod))
+            ):
+                on_lost()
 
     selection = Selection(namespace=context.info.namespace, name=context.info.name)
     watcher = broadcaster.add_watcher(
         context.resource_type.group_resource, selection, PassthroughEncoder(), on_events, on_end
     )
     watcher.go_live()
-    return watcher
+    unsubscribe = registry.store.subscribe(on_node_event, [NODES])
+
+    def stop() -> None:
+        watcher.stop()
+        unsubscribe()
+
+    return stop
 
 
 class _LogWebSocket(websockets.OutputWebSocket):
@@ -128,7 +154,7 @@ class LogStream:
     """Sends a container's log and, if it is followed, the new output.
 
     Following ends when the container exits, the pod is deleted, `limitBytes` is reached, or the client falls too far
-    behind.
+    behind. While the request is stalled, both the output and the normal end of the log are held back.
     """
 
     def __init__(
@@ -143,13 +169,14 @@ class LogStream:
         self._uploaded = log.uploaded
         self._sent = False
         self._exited = False
-        self._done = formatter.is_at_limit
+        self._is_complete = formatter.is_at_limit
+        self._was_ended = False
         self._wake = asyncio.Event()
         self._annotated = log.annotated
 
     @property
     def is_done(self) -> bool:
-        return self._done
+        return self._was_ended or (self._is_complete and not self._context.is_stalled)
 
     async def send_all(self) -> None:
         self.end()
@@ -163,30 +190,40 @@ class LogStream:
                 return
             self._append(chunk)
 
-        watcher = watch_attempt(registry, broadcaster, self._context, run, self._on_exit, self._on_exit)
+        stop_watching = watch_attempt(
+            registry,
+            broadcaster,
+            self._context,
+            run,
+            on_end=self._on_exit,
+            on_lost=self.end,
+            on_reachable=self._wake.set,
+        )
         unfollow = registry.logs.follow(run.uid, run.container, on_output)
         try:
             await self._send_until_done()
         finally:
             unfollow()
-            watcher.stop()
+            stop_watching()
 
     async def _send_until_done(self) -> None:
         await self._response.prepare(self._context.request)
         while True:
             self._wake.clear()
-            data = bytes(self._pending)
-            self._pending.clear()
+            # The API server stores a board's log, so it can send the first part even if the board is cut off.
+            is_held = self._context.is_stalled if self._sent else self._context.is_silent
+            data = b"" if is_held else bytes(self._pending)
+            del self._pending[: len(data)]
             self._sent = False
             await self._response.write(data)
             self._sent = True
-            if self._done and not self._pending:
+            if self.is_done and (self._context.is_stalled or not self._pending):
                 break
             await self._wake.wait()
         await self._response.write_eof()
 
     def _append(self, chunk: LogChunk) -> None:
-        if self._done:
+        if self._is_complete or self._context.is_silent:
             return
         self._pending += self._formatter.format([chunk])
         self._wake.set()
@@ -194,20 +231,24 @@ class LogStream:
             self._sent = False  # Abort the connection, so that the client can tell that the log is incomplete.
             self.close()
         elif self._formatter.is_at_limit:
-            self.end()
+            self._complete()
         elif self._exited:  # The upload that was awaited has arrived. Its other lines follow synchronously.
-            asyncio.get_running_loop().call_soon(self.end)
+            asyncio.get_running_loop().call_soon(self._complete)
 
     def _on_exit(self) -> None:
         if not self._uploaded:
-            self.end()
+            self._complete()
         elif not self._exited:
             self._exited = True
-            asyncio.get_running_loop().call_later(EXIT_GRACE_SECONDS, self.end)
+            asyncio.get_running_loop().call_later(EXIT_GRACE_SECONDS, self._complete)
+
+    def _complete(self) -> None:
+        self._is_complete = True
+        self._wake.set()
 
     def end(self) -> None:
-        self._done = True
-        self._wake.set()
+        self._was_ended = True
+        self._complete()
 
     def close(self) -> None:
         """End the stream for server shutdown, without waiting for a slow client."""

@@ -50,7 +50,15 @@ class RemoteCommandHandler:
         connection = ChannelConnection(context, options, self._registry.clock, self._streams)
         session = _Session(self._registry, self._commands, connection, pod, run)
         # Nothing is awaited between reading the pod and watching it, or the container's exit could be missed.
-        watcher = watch_attempt(self._registry, self._broadcaster, context, run, session.on_container_exit, session.end)
+        stop_watching = watch_attempt(
+            self._registry,
+            self._broadcaster,
+            context,
+            run,
+            on_end=session.on_container_exit,
+            on_lost=session.end,
+            on_reachable=connection.flush,
+        )
         self._streams.add(connection)
         command: asyncio.Task[None] | None = None
         try:
@@ -65,9 +73,9 @@ class RemoteCommandHandler:
                 await session.attach(context)
         finally:
             if command is None:
-                watcher.stop()
+                stop_watching()
             else:
-                command.add_done_callback(lambda _: watcher.stop())
+                command.add_done_callback(lambda _: stop_watching())
             self._streams.discard(connection)
         return connection.socket
 
@@ -132,20 +140,15 @@ class _Session:
         self._status: JsonObject | None = None
         self._ended = asyncio.Event()
         self._container_exit: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        connection.before_send = self._end_if_node_is_unreachable
 
     @property
     def is_done(self) -> bool:
-        return self._ended.is_set()
+        return self._connection.socket.closed
 
     def end(self) -> None:
         """Close the session without a Status, as when the connection to the kubelet is lost. A command runs on."""
         self._connection.mute()
         self._ended.set()
-
-    def _end_if_node_is_unreachable(self) -> None:
-        if logs.is_kubelet_unreachable(self._registry, self._pod):
-            self.end()
 
     def on_container_exit(self) -> None:
         self._ended.set()
@@ -169,7 +172,7 @@ class _Session:
         await self._ended.wait()
         receiver.cancel()
         await asyncio.wait([receiver])
-        await self._finish(self._status or _build_exit_status(KILLED_EXIT_CODE))
+        await self._connection.finish(self._status or _build_exit_status(KILLED_EXIT_CODE))
 
     async def _run_command(self, command: Sequence[str]) -> None:
         try:
@@ -205,7 +208,7 @@ class _Session:
             cleanup.callback(self._registry.clock.spawn(forward, f"attach to {context.info.name}").cancel)
             await self._wait_until_ended()
             await self._registry.clock.task_counter.wait_until_idle()  # Let the container answer the last input.
-        await self._finish(SUCCESS)
+        await self._connection.finish(SUCCESS)
 
     def _read_earlier_output(self, context: RequestContext, tail_lines: int | None = None) -> Sequence[LogChunk]:
         options = LogOptions(self._run.container, tail_lines=tail_lines)
@@ -244,10 +247,6 @@ class _Session:
         finally:
             receiver.cancel()
         await asyncio.wait([receiver])
-
-    async def _finish(self, status: JsonObject) -> None:
-        self._connection.write_status(status)
-        await self._connection.socket.close()
 
 
 def _get_container_spec(pod: JsonObject, name: str) -> JsonObject:

@@ -27,7 +27,8 @@ class ContainerStream(Protocol):
     @property
     def is_done(self) -> bool: ...
 
-    def end(self) -> None: ...
+    def end(self) -> None:
+        """End the stream now, and drop any output that is held back."""
 
 
 class RequestContext:
@@ -41,6 +42,8 @@ class RequestContext:
         stale_reason: Why the data read may be out of date, if it is.
         stream: A factory that replaces `WatchStream` for this request, if set.
         on_container_stream: Called with the stream if this request follows a log or opens an exec or attach session.
+        is_silent: A fault has made the client's connection seem dead, for the rest of this stream.
+        is_cut_off: The node of this log or session is unreachable. Output is held back in case it returns.
         strict: Whether `--strict` applies to this request.
     """
 
@@ -48,6 +51,8 @@ class RequestContext:
         "accepted",
         "info",
         "input_size",
+        "is_cut_off",
+        "is_silent",
         "observed_revision",
         "on_container_stream",
         "query",
@@ -80,6 +85,13 @@ class RequestContext:
         self.input_size = 0
         self.stream: Callable[..., WatchStream] | None = None
         self.on_container_stream: Callable[[ContainerStream], None] | None = None
+        self.is_silent = False
+        self.is_cut_off = False
+
+    @property
+    def is_stalled(self) -> bool:
+        """Whether nothing from the container can reach the client, not even the news that it has exited."""
+        return self.is_silent or self.is_cut_off
 
     def build_stream_headers(self) -> CIMultiDict[str]:
         """Return the headers for a streamed response, with a warning if the data may be stale."""

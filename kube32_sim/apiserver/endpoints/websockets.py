@@ -73,6 +73,12 @@ class WebSocket(web.WebSocketResponse):
         self.headers.pop(hdrs.CONTENT_TYPE, None)
         if protocol:
             self.headers[hdrs.SEC_WEBSOCKET_PROTOCOL] = protocol  # aiohttp reads only the first of several headers
+        self._context = context
+
+    async def pong(self, message: bytes = b"") -> None:
+        """Answer a ping, unless the connection is meant to seem dead. Pings are how a client detects that."""
+        if not self._context.is_silent:
+            await super().pong(message)
 
 
 class OutputWebSocket(WebSocket):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.group_resources import ENDPOINTS, NODES
+from kube32_sim.apimachinery.group_resources import ENDPOINTS
 from kube32_sim.apimachinery.paths import Query, parse_bool_param
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.integers import parse_clamped
@@ -12,7 +12,7 @@ from kube32_sim.apis.sim.annotations import get_node_fault
 from kube32_sim.apiserver.admission.request import CONNECT
 from kube32_sim.apiserver.endpoints.bodies import build_body_type
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.apiserver.registry.logs import check_node_exists
+from kube32_sim.apiserver.registry.logs import check_node_exists, get_node
 from kube32_sim.apiserver.registry.registry import Registry
 
 _STREAM_FLAGS = ("stdin", "stdout", "stderr", "tty")
@@ -88,9 +88,8 @@ def check_node_assigned(registry: Registry, pod: JsonObject) -> None:
 
 def check_node_reachable(registry: Registry, name: str) -> None:
     """Raise a 503 ApiError if an injected fault has cut off a node."""
-    node = registry.store.get(NODES, name)
-    fault = None if node is None else get_node_fault(node.get_object())
-    if fault is not None and fault.silences_node:
+    fault = get_node_fault(get_node(registry, name))
+    if fault.silences_node:
         raise errors.service_unavailable(f"error dialing backend: the node {name} is {fault.kind}")
 
 

@@ -138,10 +138,15 @@ def check_node_exists(registry: Registry, pod: JsonObject) -> None:
         raise errors.not_found("", "nodes" if lenient else "pods", node)  # Upstream names the requested resource.
 
 
+def get_node(registry: Registry, name: str) -> JsonObject:
+    """Return a Node, or one without any fields if it does not exist."""
+    stored = registry.store.get(NODES, name)
+    return stored.get_object() if stored is not None else {"metadata": {}}
+
+
 def is_kubelet_unreachable(registry: Registry, pod: JsonObject) -> bool:
     """Return whether an injected fault has cut off a pod's Linux node. A board's logs are stored in the API server."""
-    stored = registry.store.get(NODES, pod["spec"]["nodeName"])
-    node = stored.get_object() if stored is not None else {"metadata": {}}
+    node = get_node(registry, pod["spec"]["nodeName"])
     return get_node_fault(node).silences_node and not reports_free_resources(node)
 
 

@@ -82,6 +82,9 @@ log = logging.getLogger(__name__)
 Middleware = Callable[[HandlerFunc, Endpoint, RequestTarget], HandlerFunc]
 """Wraps the handler of one endpoint, or returns it unchanged. It sees only authorized requests."""
 
+NonResourceInterceptor = Callable[[web.BaseRequest, RequestInfo, User], web.Response | None]
+"""Answers an authorized non-resource request in place of the server, or returns None."""
+
 
 class RequestObserver(Protocol):
     """Observes every request, and the response as the client receives it."""
@@ -158,6 +161,7 @@ class ApiHandler:
         middleware: Sequence[Middleware] = (),
         inner_middleware: Sequence[Middleware] = (),
         request_filter: RequestFilter | None = None,
+        intercept_non_resource: NonResourceInterceptor = lambda request, info, user: None,
     ) -> None:
         """Build the handler chain. The first item of each list of middleware is the outermost.
 
@@ -178,6 +182,7 @@ class ApiHandler:
         """If set, why requests without credentials are forbidden, whatever RBAC grants."""
         self._max_body_bytes = limits.max_request_body_bytes
         self._filter = request_filter
+        self._intercept_non_resource = intercept_non_resource
         self._middleware = [*middleware, self.inflight.wrap, *inner_middleware]
         self._router = Router(registry.table, self._build_handler)
 
@@ -261,6 +266,8 @@ class ApiHandler:
         if info.kind != "resource":
             if info.kind != "other":
                 holder.info = info
+            if (intercepted := self._intercept_non_resource(request, info, user)) is not None:
+                return intercepted
             return await self._handle_non_resource(request, info, query, accept)
         if request.method == "HEAD":
             return build_response(b"", 405)

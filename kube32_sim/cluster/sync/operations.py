@@ -423,10 +423,10 @@ class ClusterOperations:
             fault: An HTTP status such as 500; `conflict` (for a create, over a ResourceQuota); `reset` (the
                 connection); `lost-response` (the write is applied first); `slow:1s`; or `outage:5s` (all streams end,
                 and all requests fail for that long). For a watch, a followed log or an exec session, `close:0s` or
-                `reset:2s` ends the stream after that time. For a watch, `late:1s` delays its events, and `expire:1s`
-                withholds them for that long and then expires it. `close-before:EVENT` and `expire-before:EVENT` wait
-                for an event, such as `3` or `DELETED`, and do not send it. Apart from that of `reset`, the durations
-                shown are the defaults.
+                `reset:2s` ends the stream after that time, and `silent:1h` sends nothing for that long and then ends
+                it. For a watch, `late:1s` delays its events, and `expire:1s` withholds them for that long and then
+                expires it. `close-before:EVENT` and `expire-before:EVENT` wait for an event, such as `3` or `DELETED`,
+                and do not send it. Apart from that of `reset`, the durations shown are the defaults.
             value: The part after the colon. Type checkers accept `"late", "2s"`, but not the equivalent `"late:2s"`.
             name: A glob pattern for the name in the request's URL.
             nth: Disrupt only the nth matching request from now on.

@@ -1,7 +1,8 @@
 """Inject API faults into requests and streams (see docs/how-to/faults.md).
 
-Faults affect only resource requests over HTTP, not in-process controllers and kubelets. The `sim.kube32.io` group and
-the kube32-sim CLI are exempt, so that a scenario can always be inspected and removed.
+Faults affect only requests over HTTP, not in-process controllers and kubelets. Rules match resource requests, and an
+outage also fails discovery. The `sim.kube32.io` group and the kube32-sim CLI are exempt, so that a scenario can always
+be inspected and removed.
 
 Delays use real time. A delayed request holds no in-flight slot, so it does not block other clients.
 """
@@ -17,7 +18,8 @@ from aiohttp import web
 from kube32_sim.apimachinery import errors, group_resources
 from kube32_sim.apimachinery.authorization import format_forbidden_message
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.paths import parse_bool_param
+from kube32_sim.apimachinery.paths import RequestInfo, parse_bool_param
+from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apiserver.authorization import build_attributes
@@ -57,7 +59,7 @@ async def inject_faults(
     Injected failures raise ApiError or ConnectionResetError. If the request starts an outage, the connections of the
     affected `open_streams` are reset.
     """
-    if _is_exempt(context):
+    if _is_exempt(context.request, context.info):
         return await handler()
     attributes = _build_request_attributes(context)
     fault = scenario.evaluate(attributes, sanitize_text(context.info.path))
@@ -78,14 +80,30 @@ async def inject_faults(
     return response
 
 
-def _is_exempt(context: RequestContext) -> bool:
-    return context.resource_type.group == GROUP or _get_user_agent(context).startswith(CLI_USER_AGENT_PREFIX)
+def fail_discovery_in_outage(
+    scenario: ActiveScenario, request: web.BaseRequest, info: RequestInfo, user: User
+) -> web.Response | None:
+    """Fail a request for discovery, OpenAPI or the version if its client is in an outage, or else return None.
+
+    Health checks and metrics keep working, so that a supervisor does not restart the simulator over an injected fault.
+    """
+    client = RequestAttributes(
+        info.verb, info.group, resource="", namespace="", name="", user_agent=_get_user_agent(request), user=user.name
+    )
+    rule = scenario.find_outage(client)
+    if rule is None or info.kind in ("health", "metrics") or _is_exempt(request, info):
+        return None
+    return _fail_as_server(rule.effect, request, (FAULT_HEADER, rule.name))
+
+
+def _is_exempt(request: web.BaseRequest, info: RequestInfo) -> bool:
+    return info.group == GROUP or _get_user_agent(request).startswith(CLI_USER_AGENT_PREFIX)
 
 
 def _begin_outage(scenario: ActiveScenario, rule: Rule, store: Store, open_streams: Iterable[RequestContext]) -> None:
     """Disconnect the streams of the rule's clients, and schedule the end of the outage."""
     for context in open_streams:
-        if not _is_exempt(context) and rule.matches_client(_build_request_attributes(context)):
+        if not _is_exempt(context.request, context.info) and rule.matches_client(_build_request_attributes(context)):
             reset_connection(context.request)
     real_clock = RealClock()
     real_clock.call_at(real_clock.now() + rule.effect.outage, lambda: scenario.end_outage(rule, store.durable_revision))
@@ -117,8 +135,8 @@ async def _apply_fault(
             return _fail(effect, context, store)
     context.stream_headers.add(*header)
     if fault.watch_fault is not None and context.stream is None:
-        context.stream = partial(FaultyStream, fault.watch_fault, scenario)
-        context.on_container_stream = partial(interrupt_stream, fault.watch_fault, context.request)
+        context.stream = partial(FaultyStream, fault.watch_fault, scenario, context)
+        context.on_container_stream = partial(interrupt_stream, fault.watch_fault, context)
     response = await handler()
     if fault.delay_after:
         await real_clock.sleep(fault.delay_after)
@@ -128,15 +146,33 @@ async def _apply_fault(
 
 
 def _fail(effect: FaultEffect, context: RequestContext, store: Store) -> web.Response:
-    """Raise the error that `effect` specifies, or return a 502, which comes from a proxy and so has no Status."""
+    """Fail a resource request as `effect` specifies. Only a 502 is returned, and all other errors are raised."""
+    resource_type = context.resource_type
+    code = effect.status
+    if code == 401:
+        raise errors.unauthorized()
+    if code == 403:
+        message = format_forbidden_message(context.user, build_attributes(context.info, context.query))
+        raise errors.forbidden(resource_type.group, resource_type.plural, context.info.name, message)
+    if code == 409 and context.info.verb == "create":
+        raise _build_quota_conflict(store, context.info.namespace)
+    if code == 409:
+        raise errors.conflict(resource_type.group, resource_type.plural, context.info.name, errors.OPTIMISTIC_LOCK_MSG)
+    if code == 410:
+        raise _build_expired_error(context)
+    return _fail_as_server(effect, context.request)
+
+
+def _fail_as_server(effect: FaultEffect, request: web.BaseRequest, *headers: tuple[str, str]) -> web.Response:
+    """Raise an error that any request can get, or return a 502, which comes from a proxy and so has no Status."""
     if effect.reset:
-        reset_connection(context.request)
+        reset_connection(request)
         raise ConnectionResetError("injected connection reset")
     if effect.status == 502:
-        return web.Response(status=502, text="Bad Gateway\n")
-    if effect.status == 409 and context.info.verb == "create":
-        raise _build_quota_conflict(store, context.info.namespace)
-    raise _build_error(effect, context)
+        return web.Response(status=502, text="Bad Gateway\n", headers=dict(headers))
+    error = _build_server_error(effect)
+    error.headers = (*error.headers, *headers)
+    raise error
 
 
 def _build_quota_conflict(store: Store, namespace: str) -> ApiError:
@@ -146,18 +182,8 @@ def _build_quota_conflict(store: Store, namespace: str) -> ApiError:
     return errors.conflict(*group_resources.QUOTAS, name, errors.OPTIMISTIC_LOCK_MSG)
 
 
-def _build_error(effect: FaultEffect, context: RequestContext) -> ApiError:
-    resource_type = context.resource_type
+def _build_server_error(effect: FaultEffect) -> ApiError:
     code = effect.status
-    if code == 401:
-        return errors.unauthorized()
-    if code == 403:
-        message = format_forbidden_message(context.user, build_attributes(context.info, context.query))
-        return errors.forbidden(resource_type.group, resource_type.plural, context.info.name, message)
-    if code == 409:
-        return errors.conflict(resource_type.group, resource_type.plural, context.info.name, errors.OPTIMISTIC_LOCK_MSG)
-    if code == 410:
-        return _build_expired_error(context)
     if code == 429:
         return errors.too_many_requests(
             TOO_MANY_REQUESTS_MESSAGE, 1 if effect.retry_after is None else effect.retry_after
@@ -183,7 +209,7 @@ def _build_request_attributes(context: RequestContext) -> RequestAttributes:
     resource = (
         f"{context.resource_type.plural}/{info.subresource}" if info.subresource else context.resource_type.plural
     )
-    agent = _get_user_agent(context)
+    agent = _get_user_agent(context.request)
     user = context.user.name
     follows_log = resource == LOG and parse_bool_param(context.query.get("follow"))
     return RequestAttributes(
@@ -221,6 +247,6 @@ def _get_query_param(context: RequestContext, parameter: str) -> str:
     return (context.query.get(parameter) or ("",))[0]
 
 
-def _get_user_agent(context: RequestContext) -> str:
+def _get_user_agent(request: web.BaseRequest) -> str:
     """Return the User-Agent header, truncated and sanitized to valid UTF-8."""
-    return sanitize_text(context.request.headers.get("User-Agent", "")[:MAX_USER_AGENT_LENGTH])
+    return sanitize_text(request.headers.get("User-Agent", "")[:MAX_USER_AGENT_LENGTH])

@@ -32,6 +32,8 @@ def build_effect(fault: str) -> JsonObject:
             return {"watch": {"after": after}}
         case ["late", delay]:
             return {"watch": {"delay": delay}}
+        case ["silent", silence]:
+            return {"watch": {"silence": silence}}
         case ["expire", silence]:
             return {"watch": {"silence": silence, "ending": "Expired"}}
         case ["close-before", event]:

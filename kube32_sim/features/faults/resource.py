@@ -124,6 +124,10 @@ class ActiveScenario:
         """Whether an outage is in progress."""
         return bool(self._outages)
 
+    def find_outage(self, request: RequestAttributes) -> Rule | None:
+        """Return the rule of an outage in progress that affects the sender of a request."""
+        return next((rule for rule in self._outages.values() if rule.matches_client(request)), None)
+
     def end_outage(self, rule: Rule, revision: int) -> None:
         """Serve the rule's clients again. `revision` is the store's current one."""
         del self._outages[rule.name]
@@ -142,10 +146,9 @@ class ActiveScenario:
         self._requests += 1
         now = self._clock.now()
         elapsed = now - self._started_at
-        for rule in self._outages.values():
-            if rule.matches_client(request):
-                self._record(now, request, path, rule, latency=0.0)
-                return InjectedFault(rules=(rule.name,), failure=rule.effect)
+        if (outage := self.find_outage(request)) is not None:
+            self._record(now, request, path, outage, latency=0.0)
+            return InjectedFault(rules=(outage.name,), failure=outage.effect)
         fault = NO_INJECTION
         for active_rule in self._rules:
             rule = active_rule.rule

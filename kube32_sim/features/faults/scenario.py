@@ -64,7 +64,7 @@ class WatchFault:
 
     Attributes:
         events, seconds: The stream ends when it reaches either limit.
-        silence: Before it ends, the watch stays open for this long without sending anything.
+        silence: Before it ends, the stream stays open for this long without sending anything.
         delay: How late the watch sends each event.
         before_event: The watch ends instead of sending this event, counted from 1.
         event_type: If set, `events` and `before_event` count only the events of this type.
@@ -91,7 +91,7 @@ class WatchFault:
     @property
     def applies_to_container_streams(self) -> bool:
         """Whether the fault makes sense for a log or a session, which has no events and cannot expire."""
-        needs_events = self.counts_events or self.drops_bookmarks or self.silence or self.delay
+        needs_events = self.counts_events or self.drops_bookmarks or self.delay
         return not needs_events and self.ending != "Expired"
 
     @property

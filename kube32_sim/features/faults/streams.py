@@ -18,7 +18,7 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apiserver.endpoints.formats import WatchEncoder
-from kube32_sim.apiserver.endpoints.request_context import ContainerStream
+from kube32_sim.apiserver.endpoints.request_context import ContainerStream, RequestContext
 from kube32_sim.apiserver.endpoints.watch import WatchStream
 from kube32_sim.features.faults.resource import ActiveScenario
 from kube32_sim.features.faults.scenario import WatchFault
@@ -93,10 +93,11 @@ class FaultyStream(WatchStream):
     As on a real server, a client never receives an event or a bookmark after an event that it has missed.
     """
 
-    def __init__(self, fault: WatchFault, scenario: ActiveScenario, *args: Any) -> None:
+    def __init__(self, fault: WatchFault, scenario: ActiveScenario, context: RequestContext, *args: Any) -> None:
         super().__init__(*args)
         self._fault = fault
         self._scenario = scenario
+        self._context = context
         self._limit_reached = False
         self._is_ending = False
         self._delayed: deque[bytes] = deque()
@@ -142,6 +143,11 @@ class FaultyStream(WatchStream):
     def _deliver_oldest(self) -> None:
         super()._deliver(self._delayed.popleft())
 
+    def _on_timeout(self) -> None:
+        # `timeoutSeconds` is enforced by the server, so it cannot rescue a client from a dead connection.
+        if not self._context.is_silent:
+            super()._on_timeout()
+
     def has_unsent_events(self) -> bool:
         return super().has_unsent_events() or bool(self._delayed) or self._is_ending
 
@@ -150,6 +156,7 @@ class FaultyStream(WatchStream):
             return
         self._broadcaster.flush()  # deliver pending events first
         self._is_ending = True
+        self._context.is_silent = self._fault.silence > 0
         self._schedule(self._fault.delay + self._fault.silence, self._finish_ending)
 
     def _finish_ending(self) -> None:
@@ -165,19 +172,27 @@ class FaultyStream(WatchStream):
         self.end()
 
 
-def interrupt_stream(fault: WatchFault, request: web.BaseRequest, stream: ContainerStream) -> None:
-    """End or reset a followed log or a session after the time that the fault specifies."""
+def interrupt_stream(fault: WatchFault, context: RequestContext, stream: ContainerStream) -> None:
+    """Silence, end or reset a followed log or a session at the times that the fault specifies."""
+
+    def begin_silence() -> None:
+        context.is_silent = fault.silence > 0 and not stream.is_done
 
     def interrupt() -> None:
         if stream.is_done:  # The connection may be serving another request by now.
             return
         if fault.ending == "Reset":
-            reset_connection(request)
+            reset_connection(context.request)
         stream.end()
 
+    # Use no timer for a delay of zero. It could fire after a short command has already finished, and the fault would
+    # then have no effect.
+    real_clock = RealClock()
     if fault.seconds:
-        real_clock = RealClock()
-        real_clock.call_at(real_clock.now() + fault.seconds, interrupt)
+        real_clock.call_at(real_clock.now() + fault.seconds, begin_silence)
     else:
-        # A timer could fire after a short command has already finished, and the fault would then have no effect.
+        begin_silence()
+    if duration := (fault.seconds or 0.0) + fault.silence:
+        real_clock.call_at(real_clock.now() + duration, interrupt)
+    else:
         asyncio.get_running_loop().call_soon(interrupt)

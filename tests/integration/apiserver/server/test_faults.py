@@ -422,7 +422,12 @@ async def test_outage_ends_streams_and_fails_requests_until_it_is_over(
     await set_faults(wire, rule("restart", {"outage": f"{NEVER}s", "status": 503}, {"verbs": ["create"]}, times=1))
     assert (await wire("GET", "/api/v1/secrets")).status == 200
     assert (await create(wire, "a")).status == 503
-    assert (await wire("GET", "/api/v1/secrets")).status == 503
+    for path in ("/api/v1/secrets", "/api", "/apis/apps/v1", "/openapi/v3", "/version"):
+        response = await wire("GET", path)
+        assert (response.status, response.header(FAULT_HEADER)) == (503, "restart"), path
+    for path in (SCENARIO, "/apis/sim.kube32.io/v1alpha1", "/readyz"):
+        assert (await wire("GET", path)).status == 200, path
+    assert (await wire("GET", "/api", User_Agent="kube32-sim/1.0")).status == 200
     with pytest.raises(ConnectionError):
         await anext(watch)
     await bare.client.create(MAPS, "default", {"metadata": {"name": "missed"}})
@@ -442,10 +447,11 @@ async def test_outage_spares_clients_that_its_rule_does_not_select(
 ) -> None:
     await set_faults(wire, rule("restart", build_effect(f"outage:{NEVER}s"), {"userAgents": ["unlucky"]}, times=1))
     watch = await other.watch(f"{MAPS_PATH}?watch=1")
-    for _ in range(2):
+    for path in (MAPS_PATH, MAPS_PATH, "/api"):
         async with connected(bare.port) as unlucky:
             with pytest.raises(ConnectionError):
-                await unlucky("GET", MAPS_PATH, User_Agent="unlucky")
+                await unlucky("GET", path, User_Agent="unlucky")
+    assert (await wire("GET", "/api")).status == 200
     assert (await create(wire, "a")).status == 201
     assert (await anext(watch))["type"] == "ADDED"
 
