@@ -227,7 +227,8 @@ class ExploredCluster(Cluster):
             self._take_final_state()
             has_more_objects = outcome.objects_after_test > baseline.first.objects_after_test
             return has_more_objects or bool(damage.compare_final_state(baseline, outcome))
-        if not failure.is_in_test_code or reactions.was_still_recovering(baseline, outcome, failure):
+        assert self.plan.fault is not None
+        if not failure.is_in_test_code or reactions.was_still_recovering(self.plan.fault, baseline, outcome, failure):
             return False
         return baseline.has_work_left(outcome) or any(request.retry_step is None for request in outcome.disrupted)
 

@@ -27,7 +27,7 @@ from kube32_sim.testing.exploration.launchers import ForkLauncher, Launcher, Ses
 from kube32_sim.testing.exploration.new_session import get_name_in_file
 from kube32_sim.testing.exploration.outcome import Fault
 from kube32_sim.testing.exploration.pool import RunPool
-from kube32_sim.testing.exploration.verdicts import Judgment
+from kube32_sim.testing.exploration.verdicts import Judgment, Verdict
 from kube32_sim.testing.options import ACCEPT_MARKER, FIXTURE, SUITE_PLUGIN
 
 RUNS_PER_CPU = 8
@@ -318,7 +318,7 @@ def _read_accepted(item: pytest.Item) -> Accepted:
 
 
 class _Progress:
-    """Prints each finding as soon as it is confirmed, and every few seconds how many of a test's faults are done."""
+    """Prints suspected hangs and confirmed findings at once, and every few seconds how many faults are done."""
 
     def __init__(self, item: pytest.Item, exploration: Exploration, faults: Sequence[Fault]) -> None:
         self._item = item
@@ -328,10 +328,12 @@ class _Progress:
         self._total = len(faults)
         self._done = 0
         self._announced: set[str] = set()
+        self._suspected: set[Fault] = set()
         self._clock = RealClock()
         self._shown_at = self._clock.monotonic()
 
     def show(self) -> None:
+        self._announce_suspicions()
         if len(self._exploration.judgments) > self._done:
             self._done = len(self._exploration.judgments)
             self._announce_findings()
@@ -339,6 +341,15 @@ class _Progress:
         if self._terminal is not None and now - self._shown_at >= PROGRESS_INTERVAL:
             self._shown_at = now
             self._write(f"  exploring: {self._done} of {self._total} faults done")
+
+    def _announce_suspicions(self) -> None:
+        """Name the faults whose confirmation will take long, because it has to wait for the code's own timeouts."""
+        for fault, (first, *_) in self._exploration.suspected.items():
+            if fault not in self._suspected and (first.verdict == Verdict.HANG or first.outcome.was_cut_short):
+                self._suspected.add(fault)
+                self._write(
+                    f"  suspected in {self._item.name}: {report.format_suspicion(first, self._exploration.limit)}"
+                )
 
     def _announce_findings(self) -> None:
         exploration = self._exploration

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import pairwise
 from math import inf
 from typing import NamedTuple
@@ -56,9 +56,10 @@ KINDS = {
     "close": FaultKind("the stream ends early", 1),
     "killed": FaultKind("the program is killed just after this write, and its container restarts", 1),
     "conflict": FaultKind("the write gets a conflict", 1, 409),
+    "expire": FaultKind("the watch falls silent for a second, and then expires", 1, 410),
+    "silent": FaultKind("the log falls silent, like a dead connection", 1, CONNECTION_ERROR),
     "500": FaultKind("the request gets a 500", 1, 500),
     "close-before": FaultKind("the watch closes just before this event", 2),
-    "expire": FaultKind("the watch falls silent for a second, and then expires", 2, 410),
     "late": FaultKind("the watch delivers its events a second late", 3),
     "outage": FaultKind("all of the client's requests fail for five seconds", 3, CONNECTION_ERROR),
     "reset": FaultKind("the connection is reset", 15, CONNECTION_ERROR),
@@ -127,14 +128,16 @@ def identify_poll(request: ClientRequest) -> tuple[object, ...]:
     """Return a key that is equal for reads of the same thing, whatever their resourceVersion or timeout."""
     url = urlsplit(request.uri)
     query = parse_qs(url.query)
-    return (request.verb, url.path, *(str(query.get(name)) for name in ("labelSelector", "fieldSelector", "container")))
+    parameters = ("labelSelector", "fieldSelector", "container", "command")
+    return (request.verb, url.path, *(str(query.get(name)) for name in parameters))
 
 
 def derive_faults(outcome: Outcome) -> list[Fault]:
     """Return the faults that apply to a run, in the order in which to try them.
 
-    Each kind of fault is tried once for each verb and resource before any is repeated. Within such a round the kinds
-    take turns, and those with a low cost get more turns.
+    Each distinct stream is closed first, because in trials on real projects most bugs needed a stream that ends. After
+    that, each kind of fault is tried once for each verb and resource before any is repeated. Within such a round the
+    kinds take turns, and those with a low cost get more turns.
     """
     repeats: Counter[tuple[object, ...]] = Counter()
     turns: Counter[tuple[int, str]] = Counter()
@@ -146,7 +149,18 @@ def derive_faults(outcome: Outcome) -> list[Fault]:
         turns[round_number, fault.name] += 1
         cost = KINDS[fault.name].cost * (MINOR_TARGET_FACTOR if is_minor else 1)
         ranks[fault] = (round_number, turns[round_number, fault.name] * cost, list(KINDS).index(fault.name))
-    return sorted(ranks, key=ranks.__getitem__)
+    ranked = sorted(ranks, key=ranks.__getitem__)
+    return list(dict.fromkeys([*_select_first_closes(ranked, outcome), *ranked]))
+
+
+def _select_first_closes(faults: Sequence[Fault], outcome: Outcome) -> Iterable[Fault]:
+    """Return the first `close` of each distinct stream, except for the test's own streams, which reveal no bug."""
+    requests = {(request.target, request.is_local): request for request in outcome.requests}
+    closes: dict[object, Fault] = {}
+    for fault in faults:
+        if fault.name == "close" and not (request := requests[fault.target, fault.is_local]).is_own:
+            closes.setdefault((request.is_local, request.subject), fault)
+    return closes.values()
 
 
 def _strip_number(target: str) -> str:
@@ -189,7 +203,7 @@ def _list_request_faults(request: RequestRecord) -> Iterator[str]:
     if request.code is not None and request.code >= 400:
         return
     if request.is_container_stream:
-        yield "close"
+        yield from ("close", "silent") if "-pods-log-" in request.target else ("close",)
     elif request.verb in WRITE_VERBS:
         yield "lost-response"
         if request.is_conditional or _strip_number(request.target) == "create-pods":

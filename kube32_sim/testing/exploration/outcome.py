@@ -50,6 +50,11 @@ class Fault(NamedTuple):
     def is_pod_fault(self) -> bool:
         return self.name in POD_FAULTS
 
+    @property
+    def closes_watch(self) -> bool:
+        """Whether the fault ends a watch without an error, as a healthy API server may do at any time."""
+        return self.target.startswith("watch-") and self.name in ("close", "close-before")
+
 
 @dataclass(slots=True)
 class RequestRecord:
@@ -62,6 +67,7 @@ class RequestRecord:
         is_local: The request came from a local program.
         is_own: The request is known to come from the test itself, and not from the code under test.
         is_restartable: The request came from a local program whose container would restart.
+        subject: Is equal for requests that read the same thing, such as a watch and its reconnection.
     """
 
     target: str
@@ -72,6 +78,7 @@ class RequestRecord:
     is_local: bool = False
     is_own: bool = False
     is_restartable: bool = False
+    subject: tuple[object, ...] = ()
 
 
 @dataclass(slots=True)

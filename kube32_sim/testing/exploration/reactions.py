@@ -89,15 +89,23 @@ def has_retried(outcome: Outcome, failure: Failure) -> bool:
     return any(request.retry_step is not None and request.retry_step < failure.step for request in outcome.disrupted)
 
 
-def was_still_recovering(baseline: Baseline, outcome: Outcome, failure: Failure) -> bool:
+def was_still_recovering(fault: Fault, baseline: Baseline, outcome: Outcome, failure: Failure) -> bool:
     """Return whether the code made progress, or retried for the first time, after the test had failed."""
     # Retries for Leases and Events (`CHATTER`) count as recovery only if the test timed out, for example while it
     # waited for a leader to be elected during an outage. A failed assertion may instead have caught a leader that did
     # not step down when it could not renew its Lease, and that is a bug even if a later renewal succeeds.
     is_wait = has_timed_out(baseline, outcome, failure)
     steps = [request.retry_step for request in outcome.disrupted if is_wait or request.resource not in CHATTER]
-    steps += [write.step for write in baseline.list_progress(outcome)]
+    # Code that never repeats a failed read is not recovering from it. A later write then has another source, such as a
+    # timer with which the test makes the change that the code should have waited for.
+    if not _requires_new_read(fault) or any(request.retry_step is not None for request in outcome.disrupted):
+        steps += [write.step for write in baseline.list_progress(outcome)]
     return any(step is not None and step > failure.step for step in steps)
+
+
+def _requires_new_read(fault: Fault) -> bool:
+    """Return whether a fault fails a read of objects or ends a watch. Code can do without a log or a session."""
+    return bool(re.match(r"(get|list|watch)-(?!pods-(log|exec|attach)-)", fault.target)) and fault.name != "late"
 
 
 def is_injected_error(fault: Fault, outcome: Outcome, failure: Failure) -> bool:

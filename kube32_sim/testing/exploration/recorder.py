@@ -185,7 +185,7 @@ class Recorder:
 
     def _record_request(self, request: ClientRequest, sender: StoredObject | None) -> RequestRecord:
         """Name a request that has just arrived, and give the listener the chance to disrupt it."""
-        record = RequestRecord("", request.verb, is_local=sender is not None)
+        record = RequestRecord("", request.verb, is_local=sender is not None, subject=identify_poll(request))
         record.is_container_stream = request.subresource == "exec" or self._follows_running_pod(request)
         self.request_count += request.resource not in CHATTER
         if self._is_in_spared_teardown:
@@ -338,7 +338,13 @@ class Recorder:
 
 def _identify_retry(request: ClientRequest, is_local: bool) -> tuple[object, ...]:
     """Return a key that is equal for a request and its retry. A client may also resume a watch with a list."""
-    return is_local, "list" if request.verb == "watch" else request.verb, urlsplit(request.uri).path
+    url = urlsplit(request.uri)
+    return (
+        is_local,
+        "list" if request.verb == "watch" else request.verb,
+        url.path,
+        *parse_qs(url.query).get("command", ()),
+    )
 
 
 def _list_crashes(pod: StoredObject) -> set[str]:

@@ -24,6 +24,14 @@ def format_heading(finding: Judgment) -> str:
     return f"{finding.verdict}: {finding.fault.id} ({describe(finding.fault)})"
 
 
+def format_suspicion(suspect: Judgment, limit: float) -> str:
+    """Describe a finding that awaits its second run. The text must not be mistaken for the heading of a report."""
+    return (
+        f"{suspect.verdict.lower()} after {suspect.fault.id} ({describe(suspect.fault)}); "
+        f"a second run gives the code about {limit:.0f}s to recover"
+    )
+
+
 def format_finding(group: Sequence[Judgment], command: str, limit: float) -> str:
     """Describe the first finding of a group, and name the others. `command` runs the test without faults."""
     finding = group[0]

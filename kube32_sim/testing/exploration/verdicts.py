@@ -59,6 +59,9 @@ def judge(fault: Fault, baseline: Baseline, outcome: Outcome) -> Judgment:
         verdict, evidence = _judge_passed_test(fault, baseline, outcome)
     else:
         verdict, evidence = _judge_failed_test(fault, baseline, outcome, outcome.failure)
+    if verdict == Verdict.GAVE_UP and fault.closes_watch:
+        verdict = Verdict.WRONG_RESULT
+        evidence = f"the watch ended normally, but the code gave up instead of watching again: {evidence}"
     # Frameworks such as kopf log a handler's exception and call it again. That is no crash if the code then recovers.
     has_recovered = verdict in (Verdict.SURVIVED, Verdict.INCONCLUSIVE)
     for error in reactions.list_new_errors(baseline, outcome):
@@ -130,7 +133,7 @@ def _blame_test(fault: Fault, baseline: Baseline, outcome: Outcome, failure: Fai
         return "the test skipped itself"
     if reactions.has_hit_own_request(fault, baseline, outcome, failure):
         return "the fault hit a request of the test itself"
-    if failure.is_in_test_code and reactions.was_still_recovering(baseline, outcome, failure):
+    if failure.is_in_test_code and reactions.was_still_recovering(fault, baseline, outcome, failure):
         return "the test failed while the code was still recovering"
     if failure.examines_requests and reactions.has_retried(outcome, failure):
         return "the code retried, and the test does not expect the additional request"

@@ -239,7 +239,9 @@ def test_timeout_of_the_code_itself_is_not_a_hang(suite: Suite) -> None:
     )
     write_tests(suite, "import app\n@pytest.mark.asyncio\nasync def test_waits(kube32): await app.wait(send(kube32))")
     result = suite.run(*FIRST_FAULT, "--junitxml=report.xml")
-    result.stdout.fnmatch_lines(["*test_waits: 1 fault: 1 gave up"])
+    result.stdout.fnmatch_lines(
+        ["  suspected in test_waits: hang after list-secrets-1:500 *", "*test_waits: 1 fault: 1 gave up"]
+    )
     (case,) = ElementTree.parse(suite.home / "report.xml").iter("testcase")
     assert float(case.attrib["time"]) >= 3, "the duration includes both runs, which lasted until their limits"
 

@@ -37,6 +37,8 @@ BUGS = {
         "fails-on-already-exists": ("Abandoned work", "create-pods-1:lost-response"),
         "ignores-failed-delete": ("Leak", "delete-pods-1:500", "delete-pods-1:429"),
         "trusts-followed-log": ("Wrong result", "get-pods-log-1:close"),
+        "follows-log-without-timeout": ("Hang", "get-pods-log-1:silent"),
+        "takes-end-of-watch-for-timeout": ("Wrong result", "watch-pods-1:close"),
         "ignores-deletion": ("Hang", "pod-1-pending:deleted"),
         "ignores-eviction": ("Hang", "pod-1-running:evicted"),
         "ignores-terminating": ("Hang", "pod-1-running:node-lost"),

@@ -14,6 +14,7 @@ import websocket
 
 JsonObject = dict[str, Any]
 SCRIPT = "echo first; sleep 20; echo last"
+LOG_TIMEOUT = 1.5
 RENEW_ATTEMPTS = 3
 STDOUT_CHANNEL = 1
 STATUS_CHANNEL = 3
@@ -34,10 +35,10 @@ def retry(send: Callable[[], httpx.Response]) -> httpx.Response:
         time.sleep(0.2)
 
 
-def stream_lines(http: httpx.Client, path: str, **params: str) -> Iterator[str]:
+def stream_lines(http: httpx.Client, path: str, *, timeout: float | None = None, **params: str) -> Iterator[str]:
     """Yield the lines of a watch or log until it ends for any reason."""
     try:
-        with http.stream("GET", path, params=params, timeout=None) as response:
+        with http.stream("GET", path, params=params, timeout=timeout) as response:
             if response.status_code == 200:
                 yield from response.iter_lines()
     except httpx.TransportError:
@@ -55,7 +56,9 @@ class Launcher:
         name = self.create()
         try:
             self.wait(name, "Running", "Succeeded")
-            lines = list(stream_lines(self.http, f"/pods/{name}/log", follow="true"))
+            # A launcher that trusts the followed log must not cut it short, or it would fail without faults.
+            timeout = None if self.bug in ("follows-log-without-timeout", "trusts-followed-log") else LOG_TIMEOUT
+            lines = list(stream_lines(self.http, f"/pods/{name}/log", timeout=timeout, follow="true"))
             self.wait(name, "Succeeded")
             if self.bug == "trusts-followed-log":
                 return "".join(f"{line}\n" for line in lines)
@@ -110,6 +113,8 @@ class Launcher:
                 event = json.loads(line)
                 if event["type"] != "ERROR":
                     yield None if event["type"] == "DELETED" else event["object"]
+            if self.bug == "takes-end-of-watch-for-timeout":
+                raise TaskError("timed out")
             if self.bug == "returns-with-its-watch":
                 return
 

@@ -34,6 +34,11 @@ def test_request_names_do_not_depend_on_the_number_of_polls(polls: int) -> None:
     assert list(names) == ["get-pods-1", "get-pods-2", "get-pods-3", "delete-pods-1", "get-pods-4"]
 
 
+def test_exec_is_a_poll_only_if_it_repeats_its_command() -> None:
+    requests = [build("get", f"a/exec?command=cat&command={file}") for file in "aaabc"]
+    assert [bool(name) for name in map(RequestNamer().take_name, requests)] == [True, True, False, True, True]
+
+
 def test_only_the_first_lease_renewals_are_named_and_they_do_not_end_a_poll() -> None:
     names = filter(None, map(RequestNamer().take_name, [build("update", "a", "leases"), build("get", "a")] * 4))
     assert list(names) == ["update-leases-1", "get-pods-1", "update-leases-2", "get-pods-2"]
@@ -64,6 +69,7 @@ def test_events_are_named_once_and_after_a_new_state() -> None:
         (RequestRecord("patch-jobs-1", "patch", 200, is_restartable=True), {*ERRORS, "lost-response", "killed"}),
         (RequestRecord("watch-pods-1", "watch"), {*ERRORS, "close", "late", "expire"}),
         (RequestRecord("get-pods-exec-1", "get", 101, is_container_stream=True), {*ERRORS, "close"}),
+        (RequestRecord("get-pods-log-1", "get", 200, is_container_stream=True), {*ERRORS, "close", "silent"}),
     ],
 )
 def test_request_gets_the_faults_that_apply_to_it(record: RequestRecord, names: set[str]) -> None:
@@ -92,6 +98,23 @@ def test_each_kind_is_tried_for_each_verb_and_resource_before_any_is_repeated() 
         "create-secrets-1:outage",
     ]
     assert ids[-5:] == [f"create-secrets-2:{name}" for name in ("lost-response", "500", "outage", "reset", "429")]
+
+
+def test_each_distinct_stream_of_the_code_is_closed_first() -> None:
+    requests = [
+        RequestRecord("create-pods-1", "create"),
+        RequestRecord("watch-jobs-1", "watch", subject=("jobs",), is_own=True),
+        *(RequestRecord(f"watch-pods-{number}", "watch", subject=(name,)) for number, name in enumerate("aab", 1)),
+        RequestRecord("get-pods-exec-1", "get", is_container_stream=True, subject=("ls",)),
+    ]
+    ids = list_ids(run(requests=requests))
+    assert ids[:4] == [
+        "watch-pods-1:close",
+        "get-pods-exec-1:close",
+        "watch-pods-3:close",
+        "create-pods-1:lost-response",
+    ]
+    assert ids.index("watch-pods-1:expire") < ids.index("create-pods-1:500") < ids.index("watch-pods-2:close")
 
 
 def test_own_requests_come_after_those_of_a_local_program_and_have_other_ids() -> None:

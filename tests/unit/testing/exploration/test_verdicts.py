@@ -203,6 +203,41 @@ def test_unfinished_resource_hangs_unless_the_loss_was_reported(writes: list[Wri
     assert judge(POD_FAULT, OPERATOR, outcome).verdict == verdict
 
 
+@pytest.mark.parametrize("report", [{"failure": ERROR}, {"failure": CHECK, "errors": [LOGGED]}])
+@pytest.mark.parametrize(
+    ("fault", "verdict"),
+    [
+        (Fault("watch-pods-1", "close"), Verdict.WRONG_RESULT),
+        (Fault("watch-pods-running-1", "close-before"), Verdict.WRONG_RESULT),
+        (Fault("watch-pods-1", "expire"), Verdict.GAVE_UP),
+        (Fault("get-pods-exec-1", "close"), Verdict.GAVE_UP),
+        (Fault("get-pods-log-1", "silent"), Verdict.GAVE_UP),
+    ],
+)
+def test_code_may_not_give_up_on_the_normal_end_of_a_watch(
+    fault: Fault, report: dict[str, Any], verdict: Verdict
+) -> None:
+    assert decide(fault, CLEANED_UP, run(CLEANED_UP, **report)) == verdict
+
+
+@pytest.mark.parametrize(
+    ("fault", "disrupted", "verdict"),
+    [
+        (Fault("watch-pods-1", "close"), NEVER_RETRIED, Verdict.WRONG_RESULT),
+        (Fault("get-pods-1", "500"), NEVER_RETRIED, Verdict.WRONG_RESULT),
+        (Fault("watch-pods-1", "close"), RETRIED, Verdict.INCONCLUSIVE),
+        (Fault("watch-pods-1", "late"), NEVER_RETRIED, Verdict.INCONCLUSIVE),
+        (Fault("get-pods-log-1", "silent"), NEVER_RETRIED, Verdict.INCONCLUSIVE),
+        (Fault("create-pods-1", "lost-response"), NEVER_RETRIED, Verdict.INCONCLUSIVE),
+    ],
+)
+def test_later_write_is_no_recovery_from_a_read_that_was_never_repeated(
+    fault: Fault, disrupted: list[DisruptedRequest], verdict: Verdict
+) -> None:
+    outcome = run(failure=CHECK, disrupted=disrupted, writes=[write("phase", "Done", step=FAILURE_STEP + 1)])
+    assert judge(fault, OPERATOR, outcome).verdict == verdict
+
+
 def test_what_the_code_also_says_without_faults_is_no_report() -> None:
     baseline = Baseline(
         [
