@@ -30,6 +30,7 @@ OTHER_SHELL_LINES = (
     "python3 kubelet.py",  # test_walkthroughs.py starts scripts.
     "python3 examples/",
     "etcd ",  # test_scaling.py
+    "pytest examples/exploration --kube32-explore",  # test_planted_bugs.py
     "export KUBEBUILDER_ASSETS=",  # The tests of the envtest command stand in for these two.
     "go test ",
     "python3 run.py test",  # CI runs the equivalent of these three.
