@@ -33,6 +33,7 @@ _ReasonKind = Literal[
     "LocalVolume",
 ]
 _HarmKind = Literal[
+    "DNSDown",
     "ServiceDown",
     "ServicePortDown",
     "BarePodDeleted",
@@ -48,6 +49,7 @@ _HarmKind = Literal[
     "SelectorUnmatched",
     "RouteWithoutPods",
     "WebhookWithoutPods",
+    "DNSInterrupted",
     "ServiceInterrupted",
     "BudgetViolated",
     "TolerationExpires",

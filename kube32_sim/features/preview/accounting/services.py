@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.meta import get_labels, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.discovery.endpoints import resolve_target_port
 from kube32_sim.features.preview.accounting.census import Census, Fate
-from kube32_sim.features.preview.cluster_copy.backends import Backend
+from kube32_sim.features.preview.cluster_copy.backends import DNS, Backend
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS, WORKLOAD_KINDS
 from kube32_sim.features.preview.warnings import Kind
@@ -19,13 +19,18 @@ _POD_SOURCES = (PODS, CRON_JOBS, *(SCHEDULING_KINDS[kind] for kind in WORKLOAD_K
 
 
 def report_outages(cluster: ClusterCopy) -> None:
-    """Warn about the backends that have lost their last ready pod, except those of `iter_service_failures`."""
+    """Warn about the backends that have lost their last ready pod, except those of `iter_service_failures`.
+
+    DNS has kinds of its own, because every pod needs it and it must not be cut from a list of other Services.
+    """
     for backend in _iter_outages(cluster):
         if not cluster.backends.is_available(backend):
             if not _is_disconnected(cluster, backend):
-                cluster.warnings.add("ServiceDown", str(backend), lost_nodes=cluster.scope.failed_nodes)
+                kind: Kind = "DNSDown" if DNS in backend.roles else "ServiceDown"
+                cluster.warnings.add(kind, str(backend), lost_nodes=cluster.scope.failed_nodes)
         elif backend.roles:
-            cluster.warnings.add("ServiceInterrupted", str(backend), lost_nodes=cluster.scope.failed_nodes)
+            kind = "DNSInterrupted" if DNS in backend.roles else "ServiceInterrupted"
+            cluster.warnings.add(kind, str(backend), lost_nodes=cluster.scope.failed_nodes)
         else:
             cluster.warnings.add("InternalServiceInterrupted", backend.name.removeprefix("Service "))
 

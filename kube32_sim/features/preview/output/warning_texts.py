@@ -19,6 +19,7 @@ TEXTS: dict[Kind, str] = {
     "RolloutWaitsForNode": "{0} waits for pods to stop on nodes that are not Ready: {objects}",
     "LocalVolume": "a node-local volume ties these pods to an existing node: {objects}",
     # Severity.HARM
+    "DNSDown": "no ready pod would remain for {objects}",
     "ServiceDown": "no ready pod would remain for {objects}",
     "ServicePortDown": (
         "Service ports would have no endpoints, because no ready pod has their named targetPort: {objects}"
@@ -36,6 +37,7 @@ TEXTS: dict[Kind, str] = {
     "SelectorUnmatched": "no pod or workload matches the selector of Service {objects}",
     "RouteWithoutPods": "traffic would be sent where no pod is ready, to {objects}",
     "WebhookWithoutPods": 'webhook "{0}" rejects requests until Service {objects} has a ready pod',
+    "DNSInterrupted": "until a replacement has started, no pod would be ready for {objects}",
     "ServiceInterrupted": "until a replacement has started, no pod would be ready for {objects}",
     "BudgetViolated": "fewer pods would stay ready than required by PodDisruptionBudget {objects}",
     "TolerationExpires": (

@@ -18,9 +18,9 @@ MAX_NAMES = 3  # names listed in a message before "and N more"
 MAX_WARNING_LINES = 4  # not counting the reasons and the closing line
 _MAX_REASONS = 5  # of each kind
 _RELEVANT: dict[Verdict, set[Severity]] = {
-    "yes": {Severity.HARM, Severity.UNCERTAIN, Severity.OPTIMISTIC, Severity.DELAY},
+    "yes": {Severity.REASON, Severity.HARM, Severity.UNCERTAIN, Severity.OPTIMISTIC, Severity.DELAY},
     "no": {Severity.HARM, Severity.UNCERTAIN, Severity.PESSIMISTIC},
-    "number": {Severity.HARM, Severity.UNCERTAIN, Severity.OPTIMISTIC, Severity.PESSIMISTIC},
+    "number": {Severity.REASON, Severity.HARM, Severity.UNCERTAIN, Severity.OPTIMISTIC, Severity.PESSIMISTIC},
 }
 _SINGULAR = {"s": "", "is": "is", "was": "was", "its": "its"}
 _PLURAL = {"s": "s", "is": "are", "was": "were", "its": "their"}
@@ -41,7 +41,7 @@ def summarize_warnings(warnings: Iterable[PreviewWarning], verdict: Verdict) -> 
     lines: list[str] = []
     rest = []
     for group in _group_by_kind(warnings):
-        if group[0].severity is Severity.REASON:
+        if group[0].severity is Severity.REASON and verdict == "no":
             reasons += (f"Reason: {text}" for text in _summarize_kind(group, _MAX_REASONS))
         elif group[0].severity in _RELEVANT[verdict] and len(lines) < MAX_WARNING_LINES:
             lines.append(f"Warning: {_summarize_kind(group)[0]}")
@@ -92,5 +92,5 @@ def _list_objects(warnings: Iterable[PreviewWarning], *, with_causes: bool = Fal
         for warning in warnings
         for name in warning.objects
     )
-    # The list may be cut short, so start with the components that the whole cluster depends on, such as its DNS.
+    # The list may be cut short, so start with the components that the whole cluster depends on.
     return sorted(names, key=lambda name: "kube-system/" not in name)

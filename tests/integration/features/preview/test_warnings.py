@@ -7,7 +7,7 @@ import pytest
 from kube32_sim.features.preview.output.warning_texts import TEXTS
 from kube32_sim.features.preview.output.warnings import format_warnings, summarize_warnings
 from kube32_sim.features.preview.warnings import SEVERITIES, PreviewWarning, Severity, Warnings
-from tests.integration.features.preview.exports import node, running, service, webhook, workload
+from tests.integration.features.preview.exports import node, running, service, updated, webhook, workload
 from tests.integration.features.preview.helpers import requesting
 from tests.support.objects import named_pod
 
@@ -40,6 +40,11 @@ def test_warning_gets_a_line_only_if_it_could_reverse_the_answer(verdict, shown)
     assert all(name in closing for name in {"hook", "hopeful", "risky"}.difference(shown))
 
 
+def test_reason_for_a_no_is_a_warning_if_the_answer_is_yes():
+    (line,) = summarize_warnings([PreviewWarning("ControlPlaneLost", ("a",), ("etcd",))], "yes")
+    assert line.startswith("Warning: the control plane (etcd) would stop")
+
+
 def test_line_has_three_names_and_a_count_and_starts_with_system_components():
     warnings = Warnings()
     warnings.add("ServiceDown", ["a", "b", "c", "d"], lost_nodes=["n1"])
@@ -47,6 +52,15 @@ def test_line_has_three_names_and_a_count_and_starts_with_system_components():
     assert summarize_warnings(warnings, "yes") == [
         "Warning: no ready pod would remain for kube-system/dns, a, b and 2 more"
     ]
+
+
+def test_dns_is_not_cut_from_a_list_of_services(preview_files):
+    others = [service(name, "api", type="LoadBalancer") for name in "abc"]
+    dns = updated(service("resolver", "api"), "metadata", labels={"k8s-app": "coredns"})
+    assert (
+        "cluster DNS"
+        in preview_files([*NODES, *running("api", "a"), *others, dns], [], "--drain", "a", output="table")[2]
+    )
 
 
 @pytest.mark.parametrize("output", ["table", "wide", "json"])
