@@ -95,8 +95,8 @@ def _add_scheduling_options(parser: argparse.ArgumentParser) -> None:
         "--output",
         choices=("table", "wide", "json", "yaml"),
         metavar="FORMAT",
-        help="Output format: table, wide, json or yaml. All formats except table include per-node results. "
-        "(default: table, or json with --operations)",
+        help="Output format: table, wide, json or yaml. All formats except table include per-node results "
+        "and all warnings. (default: table, or json with --operations)",
     )
     parser.add_argument(
         "--limit",
