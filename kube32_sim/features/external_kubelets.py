@@ -18,7 +18,8 @@ from kube32_sim.apimachinery.group_resources import LEASES, NODES
 from kube32_sim.apimachinery.meta import find_condition, get_name, get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import IDLE_POLL_SECONDS, Clock, RealClock, parse_optional_time
+from kube32_sim.apimachinery.util.clock import Clock, RealClock, parse_optional_time
+from kube32_sim.apimachinery.util.clock_driver import ClockDriver
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apimachinery.util.ticking_clock import TickingClock
@@ -79,6 +80,7 @@ class ExternalKubelets(KindHook):
         self.wait_notice = ""
         self._store = store
         self._clock = clock
+        self._driver = ClockDriver(clock)
         self._real = RealClock()
         self._monitor: NodeMonitorBase | None = None
         self._last_heartbeats: dict[str, float] = {}  # by node name, on the monotonic real clock
@@ -284,11 +286,11 @@ class ExternalKubelets(KindHook):
     async def _wait_for_evidence(self, clock: TickingClock, seconds: float) -> None:
         since = self._real.monotonic()
         if self.get_unproven_expiry(since) <= clock.now() + seconds:
-            clock.set_ceiling(self, clock.now())
+            self._driver.set_ceiling(clock.now())
             await clock.settle()  # This also starts the kubelets of nodes that have just been imported.
             while self.get_unproven_expiry(since) <= clock.now() + seconds:
                 self.wait_notice = self.wait_notice or self.announce_long_wait(since, clock.now() + seconds)
-                await self._real.step(self._real.now() + IDLE_POLL_SECONDS)
+                await self._driver.pause()
                 if self._is_stopped:
                     raise RuntimeError("the cluster was stopped while an advance waited for a node's heartbeat")
         self.report_dead_kubelets()
@@ -296,7 +298,7 @@ class ExternalKubelets(KindHook):
     def _end_jump(self, warn: Callable[[Sequence[str]], None] | None) -> None:
         if isinstance(self._clock, TickingClock):
             self._credited_times.update(dict.fromkeys(self._seen_in_jump or (), self._clock.now()))
-            self._clock.set_ceiling(self, inf)
+            self._driver.set_ceiling(inf)
         self._seen_in_jump = None
         self.wait_notice = ""
         for listener in tuple(self._listeners):  # The timeouts of the surviving nodes now count from the jump's end.

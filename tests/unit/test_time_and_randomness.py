@@ -55,6 +55,7 @@ ALLOWED = {
     "kube32_sim/kubelet/runtime/local/isolated_network.py": {"asyncio.timeout"},
     "kube32_sim/cluster/quiet.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/features/external_kubelets.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/apimachinery/util/clock_driver.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/cluster/sync/pacing.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/cluster/sync/wait.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/cluster/dependencies.py": {"kube32_sim.apimachinery.util.clock.RealClock"},

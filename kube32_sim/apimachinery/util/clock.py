@@ -5,6 +5,7 @@ work that each one triggers finish before firing the next. It skips heartbeats a
 time and idle nodes are free (`deferred_writes.py`). `ticking_clock.py` defines a variant that moves by itself.
 
 `VirtualClock._move` is the only loop that moves a clock. Advances, steps and ticks differ in where they end.
+Components that pace a clock do so through `clock_driver.py`.
 
 To detect when that work has finished, a clock counts busy tasks. A task started with `spawn` is busy unless it is
 waiting in `sleep` or on a `Signal`, as work queues and in-process watches do.

@@ -1,4 +1,4 @@
-"""Move the cluster's clock during a wait, as fast as the programs that use the cluster can follow."""
+"""Decide how fast the cluster's clock may move during a wait, so that the programs that use the cluster can follow."""
 
 from __future__ import annotations
 
@@ -6,13 +6,13 @@ from collections.abc import Callable
 from math import inf
 
 from kube32_sim.apimachinery.util.clock import (
-    IDLE_POLL_SECONDS,
     MAX_TIME,
     Clock,
     RealClock,
     VirtualClock,
     round_to_micros,
 )
+from kube32_sim.apimachinery.util.clock_driver import ClockDriver
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names
 from kube32_sim.apimachinery.util.ticking_clock import TickingClock
 from kube32_sim.features.external_kubelets import ExternalKubelets
@@ -83,8 +83,8 @@ class OtherPrograms:
         return ""
 
 
-class ClockDriver:
-    """Moves a clock toward the timeout of one wait, a step at a time. Call `close` when the wait ends.
+class WaitPacer:
+    """Chooses the ceiling and the speed of the clock for each step of one wait. Call `close` when the wait ends.
 
     Args:
         timeout: Seconds on the cluster's clock.
@@ -106,15 +106,13 @@ class ClockDriver:
         self._skip_idle = skip_idle
         self._is_repeated = is_repeated
         self._real = RealClock()
-        if isinstance(clock, TickingClock):
-            clock.set_ceiling(self, clock.now())  # A fast clock could pass the timeout before the first step.
+        self._driver = ClockDriver(clock, skip_idle=skip_idle)
+        self._driver.set_ceiling(clock.now())  # A fast clock could pass the timeout before the first step.
         self._start = clock.now()
         self._until = round_to_micros(min(self._start + timeout, MAX_TIME))
         self._real_start = self._real.monotonic()
         self._real_until = self._real_start + min(timeout, MAX_REAL_WAIT)
         self._wait_notice = ""
-        self._speed_limit = inf
-        self._throttle_start = (0.0, 0.0)  # the simulated and real time at which that limit began to apply
 
     @property
     def elapsed(self) -> float:
@@ -127,8 +125,7 @@ class ClockDriver:
 
     def close(self) -> None:
         """Let a ticking clock run freely again."""
-        if isinstance(self._clock, TickingClock):
-            self._clock.set_ceiling(self, inf)
+        self._driver.set_ceiling(inf)
 
     async def step(self) -> bool:
         """Move the clock or let real time pass, and return False when the wait has timed out."""
@@ -140,9 +137,10 @@ class ClockDriver:
         elif isinstance(clock, VirtualClock):
             is_ending = self._until - clock.now() <= UNHURRIED_SECONDS
             speed = 1.0 if is_ending and self._programs.has_local_program else self._get_speed_limit()
-            has_time_left = await self._hurry(self._until, speed)
+            self._driver.set_speed(speed)
+            has_time_left = await self._driver.step(self._until)
         else:
-            has_time_left = await clock.step(self._until)
+            has_time_left = await self._driver.step(self._until)
         if is_held:
             self.held_seconds += self._real.monotonic() - step_start
         return has_time_left
@@ -166,22 +164,23 @@ class ClockDriver:
                 # Heartbeats are always due in such a wait, so it would use up its timeout at once. A kubelet script
                 # that is still starting would then find that the pods of its node have been evicted.
                 speed = min(speed, MAX_SPEEDUP)
-            clock.set_ceiling(self, limit)
-            if not await self._hurry(limit, speed) and real_time_left:
-                await self._pause()  # The limit moves with real time, so this would otherwise be a busy loop.
+            self._driver.set_ceiling(limit)
+            self._driver.set_speed(speed)
+            if not await self._driver.step(limit) and real_time_left:
+                await self._driver.pause()  # The limit moves with real time, so this would otherwise be a busy loop.
             return True
         # A node that has already outlived its expiry fails whenever its real timeout ends, so the clock need not stop.
         # It is held to real speed, because a fast clock would use up the wait's timeout before that node has failed.
         stop_at = expiry - EXPIRY_MARGIN if now < expiry else self._start + self.real_elapsed
-        clock.set_ceiling(self, min(self._until - real_time_left, stop_at))
+        self._driver.set_ceiling(min(self._until - real_time_left, stop_at))
         has_time_left = real_time_left > 0 or now < self._until
         if has_time_left:
-            self._speed_limit = inf  # The throttle must not make up for this pause afterwards.
+            self._driver.set_speed(inf)  # The driver must not make up for this pause afterwards.
             if not self._wait_notice:
                 self._wait_notice = self._programs.kubelets.announce_long_wait(
                     self._real_start, now + 2 * EXPIRY_MARGIN
                 )
-            await self._pause()
+            await self._driver.pause()
         await clock.settle()
         return has_time_left
 
@@ -199,23 +198,3 @@ class ClockDriver:
         if self._programs.needs_real_time:
             return 1.0
         return MAX_SPEEDUP if self._programs.is_following else inf
-
-    async def _hurry(self, until: float, speed: float) -> bool:
-        """Fire the next timer if `speed` allows it. Return False once the clock has reached `until` without one."""
-        if speed != self._speed_limit:
-            self._speed_limit = speed
-            self._throttle_start = (self._clock.now(), self._real.monotonic())
-        if speed == inf:
-            has_fired = await self._clock.step(until, skip_idle=self._skip_idle)
-        else:
-            start, real_start = self._throttle_start
-            has_fired = await self._clock.step(min(until, start + speed * (self._real.monotonic() - real_start)))
-        if has_fired:
-            return True
-        if self._clock.now() >= until:
-            return False
-        await self._pause()  # The throttle holds the clock back, or a concurrent wait or advance does.
-        return True
-
-    async def _pause(self) -> None:
-        await self._real.step(self._real.now() + IDLE_POLL_SECONDS)

@@ -26,7 +26,7 @@ from kube32_sim.client import CLOCKS, DEPLOYMENTS, EVENTS, JOBS, LEASES, NODES, 
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.client.references import Reference
 from kube32_sim.cluster.sync.outcomes import find_final_outcome
-from kube32_sim.cluster.sync.pacing import ClockDriver, OtherPrograms
+from kube32_sim.cluster.sync.pacing import OtherPrograms, WaitPacer
 from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.external_kubelets import ExternalKubelets
 from kube32_sim.features.faults.resource import FaultScenarioResource
@@ -363,8 +363,8 @@ async def poll_real_time(condition: Callable[[], object], seconds: float) -> boo
     return True
 
 
-def _format_real_time(driver: ClockDriver) -> str:
-    return f"{driver.real_elapsed:.1f}s of real time passed"
+def _format_real_time(pacer: WaitPacer) -> str:
+    return f"{pacer.real_elapsed:.1f}s of real time passed"
 
 
 class ConditionWaiter:
@@ -393,7 +393,7 @@ class ConditionWaiter:
     ) -> list[JsonObject]:
         """Return the objects once they meet the condition.
 
-        A futile wait ends early unless `may_others_act`. `OtherPrograms` and `ClockDriver` describe the other two.
+        A futile wait ends early unless `may_others_act`. `OtherPrograms` and `WaitPacer` describe the other two.
         """
         cluster = self._cluster
         default = VIRTUAL_TIMEOUT if isinstance(cluster.clock, VirtualClock) else REAL_TIMEOUT
@@ -407,10 +407,10 @@ class ConditionWaiter:
         )
         # The condition can depend on a heartbeat or a futile retry only if it is about one of these resources.
         skip_idle = self._target.resource not in (NODES, LEASES, EVENTS, CLOCKS)
-        driver = ClockDriver(cluster.clock, programs, seconds, skip_idle=skip_idle, is_repeated=is_repeated)
+        pacer = WaitPacer(cluster.clock, programs, seconds, skip_idle=skip_idle, is_repeated=is_repeated)
         deferred = cluster.clock.deferred_writes
         may_defer = skip_idle and isinstance(cluster.clock, VirtualClock)
-        with closing(driver), deferred.allow() if may_defer else deferred.forbid():
+        with closing(pacer), deferred.allow() if may_defer else deferred.forbid():
             await cluster.settle()
             has_time_left = True
             while True:
@@ -420,16 +420,16 @@ class ConditionWaiter:
                         await cluster.clock.wait_until_idle()  # This also waits for the deferred writes.
                     return objects
                 if not has_time_left:
-                    message = await self._format_timeout_message(objects, seconds, driver)
+                    message = await self._format_timeout_message(objects, seconds, pacer)
                     hint = '\n  hint: that is the default timeout; to wait longer, pass one such as timeout="2h"'
                     raise UsageTimeoutError(message + hint if timeout is None else message)
                 if (outcome := self._describe_final_outcome(objects)) and not may_others_act():
                     message = await self._format_failure(objects, f"can no longer be met, because {outcome}")
-                    elapsed = f"{format_duration(round(driver.elapsed))} on the cluster's clock"
-                    raise UsageTimeoutError(f"{message}\n  waited: {elapsed}; {_format_real_time(driver)}")
-                if timeout is None and driver.held_seconds >= LOCAL_TIMEOUT:
-                    raise UsageTimeoutError(await self._format_timeout_message(objects, round(driver.elapsed), driver))
-                has_time_left = await driver.step()
+                    elapsed = f"{format_duration(round(pacer.elapsed))} on the cluster's clock"
+                    raise UsageTimeoutError(f"{message}\n  waited: {elapsed}; {_format_real_time(pacer)}")
+                if timeout is None and pacer.held_seconds >= LOCAL_TIMEOUT:
+                    raise UsageTimeoutError(await self._format_timeout_message(objects, round(pacer.elapsed), pacer))
+                has_time_left = await pacer.step()
 
     async def _fetch(self) -> list[JsonObject]:
         target = self._target
@@ -455,15 +455,15 @@ class ConditionWaiter:
                 return f"{self._target.resource_type.singular}/{obj['metadata']['name']} has finished as {outcome}"
         return ""
 
-    async def _format_timeout_message(self, objects: list[JsonObject], seconds: float, driver: ClockDriver) -> str:
+    async def _format_timeout_message(self, objects: list[JsonObject], seconds: float, pacer: WaitPacer) -> str:
         clock = self._cluster.clock
         problem = f"was not met within {format_duration(seconds)}"
         if not isinstance(clock, VirtualClock):  # which includes the ticking clock
             return await self._format_failure(objects, f"{problem} (real time)")
-        problem += f" (simulated time, now {format_rfc3339(clock.now())}; {_format_real_time(driver)})"
+        problem += f" (simulated time, now {format_rfc3339(clock.now())}; {_format_real_time(pacer)})"
         message = await self._format_failure(objects, problem)
-        if driver.waited_for:
-            return f"{message}\n  waited in real time for {driver.waited_for}"
+        if pacer.waited_for:
+            return f"{message}\n  waited in real time for {pacer.waited_for}"
         if clock.speed and not objects:
             return f"{message}\n  did not wait in real time, because no other program was using the cluster"
         return message

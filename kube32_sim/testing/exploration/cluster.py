@@ -12,6 +12,7 @@ from math import inf
 from typing import Any, NamedTuple, TypeVar
 
 from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apimachinery.util.clock_driver import ClockDriver
 from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync import BlockingCluster
@@ -159,12 +160,11 @@ class ExploredCluster(Cluster):
         """Skip ahead until no object is terminating, so that the final state does not depend on grace periods."""
         if not isinstance(self.clock, VirtualClock) or self.external_kubelets.list_live_nodes():
             return
-        until = self.clock.now() + CLEANUP_TIME
         with suppress(BackgroundTaskError):  # The fixture's teardown raises this error again.
             await self.clock.settle()
-            while any(record.state == "Terminating" for record in self.outcome.objects):
-                if not await self.clock.step(until, skip_idle=True):
-                    return
+            await ClockDriver(self.clock).skip(
+                CLEANUP_TIME, is_done=lambda: all(record.state != "Terminating" for record in self.outcome.objects)
+            )
 
     async def _wait(self, condition: Callable[[], bool], seconds: float) -> None:
         """Wait until a condition holds or the time is up. The wait does not count toward the run's limit."""

@@ -1,4 +1,4 @@
-"""Move the cluster's clock during a run, so that neither the machine's load nor long waits affect it."""
+"""Set the speed of the cluster's clock during a run, so that neither the machine's load nor long waits affect it."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from contextlib import suppress
 from math import inf
 
 from kube32_sim.apimachinery.util.clock import RealClock, VirtualClock
+from kube32_sim.apimachinery.util.clock_driver import ClockDriver
 from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
 from kube32_sim.testing.exploration.injector import Injector
 from kube32_sim.testing.exploration.processes import ProcessTree, Stopwatch
@@ -58,6 +59,7 @@ class Pacer:
         self._moves_clock = skip_after is not None
         self._skip_after = skip_after or 0.0
         self._clock = recorder.cluster.clock
+        self._driver = ClockDriver(self._clock)
         self._tree = ProcessTree(os.getpid())
         self._stopwatch = Stopwatch(self._tree, ignore_own_thread=True)
         self.quiet_since = 0.0
@@ -110,16 +112,12 @@ class Pacer:
         is_client_waiting &= self._clock.now() - self._recorder.changed_at < self.max_idle_skip
         # An external kubelet sends its heartbeats in real time, so skipping ahead would make its node NotReady.
         if needs_real_time or not is_client_waiting or self._recorder.cluster.external_kubelets.list_live_nodes():
-            # Move in steps instead of calling `advance`, because steps respect a pause of the clock, which the test's
-            # own `wait_for` or `advance` may have begun.
-            until = self._clock.now() + seconds * self._clock.speed
-            while self._clock.speed and await self._clock.step(until, skip_idle=True):
-                pass
+            if self._clock.speed:
+                await self._driver.skip(seconds * self._clock.speed)
             return
         if self._injector is not None and self._injector.awaits_eviction:
-            until = self._clock.now() + MAX_EVICTION_DELAY
+            span = MAX_EVICTION_DELAY
         else:
-            until = self._clock.now() + seconds * max(MAX_SPEEDUP, self._clock.speed)
+            span = seconds * max(MAX_SPEEDUP, self._clock.speed)
         activity = self._recorder.activity
-        while self._recorder.activity == activity and await self._clock.step(until, skip_idle=True):
-            pass
+        await self._driver.skip(span, is_done=lambda: self._recorder.activity != activity)
