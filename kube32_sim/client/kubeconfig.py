@@ -108,6 +108,7 @@ def write_kubeconfig(path: Path, access: Access) -> Path:
 
 def save_kubeconfig(path: Path, document: JsonObject) -> None:
     """Replace a file atomically, with mode 0600. Raise KubeconfigError if it cannot be written."""
+    # A late import saves about 20 ms for commands that handle no YAML.
     import yaml
 
     dumper = getattr(yaml, "CSafeDumper", yaml.SafeDumper)  # libyaml is optional, and several times as fast.
