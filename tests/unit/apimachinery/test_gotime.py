@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.apimachinery import gotime
-from kube32_sim.apimachinery.gotime import TimeParseError
+from kube32_sim.apimachinery.gotime import TimeParseError, parse_go_duration
 
 
 @pytest.mark.parametrize(
@@ -57,3 +57,23 @@ def test_micro_time_requires_six_decimals() -> None:
         gotime.canonicalize_micro("2024-01-01T00:00:00Z")
     layout = "2006-01-02T15:04:05.000000Z07:00"
     assert str(raised.value) == f'parsing time "2024-01-01T00:00:00Z" as "{layout}": cannot parse "Z" as ".000000"'
+
+
+@pytest.mark.parametrize(("text", "nanos"), [("-0", 0), ("+1m.5s", 60_500_000_000), (f"-{2**63}ns", -(2**63))])
+def test_duration_is_parsed_to_the_nanosecond(text: str, nanos: int) -> None:
+    assert parse_go_duration(text) == nanos
+
+
+@pytest.mark.parametrize(
+    ("text", "problem"),
+    [
+        ("", "invalid"),
+        (".s", "invalid"),
+        (f"{2**63}ns", "invalid"),
+        ("1m5", "missing unit in"),
+        ("1d", 'unknown unit "d" in'),
+    ],
+)
+def test_invalid_duration_has_the_message_of_go(text: str, problem: str) -> None:
+    with pytest.raises(ValueError, match=f'^time: {problem} duration "{text}"$'):
+        parse_go_duration(text)
