@@ -25,7 +25,7 @@ from _pytest.runner import runtestprotocol
 from kube32_sim.cluster.sync import BlockingCluster
 from kube32_sim.options import ServeOptions
 from kube32_sim.testing import ApiWarning
-from kube32_sim.testing.exploration.client_time import skip_client_time
+from kube32_sim.testing.exploration.client_time import cap_socket_timeouts, skip_client_time
 from kube32_sim.testing.exploration.cluster import ExploredCluster, PatientFixture, RunPlan
 from kube32_sim.testing.exploration.errors import ErrorRecorder
 from kube32_sim.testing.exploration.observer import TestObserver
@@ -104,6 +104,8 @@ class ChildRun:
             config.pluginmanager.register(self, RUN_PLUGIN)
         self._test.code = inspect.unwrap(item.function).__code__
         self._errors.observe_logging()
+        if self._plan.client_time_skip and self._plan.fault and self._plan.fault.name == "silent":
+            cap_socket_timeouts(self._plan.patience / 2)  # The other half is left for the code to recover.
         if not self._plan.spares_fixtures:
             self._send(STARTED)
         with warnings.catch_warnings(record=True) as caught:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 import threading
 import time
 from collections.abc import Callable
@@ -21,3 +22,17 @@ def skip_client_time(seconds: float) -> None:
 
     for name in ("time", "monotonic", "perf_counter"):
         setattr(time, name, shift(getattr(time, name)))
+
+
+def cap_socket_timeouts(maximum: float) -> None:
+    """Shorten the timeouts that this process sets on sockets from now on. A socket without a timeout keeps none.
+
+    Airflow reads a followed log with a timeout of several minutes. It recovers from a dead connection, but too late for
+    a run's limit, and `skip_client_time` cannot end a read that has begun.
+    """
+    set_timeout = socket.socket.settimeout
+
+    def set_capped_timeout(connection: socket.socket, seconds: float | None) -> None:
+        set_timeout(connection, None if seconds is None else min(seconds, maximum))
+
+    socket.socket.settimeout = set_capped_timeout  # type: ignore[method-assign, assignment]

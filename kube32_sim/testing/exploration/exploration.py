@@ -34,6 +34,9 @@ CLIENT_TIMEOUT = 65.0
 # Longer timeouts are common too, such as Airflow's 120 seconds for a pod to start. Waiting for them would make every
 # hang take minutes, so the clocks of the code under test skip this many seconds instead.
 CLIENT_TIME_SKIP = 120.0
+# A healthy log can be quiet for a long time, so the timeouts that detect a silent one are longer still. For example,
+# aiohttp's default is five minutes.
+SILENT_LOG_TIME_SKIP = 1800.0
 # An `outage` fault lasts this many seconds, which are added to the time limit of its run.
 OUTAGE_ALLOWANCE = 5.0
 
@@ -119,7 +122,8 @@ class Exploration:
         allowance = OUTAGE_ALLOWANCE if fault.name == "outage" else 0.0
         if not is_patient:
             return plan, self._first_limit + allowance
-        skip = CLIENT_TIME_SKIP if self._timeout is None else 0.0
+        usual_skip = SILENT_LOG_TIME_SKIP if fault.name == "silent" else CLIENT_TIME_SKIP
+        skip = usual_skip if self._timeout is None else 0.0
         return plan._replace(patience=self._timeout or CLIENT_TIMEOUT, client_time_skip=skip), self.limit + allowance
 
     def repeat(self, fault: Fault) -> Judgment:

@@ -247,6 +247,29 @@ def test_timeout_of_the_code_itself_is_not_a_hang(suite: Suite) -> None:
 
 
 @pytest.mark.slow
+def test_long_read_timeout_survives_a_silent_log(suite: Suite) -> None:
+    suite.write(conftest="from kube32_sim.testing.exploration import exploration\nexploration.CLIENT_TIMEOUT = 2.0")
+    write_tests(
+        suite,
+        """
+        @pytest.mark.kube32(profile="kubernetes")
+        def test_follows(kube32):
+            spec = {"containers": [{"name": "c", "image": "busybox", "command": ["sh", "-c", "date; sleep infinity"]}]}
+            kube32.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}, "spec": spec})
+            kube32.wait_for("pod/p", "condition=Ready")
+            connection = http.client.HTTPConnection("127.0.0.1", kube32.port, timeout=300)
+            try:
+                connection.request("GET", "/api/v1/namespaces/default/pods/p/log?follow=true")
+                connection.getresponse().readline()
+            except TimeoutError:
+                pass
+            connection.close()
+        """,
+    )
+    suite.run("--kube32-fault", "get-pods-log-1:silent").stdout.fnmatch_lines(["*test_follows: Survived: *"])
+
+
+@pytest.mark.slow
 def test_test_that_relies_on_real_time_is_still_explored(suite: Suite) -> None:
     write_tests(
         suite,
