@@ -584,6 +584,10 @@ class ClusterOperations:
     ) -> Objects:
         """Wait for a condition, like `kubectl wait --for`, and return the matching objects.
 
+        As in kubectl, a status of an older generation does not meet `condition=`, and an object that is replaced by one
+        with another UID counts as deleted. Unlike kubectl, this waits for an object that does not exist yet, and
+        includes objects that come to match `labels` during the wait, except for `delete`.
+
         A ticking or virtual clock is advanced only as far as necessary, and no faster than other programs can follow.
         While another program, such as an operator or a kubelet script, could still change the outcome, a wait on a
         ticking clock does not fail before its timeout or one minute, whichever is shorter, has passed in real time too.
@@ -593,7 +597,8 @@ class ClusterOperations:
                 condition, and at least one must exist unless the condition is `delete`. An object can also be given
                 as a dict, a model, or the result of `apply`.
             condition: `condition=Available`, `condition=Ready=False`, `jsonpath={.status.phase}=Running`, `delete`,
-                `create`, or a predicate that takes the object. A LookupError or TypeError in it counts as false.
+                `create`, `rollout` (as in `kubectl rollout status`), or a predicate that takes the object. A
+                LookupError or TypeError in it counts as false.
             timeout: Duration on the cluster's clock. Defaults to 10m, or to 30s on the real clock. The default also
                 ends after a local program has held the clock to real time for a minute.
             labels: A label selector, used if `reference` is a type.
@@ -601,11 +606,12 @@ class ClusterOperations:
         Raises:
             TimeoutError: The condition was not met. The message shows the last observed state and related events. This
                 is raised at once if a Job or pod has finished otherwise, and nothing is running that could recreate it.
+                It is also raised at once if a rollout exceeds its progress deadline, or its workload is deleted.
         """
         await self._wait_until_idle()
         _check_selectors(labels=labels)
-        target = self._resolve_wait_target(reference, namespace)
-        waiter = ConditionWaiter(self.cluster, target, condition, labels)
+        target, uid = self._resolve_wait_target(reference, namespace)
+        waiter = ConditionWaiter(self.cluster, target, condition, labels, uid)
         objects = await waiter.wait(
             timeout,
             may_others_act=self._may_others_act,
@@ -615,10 +621,11 @@ class ClusterOperations:
         await self.cluster.registry.store.persist_time(self.cluster.clock.now())
         return objects
 
-    def _resolve_wait_target(self, reference: Any, namespace: str) -> Reference:
+    def _resolve_wait_target(self, reference: Any, namespace: str) -> tuple[Reference, str]:
+        """Return what to wait for, and its UID if the caller has passed a stored object."""
         table = self.cluster.registry.table
         if not isinstance(reference, Mapping | list) and not is_model(reference):
-            return parse_reference(table, reference, namespace)
+            return parse_reference(table, reference, namespace), ""
         objects = tuple(load_objects(reference, table))
         name = (objects[0].get("metadata") or {}).get("name") if len(objects) == 1 else None
         if not name:
@@ -627,7 +634,7 @@ class ClusterOperations:
             )
         resource_type = self._resolve_resource_type(objects[0])
         target_namespace = self._resolve_namespace(objects[0], namespace) if resource_type.namespaced else ""
-        return Reference(resource_type, target_namespace, name)
+        return Reference(resource_type, target_namespace, name), objects[0]["metadata"].get("uid", "")
 
     def _may_others_act(self) -> bool:
         """Return whether other code may use the API during a wait, for example to recreate a failed Job."""

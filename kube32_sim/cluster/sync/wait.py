@@ -3,28 +3,31 @@
 from __future__ import annotations
 
 import json
-import re
-import traceback
-from collections.abc import Callable, Collection, Coroutine, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import closing
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from kube32_controllers.common.node_monitor import LEASE_NAMESPACE
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.meta import get_conditions, get_nested
+from kube32_sim.apimachinery.meta import get_conditions
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import IDLE_POLL_SECONDS, Clock, RealClock, VirtualClock, format_rfc3339
 from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
 from kube32_sim.apimachinery.util.terminal import escape_unprintable
-from kube32_sim.apimachinery.util.usage_errors import UsageTimeoutError, UsageTypeError, UsageValueError
-from kube32_sim.apis.apiextensions.jsonpath import JSONPath, JSONPathError
+from kube32_sim.apimachinery.util.usage_errors import UsageTimeoutError, UsageValueError
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.client import CLOCKS, DEPLOYMENTS, EVENTS, JOBS, LEASES, NODES, PODS, REPLICA_SETS, Resource
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.client.references import Reference
+from kube32_sim.cluster.sync.conditions import (
+    ROLLOUT_RESOURCES,
+    find_rollout_failure,
+    format_condition,
+    parse_condition,
+)
 from kube32_sim.cluster.sync.outcomes import find_final_outcome
 from kube32_sim.cluster.sync.pacing import OtherPrograms, WaitPacer
 from kube32_sim.features.boards.hints import collect_hints
@@ -49,197 +52,6 @@ if TYPE_CHECKING:
     from kube32_sim.kubelet.runtime.local.rules import LocalRule
 
 
-_PHASES = ("Pending", "Running", "Succeeded", "Failed", "Bound")
-_WAITING_REASONS = (
-    "CrashLoopBackOff",
-    "ErrImagePull",
-    "ImagePullBackOff",
-    "CreateContainerConfigError",
-    "CreateContainerError",
-)
-
-
-class WaitCondition(Protocol):
-    """A condition to wait for. `text` is the condition as the user wrote it."""
-
-    text: str
-
-    def is_met(self, obj: JsonObject | None) -> bool:
-        """Return whether the condition holds. `obj` is None if the object does not exist."""
-
-    def describe(self, obj: JsonObject) -> str:
-        """Describe the relevant state of the object for a timeout message."""
-
-
-class _DeleteCondition:
-    text = "delete"
-
-    def is_met(self, obj: JsonObject | None) -> bool:
-        return obj is None
-
-    def describe(self, obj: JsonObject) -> str:
-        metadata = obj["metadata"]
-        if "deletionTimestamp" not in metadata:
-            return "the object exists and has no deletionTimestamp"
-        finalizers = ", ".join(metadata.get("finalizers") or ())
-        text = f"terminating since {metadata['deletionTimestamp']}"
-        return f"{text}; finalizers: {finalizers}" if finalizers else text
-
-
-class _CreateCondition:
-    text = "create"
-
-    def is_met(self, obj: JsonObject | None) -> bool:
-        return obj is not None
-
-    def describe(self, obj: JsonObject) -> str:
-        return "the object exists"
-
-
-class _StatusCondition:
-    """A wait condition that requires an entry in `status.conditions` to have a given status.
-
-    An entry with a stale `observedGeneration` does not satisfy it.
-    """
-
-    def __init__(self, text: str, kind: str, value: str) -> None:
-        self.text = text
-        self._kind = kind.lower()
-        self._value = value.lower()
-
-    def _find(self, obj: JsonObject) -> Mapping[str, Any] | None:
-        conditions = get_conditions(obj)
-        return next(
-            (condition for condition in conditions if str(condition.get("type", "")).lower() == self._kind), None
-        )
-
-    def is_met(self, obj: JsonObject | None) -> bool:
-        condition = self._find(obj) if obj is not None else None
-        if obj is None or condition is None or str(condition.get("status", "")).lower() != self._value:
-            return False
-        observed = condition.get("observedGeneration")
-        generation = obj["metadata"].get("generation", 0)
-        return observed is None or observed >= generation
-
-    def describe(self, obj: JsonObject) -> str:
-        condition = self._find(obj)
-        if condition is None:
-            kinds = [str(item.get("type")) for item in get_conditions(obj)]
-            text = f"condition not found; existing conditions: {', '.join(kinds) or 'none'}"
-            if (phase := self._kind.capitalize()) in _PHASES and get_nested(obj, "status.phase"):
-                text += f"; {phase} is a phase, so use jsonpath={{.status.phase}}={phase}"
-            return text
-        return format_condition(condition)
-
-
-class _JsonPathCondition:
-    """A wait condition that requires a JSONPath expression to select a single result equal to `value`.
-
-    If `value` is None, any result other than null or an empty string satisfies the condition.
-    """
-
-    def __init__(self, text: str, path: str, value: str | None) -> None:
-        self.text = text
-        self._path = JSONPath(path)
-        self._value = value
-
-    def is_met(self, obj: JsonObject | None) -> bool:
-        values = self._path.find(obj) if obj is not None else []
-        if self._value is None:
-            return any(value not in (None, "") for value in values)
-        return len(values) == 1 and _format_value(values[0]) == self._value
-
-    def describe(self, obj: JsonObject) -> str:
-        return f"{self._path.text} is {', '.join(map(_format_value, self._path.find(obj))) or 'not set'}"
-
-
-class _PredicateCondition:
-    """A wait condition that calls a user-supplied predicate with the object.
-
-    If the predicate raises LookupError or TypeError, the condition is not met, because a field may not exist yet.
-    """
-
-    def __init__(self, predicate: Callable[[JsonObject], object]) -> None:
-        self._predicate = predicate
-        self.text = getattr(predicate, "__name__", repr(predicate))
-
-    def is_met(self, obj: JsonObject | None) -> bool:
-        try:
-            result = obj is not None and self._predicate(obj)
-        except (LookupError, TypeError):
-            return False
-        except AttributeError as error:
-            if error.obj is obj:
-                error.args = (f'{error}; the function gets a dict, so write obj["status"]["phase"]',)
-            raise
-        # These objects are always true, so the wait would end without having checked anything.
-        if isinstance(result, Coroutine):
-            result.close()
-            raise UsageTypeError(f"the wait condition {self.text} must be a plain function, not an async one")
-        if isinstance(result, Iterator):
-            raise UsageTypeError(f"the wait condition {self.text} returned an iterator; wrap it in any() or all()")
-        return bool(result)
-
-    def describe(self, obj: JsonObject) -> str:
-        description = f"status is {json.dumps(obj.get('status'), default=repr)}"
-        try:
-            result = self._predicate(obj)
-        except (LookupError, TypeError) as error:
-            frame = traceback.extract_tb(error.__traceback__)[-1]
-            return f"{type(error).__name__}: {error}; {description}\n  raised at: {frame.filename}:{frame.lineno}"
-        return f"the function returned None; {description}" if result is None else description
-
-
-def _format_value(value: Any) -> str:
-    return value if isinstance(value, str) else json.dumps(value)
-
-
-_JSONPATH_PATTERN = re.compile(r"""['"]?(\{.*?\})['"]?(?:=(.*))?""", re.S)
-SYNTAX_HINT = (
-    "condition=NAME[=VALUE], jsonpath={PATH}[=VALUE], delete or create, "
-    "as in condition=Ready or jsonpath={.status.phase}=Succeeded"
-)
-
-
-def parse_condition(condition: str | Callable[[JsonObject], object]) -> WaitCondition:
-    """Parse a `kubectl wait --for` expression or wrap a predicate. Raise ValueError if it is invalid."""
-    if callable(condition):
-        return _PredicateCondition(condition)
-    if not isinstance(condition, str):
-        raise UsageTypeError(f"invalid wait condition {condition!r}: must be a function, or {SYNTAX_HINT}")
-    kind, _, rest = condition.partition("=")
-    if kind in ("delete", "create") and not rest:
-        return _DeleteCondition() if kind == "delete" else _CreateCondition()
-    if kind == "condition" and rest:
-        name, equals, value = rest.partition("=")
-        return _StatusCondition(condition, name, value if equals else "True")
-    match = _JSONPATH_PATTERN.fullmatch(rest) if kind == "jsonpath" else None
-    if match is not None:
-        try:
-            return _JsonPathCondition(condition, match[1], None if match[2] is None else _unquote(match[2]))
-        except JSONPathError as error:
-            raise UsageValueError(f"{condition!r}: {error}") from None
-    replacement = _find_replacement(condition)
-    advice = f'; use "{replacement}"' if replacement else ""
-    raise UsageValueError(f"invalid wait condition {condition!r}: must be {SYNTAX_HINT}{advice}")
-
-
-def _find_replacement(condition: str) -> str:
-    """Return the valid form of a condition such as `phase=Succeeded` or `Ready`, or "" if its meaning is unclear."""
-    field, _, value = condition.rpartition("=")
-    if value.capitalize() in _PHASES and condition.capitalize() != "Failed":  # Failed is also a condition of Jobs.
-        return f"jsonpath={{.status.phase}}={value.capitalize()}"
-    if value in _WAITING_REASONS:
-        return f"jsonpath={{.status.containerStatuses[0].state.waiting.reason}}={value}"
-    if not field and value.capitalize() in ("Ready", "Available", "Complete", "Established"):
-        return f"condition={value.capitalize()}"
-    return ""
-
-
-def _unquote(text: str) -> str:
-    return text[1:-1] if len(text) > 1 and text[0] == text[-1] and text[0] in "'\"" else text
-
-
 MAX_LINES = 10  # per section of a failure message
 
 
@@ -250,11 +62,6 @@ def format_status(obj: JsonObject) -> str:
         return ""
     scalars = ((name, value) for name, value in status.items() if not isinstance(value, list | dict))
     return ", ".join(f"{name} {value if isinstance(value, str) else json.dumps(value)}" for name, value in scalars)
-
-
-def format_condition(condition: Mapping[str, Any]) -> str:
-    reason = ": ".join(part for part in (condition.get("reason"), condition.get("message")) if part)
-    return f"{condition.get('type')}={condition.get('status')}" + (f" ({reason})" if reason else "")
 
 
 def format_pod_problems(registry: Registry, pods: Sequence[JsonObject]) -> Iterable[str]:
@@ -368,7 +175,11 @@ def _format_real_time(pacer: WaitPacer) -> str:
 
 
 class ConditionWaiter:
-    """Helper that waits until objects meet a condition and reports diagnostics on timeout."""
+    """Helper that waits until objects meet a condition and reports diagnostics on timeout.
+
+    Args:
+        uid: The UID of the object whose deletion is awaited. By default, it is read when the wait begins.
+    """
 
     def __init__(
         self,
@@ -376,12 +187,20 @@ class ConditionWaiter:
         target: Reference,
         condition: str | Callable[[JsonObject], object],
         labels: str = "",
+        uid: str = "",
     ) -> None:
         self._cluster = cluster
         self._target = target
         self._labels = labels
         self._condition = parse_condition(condition)
         self._client = cluster.client
+        self._keyword = self._condition.text if isinstance(condition, str) else ""  # A function may have any name.
+        self._original_uids = {uid} if uid and self._keyword == "delete" else set()
+        if self._keyword == "rollout" and target.resource not in ROLLOUT_RESOURCES:
+            raise UsageValueError(
+                f"{target.resource_type.plural} have no rollout: name a Deployment, DaemonSet or StatefulSet, "
+                "or use a condition such as condition=Ready"
+            )
 
     async def wait(
         self,
@@ -411,10 +230,14 @@ class ConditionWaiter:
         deferred = cluster.clock.deferred_writes
         may_defer = skip_idle and isinstance(cluster.clock, VirtualClock)
         with closing(pacer), deferred.allow() if may_defer else deferred.forbid():
+            if self._keyword in ("delete", "rollout") and not self._original_uids:
+                self._original_uids = {obj["metadata"]["uid"] for obj in await self._read(self._labels)}
             await cluster.settle()
             has_time_left = True
             while True:
                 objects = await self._fetch()
+                if self._keyword == "rollout" and (failure := self._find_rollout_failure(objects)):
+                    raise UsageTimeoutError(await self._format_failure(objects, f"failed, because {failure}"))
                 if self._is_met(objects):
                     if deferred:
                         await cluster.clock.wait_until_idle()  # This also waits for the deferred writes.
@@ -431,10 +254,22 @@ class ConditionWaiter:
                     raise UsageTimeoutError(await self._format_timeout_message(objects, round(pacer.elapsed), pacer))
                 has_time_left = await pacer.step()
 
+    def _find_rollout_failure(self, objects: list[JsonObject]) -> str:
+        if self._target.name and self._original_uids.difference(obj["metadata"]["uid"] for obj in objects):
+            return "the object has been deleted"
+        return "; ".join(filter(None, map(find_rollout_failure, objects)))
+
     async def _fetch(self) -> list[JsonObject]:
+        """Return the objects that the condition is about."""
+        if self._keyword == "delete":
+            # Follow the original objects: one that is replaced has been deleted, and one that is relabeled has not.
+            return [obj for obj in await self._read(labels="") if obj["metadata"]["uid"] in self._original_uids]
+        return await self._read(self._labels)
+
+    async def _read(self, labels: str) -> list[JsonObject]:
         target = self._target
         if not target.name:
-            return (await self._client.list(target.resource, target.namespace, label_selector=self._labels)).items
+            return (await self._client.list(target.resource, target.namespace, label_selector=labels)).items
         try:
             return [await self._client.get(target.resource, target.namespace, target.name)]
         except ApiError as error:

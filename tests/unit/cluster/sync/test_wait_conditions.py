@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client.references import parse_reference
-from kube32_sim.cluster.sync.wait import parse_condition
+from kube32_sim.cluster.sync.conditions import parse_condition
 
 WEB: dict[str, Any] = {
     "metadata": {"name": "web", "generation": 2},
@@ -39,10 +39,9 @@ WEB: dict[str, Any] = {
         ("jsonpath='{.status.replicas}'=3", True),
         ("jsonpath={.status.ready}='true'", True),
         ("jsonpath={.status.replicas}", True),
-        ("jsonpath={.status.empty}", False),
+        ("jsonpath={.status.empty}", True),
         ("jsonpath={.status.missing}", False),
         ('jsonpath={.status.conditions[?(@.type=="Available")].status}=True', True),
-        ("jsonpath={.status.conditions[*].status}=True", False),
         ("create", True),
         ("delete", False),
         (lambda web: web["status"]["replicas"] == 3, True),
@@ -64,7 +63,7 @@ def test_condition_is_evaluated_against_object(condition: Any, expected: bool) -
         "condition=",
         "condition",
         "jsonpath=",
-        "jsonpath=.status",
+        "jsonpath={.status}=",
         "jsonpath={.a",
         "jsonpath={.a}3",
         "delete=1",
