@@ -56,6 +56,12 @@ def canonicalize_micro(text: str) -> str | None:
     return timestamp.strftime("%Y-%m-%dT%H:%M:%S.%fZ").rjust(27, "0")
 
 
+def pad_to_micro(text: str) -> str:
+    """Give an RFC 3339 timestamp the six decimals and capital letters that Go requires. It is not validated."""
+    match = re.fullmatch(r"(.{10})[Tt ](.{8})(?:\.([0-9]+))?([Zz+-].*)?", text)
+    return f"{match[1]}T{match[2]}.{match[3] or '':0<6.6}{(match[4] or '').upper()}" if match else text
+
+
 def _is_valid_date(text: str) -> bool:
     try:
         datetime.fromisoformat(text)

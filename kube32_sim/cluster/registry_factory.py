@@ -147,8 +147,8 @@ def _build_board_hooks(profile: Profile, deps: ClusterDependencies, *, has_sched
     if profile.api.warn_about_boards and profile.has_controllers:
         blobs = BlobStore(deps.store, deps.clock, deps.ids)
         hooks.append(PodWarningHook(deps.store, blobs, has_scheduler=has_scheduler))
-    if "node-lifecycle" in profile.controllers:
-        hooks.append(LeaseWarningHook(deps.store))
+    if profile.api.lenient or "node-lifecycle" in profile.controllers:
+        hooks.append(LeaseWarningHook(deps.store, deps.clock))
     if profile.api.lenient and "deployment" in profile.controllers:
         hooks.append(DeploymentCountHook())
     if profile.api.strict:

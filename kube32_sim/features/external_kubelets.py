@@ -86,6 +86,7 @@ class ExternalKubelets(KindHook):
         self._last_heartbeats: dict[str, float] = {}  # by node name, on the monotonic real clock
         self._recovery_deadlines: dict[str, float] = {}  # by node name, on the same clock; see `_awaits_recovery`
         self._credited_times: dict[str, float] = {}  # by node name; see `get_credited_time`
+        self._repeats_renew_time: dict[str, bool] = {}  # by node name, for the last write of its Lease
         self._seen_in_jump: set[str] | None = None  # None unless a jump is in progress
         self._failures_in_jump: list[str] = []
         self._jump_lock = asyncio.Lock()
@@ -117,7 +118,8 @@ class ExternalKubelets(KindHook):
         # A node's timeout starts when it registers. While the cluster's clock is paused, a timestamp that is read from
         # it cannot change.
         is_registration = write.old is None and write.request.resource_type.group_resource == NODES
-        if is_registration or (time is not None and (new != old or _is_reading_of(time, self._clock.now()))):
+        is_heartbeat = time is not None and (new != old or _is_reading_of(time, self._clock.now()))
+        if is_registration or is_heartbeat:
             self._last_heartbeats[name] = self._real.monotonic()
             if self._seen_in_jump is not None:
                 self._seen_in_jump.add(name)
@@ -125,6 +127,8 @@ class ExternalKubelets(KindHook):
         # in one of them, with advances in between, and the node controller sees only the first report.
         if time and new == old and time.is_integer() and _is_reading_of(time, self._real.now(), MAX_REQUEST_DELAY):
             self._credited_times[name] = self._clock.now()
+        elif write.request.namespace == LEASE_NAMESPACE:
+            self._repeats_renew_time[name] = time is not None and not is_heartbeat
 
     def is_alive(self, node: JsonObject) -> bool:
         """Return whether a node has an external kubelet that must not fail, whatever the cluster's clock shows."""
@@ -209,6 +213,11 @@ class ExternalKubelets(KindHook):
         if monitor is None or monitor.has_local_kubelet(name) or get_node_fault(node).kind:
             return ""
         timeout = format_duration(monitor.get_timeout(node))
+        if self._repeats_renew_time.get(name):
+            return (
+                f"node {name} failed because the spec.renewTime of its Lease did not change for {timeout}; a write "
+                "that repeats it is no heartbeat, so send a new time with each renewal"
+            )
         return _FAILURE_HINTS.get(self._clock.mode, "").format(name=name, timeout=timeout)
 
     def list_live_nodes(self) -> list[str]:

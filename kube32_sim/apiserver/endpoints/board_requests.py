@@ -29,14 +29,14 @@ from kube32_sim.apiserver.registry.registry import Registry
 MAX_UPLOAD_BYTES = 512 * 1024
 _USER_AGENT = "kubelet/v1.33.0"
 _MAX_WARNING_BYTES = 512  # half of the buffer into which a board reads the response head
-_JSON_PATCH_TARGETS = frozenset((("Node", ""), ("Node", "status"), ("Pod", "status")))
+_JSON_PATCH_TARGETS = frozenset((("Lease", ""), ("Node", ""), ("Node", "status"), ("Pod", "status")))
 
 
 def get_patch_content_type(context: RequestContext) -> str:
     """Return the effective media type of a PATCH request.
 
-    Boards label their merge patches of Nodes and Pod status as `application/json`. For lenient resource types, such
-    requests are treated as merge patches.
+    Boards label their merge patches of Nodes, Leases and Pod status as `application/json`. For lenient resource types,
+    such requests are treated as merge patches.
     """
     content_type = context.request.headers.get("Content-Type", "")
     resource_type = context.resource_type

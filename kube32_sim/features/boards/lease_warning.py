@@ -1,4 +1,4 @@
-"""Tell the author of a kubelet that renewing a Lease does not make a node Ready again."""
+"""Tell the author of a kubelet why writing a Lease does not keep a node Ready, or make it Ready again."""
 
 from __future__ import annotations
 
@@ -7,8 +7,9 @@ import logging
 from kube32_controllers.common.node_monitor import REASON_STATUS_UNKNOWN
 
 from kube32_sim.apimachinery.group_resources import LEASES, NODES
-from kube32_sim.apimachinery.meta import get_conditions, get_name
+from kube32_sim.apimachinery.meta import get_conditions, get_name, get_nested
 from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.util.clock import Clock, format_rfc3339_micro
 from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.kubelet.node.objects import LEASE_NAMESPACE
@@ -22,9 +23,11 @@ log = logging.getLogger(__name__)
 
 
 class LeaseWarningHook(KindHook):
-    """Hook that warns when an external kubelet renews the Lease of a node that was marked Unknown."""
+    """Hook that warns when a kubelet repeats a renewTime, or renews the Lease of a node that was marked Unknown."""
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: Store, clock: Clock) -> None:
+        self._clock = clock
+        self._logged_repeats: set[str] = set()  # node names
         self._store = store
         # For each node, this holds the start of its latest outage and the number of renewals since then.
         self._outages: dict[str, tuple[str | None, int]] = {}
@@ -33,11 +36,29 @@ class LeaseWarningHook(KindHook):
         return resource_type.group_resource == LEASES
 
     async def commit(self, write: Write) -> None:
-        name = get_name(write.obj)
-        stored = self._store.get(NODES, name) if write.request.namespace == LEASE_NAMESPACE else None
-        if (
-            stored is None or REASON_STATUS_UNKNOWN.encode() not in stored.raw
-        ):  # The test spares healthy nodes from being decoded.
+        if write.request.namespace != LEASE_NAMESPACE:
+            return
+        old, new = (get_nested(lease, "spec.renewTime") for lease in (write.old, write.obj))
+        # While the cluster's clock stands still, the time that the server fills in cannot change.
+        if write.old and write.request.resource_type.lenient and old == new != format_rfc3339_micro(self._clock.now()):
+            self._warn_about_repeat(write, get_name(write.obj))
+        self._warn_if_unknown(write, get_name(write.obj))
+
+    def _warn_about_repeat(self, write: Write, name: str) -> None:
+        warning = (
+            f"spec.renewTime is unchanged, so this write is no heartbeat of node {name}; send a new time with each "
+            "renewal, or PUT the Lease without renewTime so that the server fills it in"
+        )
+        if warning not in write.warnings:  # A commit is repeated after a conflict with another replica.
+            write.warnings.append(warning)
+        if name not in self._logged_repeats:  # Scripts rarely read Warning headers.
+            self._logged_repeats.add(name)
+            log.warning("%s", warning)
+
+    def _warn_if_unknown(self, write: Write, name: str) -> None:
+        stored = self._store.get(NODES, name)
+        # Searching the encoded node spares healthy nodes from being decoded.
+        if stored is None or REASON_STATUS_UNKNOWN.encode() not in stored.raw:
             return
         node = stored.get_object()
         ready = next((condition for condition in get_conditions(node) if condition.get("type") == "Ready"), {})

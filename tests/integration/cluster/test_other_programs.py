@@ -232,13 +232,16 @@ async def test_renewal_that_repeats_the_time_of_the_paused_clock_counts() -> Non
         assert (failures, cluster.clock.now()) == ({}, EPOCH + 7200)
 
 
-async def test_write_that_repeats_an_old_renew_time_is_no_heartbeat() -> None:
+async def test_write_that_repeats_an_old_renew_time_is_no_heartbeat(caplog: pytest.LogCaptureFixture) -> None:
     async with build_cluster(1) as cluster:
         failures = record_failures(cluster)
         await register(cluster, renewTime="2020-01-01T00:00:00.000000Z")
+        await renew(cluster, now=lambda: parse_time("2020-01-01T00:00:00Z"))
         async with repeat(lambda: renew(cluster, now=lambda: parse_time("2020-01-01T00:00:00Z"))):
             await cluster.advance("1h")
         assert failures == {"desk": EPOCH + 1}
+    assert caplog.text.count("spec.renewTime is unchanged") == 1
+    assert "failed because the spec.renewTime of its Lease did not change" in caplog.text
 
 
 async def test_script_that_never_updates_a_recent_renew_time_loses_its_node() -> None:

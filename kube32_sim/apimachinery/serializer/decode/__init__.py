@@ -43,7 +43,7 @@ def decode_value(
         schema_key: Name of the OpenAPI definition.
         exact: Raise `InexactNumberError` if the result depends on how a float was written.
         converting: Use the error messages that upstream gives for the result of a strategic merge patch.
-        lenient: Accept kube32's volume source and unrecognized quantity suffixes.
+        lenient: Accept kube32's volume source, unrecognized quantity suffixes, and any RFC 3339 time in a Lease.
         warnings: List to which a message is appended for each quantity with an unrecognized suffix.
 
     Raises:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from kube32_sim.apimachinery import leniency
+from kube32_sim.apimachinery import gotime, leniency
 from kube32_sim.apimachinery.serializer.decode import scalars
 from kube32_sim.apimachinery.serializer.decode.types import GoField, GoStruct, GoType, get_struct
 
@@ -207,6 +207,8 @@ class DiagnosticDecoder:
         return scalars.normalize_time(self._require_string(value))
 
     def decode_microtime(self, go_type: GoType, value: Any) -> Any:
+        if self._lenient and self._fields[-1] in ("acquireTime", "renewTime"):  # Only a Lease has these fields.
+            value = gotime.pad_to_micro(self._require_string(value))
         return scalars.normalize_microtime(self._require_string(value))
 
     def _require_string(self, value: Any) -> str:

@@ -78,7 +78,6 @@ async def test_non_board_requests_get_upstream_responses(send):
     assert "renewTime" not in (await send("POST", leases, LEASE)).json()["spec"]
     assert (await send("POST", leases, LEASE)).status == 409
     assert (await send("PUT", f"{leases}/n", LEASE)).status == 422
-    assert (await send("PATCH", f"{leases}/n", {})).status == 415
     patched = await send("PATCH", POD, pod_status(), Content_Type="application/merge-patch+json")
     assert patched.json()["status"]["phase"] == "Pending"
 

@@ -98,3 +98,31 @@ async def test_wasm_pod_with_probe_without_handler_runs_with_a_warning(strict):
         assert "has no handler in livenessProbe" in response.header("warning")
         await cluster.advance(2)
         assert (await send("GET", f"{PODS}/p")).json()["status"]["phase"] == "Running"
+
+
+LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
+
+
+@pytest.mark.parametrize(
+    ("sent", "stored"),
+    [
+        ("2000-01-01T00:00:01Z", "2000-01-01T00:00:01.000000Z"),
+        ("2000-01-01t00:00:01.5z", "2000-01-01T00:00:01.500000Z"),
+        ("2000-01-01T02:00:01.123456789+02:00", "2000-01-01T00:00:01.123456Z"),
+        ("2000-01-01T00:00:01", None),
+        ("soon", None),
+    ],
+)
+async def test_only_kube32_accepts_any_rfc3339_time_in_a_lease(lenient, wire, sent, stored):
+    lease = {"metadata": {"name": "desk"}, "spec": {"acquireTime": sent, "renewTime": sent}}
+    assert (await wire("POST", LEASES, lease)).status == 400
+    for method, path in (("POST", LEASES), ("PUT", f"{LEASES}/desk"), ("PATCH", f"{LEASES}/desk")):
+        response = await lenient(method, path, lease, Content_Type="application/json")
+        assert response.json().get("spec") == (stored and {"acquireTime": stored, "renewTime": stored})
+        assert ("renewTime is unchanged" in str(response.headers.get("warning"))) == bool(stored and method != "POST")
+
+
+async def test_renewal_that_the_server_dates_gets_no_warning_on_a_frozen_clock(lenient):
+    for _ in range(2):
+        response = await lenient("PUT", f"{LEASES}/desk", {"metadata": {"name": "desk"}, "spec": {}})
+        assert (response.status, response.headers.get("warning")) == (200, None)
