@@ -79,11 +79,14 @@ KUBE_APISERVER = Program("kube-apiserver", "kubernetes-server", "1.34.3")
 KUBE_SCHEDULER = Program("kube-scheduler", KUBE_APISERVER.package, KUBE_APISERVER.version)
 KUBE_CONTROLLER_MANAGER = Program("kube-controller-manager", KUBE_APISERVER.package, KUBE_APISERVER.version)
 NODE = Program("node", "nodejs", "24.16.0")
+MICROPYTHON = Program("micropython", "micropython", "1.29.0")
 WINDOWS_PYTHON = Program("python.exe", "python", "3.12.14", platform="win-64")
 """Only .ci/windows uses it, under Wine."""
 
 DEFAULT_SUITE = (DEFAULT_KUBECTL, HELM[4], ETCD)
-ALL = {program.spec: program for program in (*KUBECTL.values(), *HELM.values(), ETCD, KUBE_APISERVER, NODE)}
+ALL = {
+    program.spec: program for program in (*KUBECTL.values(), *HELM.values(), ETCD, KUBE_APISERVER, NODE, MICROPYTHON)
+}
 
 
 def node() -> str:

@@ -1,0 +1,137 @@
+"""Join a cluster from MicroPython, using only modules that its ESP32 port includes.
+
+Connect the board to your network, then call `Kubelet("192.168.1.20:6443", "desk").run()`. On a computer, run
+`micropython micropython_kubelet.py 127.0.0.1:6443 desk`. This is tested on the Unix port, and has not run on hardware.
+
+Each pod is reported as Running and logs one line. Put your own code in `start` and `stop`.
+"""
+
+import gc
+import json
+import os
+import re
+import sys
+import time
+
+import requests
+
+MEMORY = 256 * 1024  # bytes that this node offers to pods
+UNITS = {"": 1, "k": 10**3, "M": 10**6, "G": 10**9, "Ki": 2**10, "Mi": 2**20, "Gi": 2**30}
+LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
+
+
+def requested_memory(container):
+    """Return a container's memory request in bytes, or the 16Ki that the scheduler assumes."""
+    text = container.get("resources", {}).get("requests", {}).get("memory", "0")
+    match = re.match("([0-9.]*)(.*)", text)
+    return int(float(match.group(1) or 0) * UNITS.get(match.group(2), 0)) or 16 * 1024
+
+
+class Kubelet:
+    """The node agent of one board. `server` is HOST:PORT or a URL, and `token` is an optional bearer token."""
+
+    def __init__(self, server, name, token=""):
+        self.url = server.rstrip("/") if "://" in server else "http://" + server
+        self.name = name
+        self.token = token
+        self.epoch = int.from_bytes(os.urandom(3), "big")  # identifies this boot in log uploads
+        self.sequence = 0
+        self.running = {}  # bytes of memory by pod UID
+
+    def send(self, method, path, body=None, tolerate=()):
+        """Send a request, and return the decoded answer to a GET, or else the status code."""
+        gc.collect()  # Collecting early keeps the small heap from fragmenting.
+        headers = {"Content-Type": "application/json", "User-Agent": "kubelet/v1.33.0"}
+        if self.token:
+            headers["Authorization"] = "Bearer " + self.token
+        data = body and json.dumps(body).encode()
+        response = requests.request(method, self.url + path, data=data, headers=headers, timeout=10)
+        try:
+            if response.status_code >= 300 and response.status_code not in tolerate:
+                raise OSError(f"{method} {path}: {response.status_code} {response.text}")
+            return response.json() if method == "GET" else response.status_code
+        finally:
+            response.close()  # A board has only a few sockets.
+
+    def register(self):
+        """Create the Node, or refresh it if it exists."""
+        labels = {"kubernetes.io/hostname": self.name, "kubernetes.io/arch": "xtensa", "kube32.io/board": "micropython"}
+        status = {"capacity": {"cpu": "1", "memory": str(MEMORY)}}
+        node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": self.name, "labels": labels}, "status": status}
+        if self.send("POST", "/api/v1/nodes", node, tolerate=[409]) == 409:
+            self.send("PATCH", f"/api/v1/nodes/{self.name}", node)
+        print("registered node", self.name)
+
+    def heartbeat(self):
+        """Renew the Lease, and report that the node is Ready and how much memory is free."""
+        # A board does not know the time, so leave out renewTime, which the server then fills in.
+        lease = {"metadata": {"name": self.name}, "spec": {"holderIdentity": self.name, "leaseDurationSeconds": 15}}
+        self.send("PUT", f"{LEASES}/{self.name}", lease)
+        free = max(0, MEMORY - sum(self.running.values()))
+        status = {"conditions": [{"type": "Ready", "status": "True"}], "allocatable": {"cpu": "1", "memory": str(free)}}
+        self.send("PATCH", f"/api/v1/nodes/{self.name}", {"status": status})
+
+    def list_pods(self):
+        """Yield this node's pods. Ask for one at a time, because a whole list may not fit in the heap."""
+        path = f"/api/v1/pods?fieldSelector=spec.nodeName%3D{self.name}&inlineImages=omit&limit=1"
+        page = self.send("GET", path)
+        yield from page.pop("items")
+        while page["metadata"].get("continue"):
+            page = self.send("GET", path + "&continue=" + page["metadata"]["continue"])
+            yield from page.pop("items")
+
+    def sync(self):
+        """Start the pods that are bound to this node, and stop those that are deleted or have moved."""
+        unwanted = set(self.running)
+        deleted = []
+        for pod in self.list_pods():
+            metadata, phase = pod["metadata"], pod["status"]["phase"]
+            path = "/api/v1/namespaces/" + metadata["namespace"] + "/pods/" + metadata["name"]
+            if "deletionTimestamp" in metadata:
+                deleted.append(path)
+            elif phase not in ("Succeeded", "Failed"):
+                unwanted.discard(metadata["uid"])
+                if phase != "Running" or metadata["uid"] not in self.running:
+                    self.start(path, metadata["uid"], pod["spec"]["containers"][0])
+        for uid in unwanted:
+            self.stop(uid)
+        for path in deleted:
+            self.send("DELETE", path + "?gracePeriodSeconds=0", tolerate=[404])
+
+    def start(self, path, uid, container):
+        """Report a pod's log and status, and reserve its memory."""
+        self.sequence += 1
+        line = {"epoch": self.epoch, "seq": self.sequence, "m": "hello from " + self.name}
+        self.send("POST", path + "/log", line, tolerate=[404])
+        state = {"name": container["name"], "image": container["image"], "ready": True, "state": {"running": {}}}
+        conditions = [{"type": kind, "status": "True"} for kind in ("PodScheduled", "ContainersReady", "Ready")]
+        status = {"phase": "Running", "conditions": conditions, "containerStatuses": [state]}
+        self.send("PATCH", path + "/status", {"status": status}, tolerate=[404])
+        self.running[uid] = requested_memory(container)
+
+    def stop(self, uid):
+        """Release a pod's memory."""
+        del self.running[uid]
+
+    def run(self, interval=2):
+        """Poll forever. Register again after any error, because a restarted server may have forgotten the node."""
+        is_registered = False
+        while True:
+            try:
+                if not is_registered:
+                    self.register()
+                    is_registered = True
+                self.heartbeat()
+                self.sync()
+            except (OSError, ValueError, MemoryError) as error:  # A response that is cut short raises ValueError.
+                print("retrying after", repr(error))
+                is_registered = False
+            time.sleep(interval)
+
+
+if __name__ == "__main__":
+    if len(sys.argv) == 3:
+        Kubelet(sys.argv[1], sys.argv[2]).run()
+    else:
+        print("usage: micropython micropython_kubelet.py HOST:PORT NODE_NAME")
+        sys.exit(2)
