@@ -111,6 +111,7 @@ def build_components(
         registry=registry,
         broadcaster=backend.http_broadcaster,
         commands=executor,
+        runtime=runtime,
         cluster_metrics=backend.metrics,
         faults=faults,
         external_kubelets=external_kubelets,

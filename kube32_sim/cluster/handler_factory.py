@@ -35,8 +35,10 @@ from kube32_sim.features.boards.external_faults import wrap_with_node_faults
 from kube32_sim.features.boards.overcommit import OvercommitDetector
 from kube32_sim.features.external_kubelets import ExternalKubelets
 from kube32_sim.features.faults.resource import FaultScenarioResource
+from kube32_sim.features.kubectl_hints import KubectlHints
 from kube32_sim.features.strict.filter import StrictFilter
 from kube32_sim.features.strict.warnings import wrap_with_warnings
+from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.watch import WatchBroadcaster
@@ -50,6 +52,7 @@ def build_handlers(
     registry: Registry,
     broadcaster: WatchBroadcaster,
     commands: RemoteCommands,
+    runtime: ContainerRuntime,
     cluster_metrics: ClusterMetrics,
     faults: FaultScenarioResource,
     external_kubelets: ExternalKubelets,
@@ -98,7 +101,7 @@ def build_handlers(
         request_metrics=request_metrics,
         inflight=inflight,
         commands=commands,
-        middleware=_list_middleware(profile, registry, fault_middleware),
+        middleware=_list_middleware(profile, registry, fault_middleware, runtime),
         inner_middleware=_list_inner_middleware(profile, deps.store, external_kubelets, record_event),
         request_filter=_build_strict_filter(registry, non_resource_handler) if profile.api.strict else None,
         intercept_non_resource=fault_middleware.intercept_non_resource,
@@ -106,8 +109,11 @@ def build_handlers(
     return handler, non_resource_handler
 
 
-def _list_middleware(profile: Profile, registry: Registry, faults: FaultMiddleware) -> list[Middleware]:
-    middleware: list[Middleware] = [faults.wrap]
+def _list_middleware(
+    profile: Profile, registry: Registry, faults: FaultMiddleware, runtime: ContainerRuntime
+) -> list[Middleware]:
+    hints = KubectlHints(registry, runtime, has_kube32_workloads=profile.api.lenient and profile.has_controllers)
+    middleware: list[Middleware] = [faults.wrap, hints.wrap]
     if profile.api.warn_about_boards:
         middleware.append(partial(wrap_with_warnings, registry.blobs))
     return middleware

@@ -41,7 +41,7 @@ async def serve_log(
         return web.Response(status=204)
     context.observed_revision = registry.store.revision
     formatter = LogFormatter(options, registry.clock.now())
-    warnings = [TRUNCATED_WARNING] if log.truncated and not log.uploaded else []
+    warnings = [TRUNCATED_WARNING] if log.truncated and not log.uploaded else context.warnings
     run = log.run if options.follow else None
     if run is None and not websockets.is_requested(context):
         return build_response(formatter.format(log.chunks), 200, TEXT_CONTENT_TYPE, warnings)

@@ -69,7 +69,8 @@ async def build_connect_error(registry: Registry, request: WriteRequest) -> erro
         if request.resource_type.kind == "Pod":
             _check_pod(registry, obj, request)
     target = f"{request.resource_type.kind.lower()} {request.name}"
-    return errors.not_implemented(f"{action} is not supported: {target} is simulated and has no network")
+    remedy = "; to reach its server, run the pod as a local program" if action == "portforward" else ""
+    return errors.not_implemented(f"{action} is not supported: {target} is simulated and has no network{remedy}")
 
 
 def _check_pod(registry: Registry, pod: JsonObject, request: WriteRequest) -> None:

@@ -1,0 +1,136 @@
+"""Explain the kubectl commands that would otherwise hang, or print an empty answer without a reason.
+
+kubectl names its command in a request header. That tells `rollout history` from `describe`, which sends the same
+request and needs no warning. Other clients send no such header, so their responses are unchanged.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+import orjson
+from aiohttp import web
+
+from kube32_sim.apimachinery import errors, quantity
+from kube32_sim.apimachinery.group_resources import NODES
+from kube32_sim.apimachinery.meta import get_name, get_nested
+from kube32_sim.apimachinery.options import LogOptions
+from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.node_state import reports_free_resources
+from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
+from kube32_sim.apiserver.endpoints.responses import build_warning_header
+from kube32_sim.apiserver.registry import logs
+from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.kubelet.board.admission import WASM_PAGE
+from kube32_sim.kubelet.runtime.explain import explain_containers
+from kube32_sim.kubelet.runtime.manager import ContainerRuntime
+
+_USE_KUBERNETES = "use --profile kubernetes to simulate Kubernetes"
+
+
+@dataclass(frozen=True)
+class KubectlHints:
+    """Middleware that adds a warning or an error to the requests of certain kubectl commands.
+
+    Attributes:
+        has_kube32_workloads: Workloads have kube32's controllers, which keep no revisions and ignore StatefulSets.
+    """
+
+    registry: Registry
+    runtime: ContainerRuntime
+    has_kube32_workloads: bool
+
+    def wrap(self, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget) -> HandlerFunc:
+        async def handle(context: RequestContext, accept: str) -> web.StreamResponse:
+            command = context.request.headers.get("Kubectl-Command", "").partition(" ")[2]
+            if command in ("attach", "debug", "exec", "logs") and context.info.name:
+                self._check_container_request(command, context)
+            response = await handler(context, accept)
+            if (
+                command
+                and isinstance(response, web.Response)
+                and response.status == 200
+                and (warning := self._explain_response(command, context, response))
+            ):
+                response.headers.add(*build_warning_header(warning))
+            return response
+
+        is_relevant = endpoint.verb in ("get", "list") or endpoint.subresource in (
+            "attach",
+            "ephemeralcontainers",
+            "exec",
+        )
+        return handle if is_relevant else handler
+
+    def _check_container_request(self, command: str, context: RequestContext) -> None:
+        """Reject a request for a container that a board will not start, and explain an empty log."""
+        request = context.to_write_request()
+        if (command, context.info.plural) == ("debug", "nodes"):
+            _check_room_to_debug(self.registry.get(request).get_object())
+        if context.info.plural != "pods" or not request.subresource:
+            return
+        pod = self.registry.get(request).get_object()
+        node = self.registry.store.get(NODES, pod["spec"].get("nodeName", ""))
+        is_on_board = node is not None and reports_free_resources(node.get_object())
+        first, *others = (spec["name"] for spec in pod["spec"]["containers"])
+        container = (context.query.get("container") or (first,))[0]
+        # The kubelet of an external board may run more containers than kube32's does.
+        is_never_started = container in others and self.runtime.find_record(pod) is not None
+        if is_on_board and (is_never_started or request.subresource == "ephemeralcontainers"):
+            raise errors.bad_request(
+                f"pod {request.name} is on a board, which runs only a pod's first container and no ephemeral ones; "
+                f"run kubectl exec or logs with -c {first}, or {_USE_KUBERNETES}"
+            )
+        if request.subresource == "log" and (warning := self._explain_silence(pod).get(container)):
+            log = logs.read(self.registry, request, LogOptions(container, "previous" in context.query, tail_lines=1))
+            context.warnings += [] if log is None or log.chunks else [warning]
+
+    def _explain_silence(self, pod: JsonObject) -> dict[str, str]:
+        """Return a warning for each container whose program is neither run nor described, by name."""
+        return {
+            each.name: (
+                f"container {each.name} prints nothing, because its program is not simulated; to give it a log, use a "
+                f"ContainerBehavior or the annotation sim.kube32.io/log; `kube32-sim why pod/{get_name(pod)}` says more"
+            )
+            for each in explain_containers(pod, self.runtime)
+            if each.source == "Default" and self.runtime.find_record(pod) is not None
+        }
+
+    def _explain_response(self, command: str, context: RequestContext, response: web.Response) -> str:
+        """Return the warning for a successful read, or ""."""
+        match command.split(), context.info.plural:
+            case ["rollout", "history" | "undo"], "replicasets" | "controllerrevisions" if self.has_kube32_workloads:
+                return f"kube32 keeps no rollout history; to go back, apply the earlier manifest, or {_USE_KUBERNETES}"
+            case ["rollout", "status"], "statefulsets" if self.has_kube32_workloads:
+                return f"kube32 has no StatefulSet controller, so this rollout will not finish; {_USE_KUBERNETES}"
+            case ["top", _], _ if context.info.group == "metrics.k8s.io" and _shows_only_zeros(response.body):
+                return (
+                    "simulated usage follows the containers' requests, and kubectl top shows less than 1Mi as 0Mi; set "
+                    "requests, a ContainerBehavior's usage, or the annotations sim.kube32.io/cpu-usage and "
+                    "sim.kube32.io/memory-usage, and run `kubectl get podmetrics` for exact values"
+                )
+            case ["attach"], "pods" if context.info.verb == "get":
+                # kubectl shows no warnings of the stream itself, and this request does not name the container yet.
+                pod = self.registry.get(context.to_write_request()).get_object()
+                warnings = [self._explain_silence(pod).get(spec["name"], "") for spec in pod["spec"]["containers"]]
+                return warnings[0] if all(warnings) else ""
+        return ""
+
+
+def _check_room_to_debug(node: JsonObject) -> None:
+    """Reject `kubectl debug node/NAME` for a full board, because kubectl would wait for its pod without a timeout."""
+    free = quantity.parse_value(get_nested(node, "status.allocatable.memory") or "0")
+    if reports_free_resources(node) and free < WASM_PAGE:
+        raise errors.bad_request(
+            f"a debugging pod needs {WASM_PAGE // 1024}Ki of memory, but node {get_name(node)} has {free // 1024}Ki "
+            f"free; delete one of its pods, or {_USE_KUBERNETES}"
+        )
+
+
+def _shows_only_zeros(body: object) -> bool:
+    """Return whether each row of a Metrics API response has no memory, or would be printed as `0m` and `0Mi`."""
+    metrics = orjson.loads(body) if isinstance(body, bytes) and body.startswith(b"{") else {"items": []}
+    usages = [each["usage"] for item in metrics.get("items", [metrics]) for each in item.get("containers", [item])]
+    rows = [(quantity.parse_value(usage["cpu"]), quantity.parse_value(usage["memory"])) for usage in usages]
+    return bool(rows) and all(memory == 0 or (cpu == 0 and memory < 2**20) for cpu, memory in rows)

@@ -1,0 +1,63 @@
+"""Test that kubectl commands which cannot work say why, and that those which work get no warning."""
+
+import pytest
+
+from kube32_sim import Cluster
+from tests.support.kubectl import Kubectl
+from tests.support.objects import container, deployment, pod, with_kind, workload
+
+pytestmark = pytest.mark.slow
+
+OTHER_PROFILE = "--profile kubernetes"
+SILENT = "its program is not simulated"
+ZEROS = "sim.kube32.io/cpu-usage"
+# A command, and what it prints on stderr under the kube32 and the kubernetes profile.
+CASES = [
+    ("rollout history deploy/web", OTHER_PROFILE, ""),
+    ("rollout undo deploy/web", OTHER_PROFILE, "no rollout history found"),
+    ("rollout status sts/db --watch=false", "no StatefulSet controller", ""),
+    ("describe deploy/web", "", ""),
+    ("get all", "", ""),
+    ("logs idle", SILENT, SILENT),
+    ("logs busy -c c", "", ""),
+    ("logs busy -c second", "only a pod's first container", SILENT),
+    ("exec busy -c second -- true", "only a pod's first container", ""),
+    ("top pod idle", ZEROS, ZEROS),
+    ("top node {node}", ZEROS, ZEROS),
+    ("top pods", "", ""),
+    ("debug busy -q --profile=general --image=busybox", "no ephemeral ones", ""),
+    ("debug node/{node} -q --profile=general --image=busybox", "43Ki free", ""),
+    ("port-forward idle :80", "local program", "local program"),
+]
+
+
+@pytest.fixture(scope="module", params=["kube32", "kubernetes"])
+def cluster(request, tmp_path_factory):
+    kubeconfig = tmp_path_factory.mktemp("hints") / "kubeconfig"
+    with Cluster(profile=request.param, clock="virtual", kubeconfig=kubeconfig) as kube32:
+        first, second = (node["metadata"]["name"] for node in kube32.list("nodes"))
+        sleeper = container(
+            image="busybox", command=["sleep", "1000"], resources={"requests": {"cpu": "100m", "memory": "64Ki"}}
+        )
+        kube32.apply(with_kind("Pod", pod("idle", spec={"nodeName": second})))
+        kube32.apply(
+            with_kind("Pod", pod("busy", spec={"nodeName": first, "containers": [sleeper, container(name="second")]}))
+        )
+        kube32.apply(with_kind("Deployment", deployment("web")))
+        kube32.apply({"apiVersion": "apps/v1", "kind": "StatefulSet", **workload("db")})
+        kube32.advance("10s")
+        yield kube32
+
+
+@pytest.mark.parametrize(("command", "on_boards", "on_linux"), CASES, ids=[case[0] for case in CASES])
+def test_command_works_silently_or_says_why_not(cluster, command, on_boards, on_linux):
+    node = cluster.get("pod/idle")["spec"]["nodeName"]
+    expected = on_linux if node.startswith("linux") else on_boards
+    stderr = Kubectl(cluster.kubeconfig, cluster.kubeconfig.parent).run(*command.format(node=node).split()).stderr
+    assert expected in stderr if expected else not stderr
+
+
+@pytest.mark.parametrize("command", ["logs -f idle", "attach idle"])
+def test_stream_that_stays_empty_says_why(cluster, command):
+    with Kubectl(cluster.kubeconfig, cluster.kubeconfig.parent).streaming(*command.split()) as lines:
+        lines.wait_for(lambda line: SILENT in line, "warning")
