@@ -9,17 +9,24 @@ May import every package except `cli`.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol, Unpack
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.sync import BlockingCluster as Kube32
     from kube32_sim.cluster.sync import ClientRequest, ExecRequest, ExecResult, matching
+    from kube32_sim.options import OptionKeywords
 
-__all__ = ["ApiWarning", "ClientRequest", "ExecRequest", "ExecResult", "Kube32", "matching"]
+__all__ = ["ApiWarning", "ClientRequest", "ExecRequest", "ExecResult", "Kube32", "Kube32Factory", "matching"]
 
 
 class ApiWarning(UserWarning):
     """A warning from the API server, or about a command that was not run, as shown in pytest's warnings summary."""
+
+
+class Kube32Factory(Protocol):
+    """The type of the `kube32_factory` fixture, with which a type checker can check the options of each cluster."""
+
+    def __call__(self, **options: Unpack[OptionKeywords]) -> Kube32: ...
 
 
 def __getattr__(name: str) -> Any:

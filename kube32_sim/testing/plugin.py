@@ -12,7 +12,7 @@ from __future__ import annotations
 import logging
 import sys
 import warnings
-from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from collections.abc import Generator, Iterator, Mapping, Sequence
 from contextlib import ExitStack, nullcontext
 from functools import partial
 from importlib.machinery import ModuleSpec, PathFinder
@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kube32_sim.testing import ApiWarning
+from kube32_sim.testing import ApiWarning, Kube32Factory
 from kube32_sim.testing.clusters import CLUSTERS, raise_background_errors, start_cluster
 from kube32_sim.testing.isolation import ensure_isolation
 from kube32_sim.testing.options import (
@@ -264,9 +264,7 @@ def kube32_session(
 
 
 @pytest.fixture
-def kube32_factory(
-    request: pytest.FixtureRequest, tmp_path: Path, _kube32_loop: None
-) -> Iterator[Callable[..., BlockingCluster]]:
+def kube32_factory(request: pytest.FixtureRequest, tmp_path: Path, _kube32_loop: None) -> Iterator[Kube32Factory]:
     """Return a function that starts extra clusters, such as `kube32_factory(nodes=1)`. None becomes the default."""
     clusters: list[BlockingCluster] = []
     cleanup = ExitStack()

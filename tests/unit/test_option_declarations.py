@@ -145,6 +145,16 @@ Cluster(strict="false")
 ServeOptions(nodez=3)
 Cluster(profile="k8s")
 Cluster(profile="kubernetes", clock="virtual")
+from kube32_sim.testing import Kube32, Kube32Factory
+async def test(kube32: Kube32, kube32_factory: Kube32Factory) -> None:
+    kube32_factory(clock="virtal")
+    kube32_factory(scheduler_profile="kestral")
+    kube32_factory(on_unsimulated="fial")
+    kube32.requests("post")
+    kube32.run_locally(image="i", network="isolate")
+    await kube32.aio.api_fault("craete", "pods", 500)
+    kube32_factory(clock="virtual").requests("create")
+    kube32.api_fault("*", "pods", 500)
 """
 
 
@@ -156,7 +166,7 @@ def test_mypy_reports_misspelled_and_mistyped_keywords(tmp_path: Path) -> None:
     command = [sys.executable, "-m", "mypy", str(program)]
     output = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False).stdout
     errors = [line.partition("program.py:")[2] for line in output.splitlines() if ": error: " in line]
-    assert [error.partition(":")[0] for error in errors] == ["5", "6", "7", "8"], output
+    assert [int(error.partition(":")[0]) for error in errors] == [*range(5, 9), *range(12, 18)], output
     assert 'did you mean "nodes"?' in errors[0]
 
 

@@ -136,7 +136,9 @@ class _RolloutCondition:
 def _get_rollout_minimums(kind: str, spec: JsonObject, status: JsonObject) -> dict[str, int]:
     """Return the value that each count in a workload's status has to reach."""
     if kind == "DaemonSet":
-        return dict.fromkeys(("updatedNumberScheduled", "numberAvailable"), status.get("desiredNumberScheduled", 0))
+        return dict.fromkeys(
+            ("updatedNumberScheduled", "numberAvailable"), int(status.get("desiredNumberScheduled", 0))
+        )
     if kind == "Deployment":  # `status.replicas` includes the old pods, which have to go.
         return dict.fromkeys(("updatedReplicas", "availableReplicas"), max(spec["replicas"], status.get("replicas", 0)))
     partition = get_nested(spec, "updateStrategy.rollingUpdate.partition")

@@ -58,6 +58,7 @@ from kube32_sim.cluster.sync.wait import (
 from kube32_sim.fault_kinds import ApiFaultName, NodeFaultName, PodFaultName
 from kube32_sim.features.faults.inject import inject_node_fault, inject_pod_fault
 from kube32_sim.features.faults.named import build_rule
+from kube32_sim.features.faults.scenario import VERBS, Verb
 from kube32_sim.features.request_log import ClientRequest
 from kube32_sim.features.strict import surface
 from kube32_sim.kubelet.runtime.exec_functions import ExecFunction
@@ -67,7 +68,6 @@ from kube32_sim.options.serve import PathLike
 Objects = list[JsonObject]
 ClientRequests = list[ClientRequest]
 WaitTarget = str | Mapping[str, Any] | Model | Objects
-VERBS = ("get", "list", "watch", "create", "update", "patch", "delete", "deletecollection")
 FIELD_MANAGER = "kube32-test"
 
 log = logging.getLogger("kube32_sim")
@@ -307,7 +307,9 @@ class ClusterOperations:
         result = await self._client.list(EVENTS, namespace, field_selector=selector)
         return sorted(result.items, key=get_event_time)
 
-    async def requests(self, verb: str = "", reference: str = "", namespace: str | None = None) -> ClientRequests:
+    async def requests(
+        self, verb: Verb | Literal[""] = "", reference: str = "", namespace: str | None = None
+    ) -> ClientRequests:
         """Return the requests that clients have sent over HTTP, oldest first, as in `requests("create", "pods")`.
 
         The result includes rejected requests, but not the work of the simulator's components or of these methods.
@@ -404,7 +406,7 @@ class ClusterOperations:
 
     async def api_fault(
         self,
-        verb: str,
+        verb: Verb | Literal["*"],
         resource: str,
         fault: ApiFaultName | int,
         value: str | int | None = None,

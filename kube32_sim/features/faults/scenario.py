@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple, get_args
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError, FieldError
@@ -17,7 +17,8 @@ from kube32_sim.apis.sim import GROUP, VERSION
 from kube32_sim.storage.objects import StoredObject
 
 WRITE_VERBS = ("create", "update", "patch", "delete", "deletecollection")
-VERBS = ("get", "list", "watch", *WRITE_VERBS)
+Verb = Literal["get", "list", "watch", "create", "update", "patch", "delete", "deletecollection"]
+VERBS = get_args(Verb)
 CONFLICT_VERBS = ("create", "update", "patch", "delete")
 EXPIRABLE_VERBS = ("list", "watch")
 STATUSES = (401, 403, 409, 410, 429, 500, 502, 503, 504)
