@@ -135,7 +135,7 @@ def identify_poll(request: ClientRequest) -> tuple[object, ...]:
 def derive_faults(outcome: Outcome) -> list[Fault]:
     """Return the faults that apply to a run, in the order in which to try them.
 
-    Each distinct stream is closed first, because in trials on real projects most bugs needed a stream that ends. After
+    Each distinct stream is ended first, because in trials on real projects most bugs needed a stream that ends. After
     that, each kind of fault is tried once for each verb and resource before any is repeated. Within such a round the
     kinds take turns, and those with a low cost get more turns.
     """
@@ -150,17 +150,22 @@ def derive_faults(outcome: Outcome) -> list[Fault]:
         cost = KINDS[fault.name].cost * (MINOR_TARGET_FACTOR if is_minor else 1)
         ranks[fault] = (round_number, turns[round_number, fault.name] * cost, list(KINDS).index(fault.name))
     ranked = sorted(ranks, key=ranks.__getitem__)
-    return list(dict.fromkeys([*_select_first_closes(ranked, outcome), *ranked]))
+    return list(dict.fromkeys([*_select_stream_endings(ranked, outcome), *ranked]))
 
 
-def _select_first_closes(faults: Sequence[Fault], outcome: Outcome) -> Iterable[Fault]:
-    """Return the first `close` of each distinct stream, except for the test's own streams, which reveal no bug."""
+def _select_stream_endings(faults: Sequence[Fault], outcome: Outcome) -> Iterable[Fault]:
+    """Return a fault that ends each distinct stream, except for the test's own streams, which reveal no bug."""
     requests = {(request.target, request.is_local): request for request in outcome.requests}
-    closes: dict[object, Fault] = {}
+    endings: dict[object, Fault] = {}
     for fault in faults:
         if fault.name == "close" and not (request := requests[fault.target, fault.is_local]).is_own:
-            closes.setdefault((request.is_local, request.subject), fault)
-    return closes.values()
+            endings.setdefault((request.is_local, request.subject), fault)
+    # A watch that a spared fixture has opened, such as an operator's, can be reached only through its events.
+    closed = tuple(f"{_strip_number(fault.target)}-" for fault in endings.values())
+    for fault in faults:
+        if fault.name == "expire-before" and not fault.target.startswith(closed):
+            endings.setdefault(fault.target.rsplit("-", 2)[0], fault)
+    return endings.values()
 
 
 def _strip_number(target: str) -> str:

@@ -117,6 +117,13 @@ def test_each_distinct_stream_of_the_code_is_closed_first() -> None:
     assert ids.index("watch-pods-1:expire") < ids.index("create-pods-1:500") < ids.index("watch-pods-2:close")
 
 
+def test_watches_that_were_opened_before_the_test_expire_first() -> None:
+    requests = [RequestRecord("create-pods-1", "create"), RequestRecord("watch-a-1", "watch")]
+    events = ["watch-a-added-1", "watch-b-added-1", "watch-b-deleted-1", "watch-c-added-1"]
+    targets = [fault.target for fault in derive_faults(run(requests=requests, watch_events=events))]
+    assert targets[:4] == ["watch-a-1", "watch-b-deleted-1", "watch-c-added-1", "create-pods-1"]
+
+
 def test_own_requests_come_after_those_of_a_local_program_and_have_other_ids() -> None:
     own = [RequestRecord("get-pods-1", "get", is_own=True), RequestRecord("get-jobs-1", "get", is_own=True)]
     outcome = run(requests=[*own, RequestRecord("get-pods-1", "get", is_local=True)])
