@@ -55,6 +55,7 @@ _HarmKind = Literal[
     "TolerationExpires",
 ]
 _OptimisticKind = Literal[
+    "SecretAssumed",
     "ControlPlaneUnready",
     "ControlPlaneAssumed",
     "CreationRefused",

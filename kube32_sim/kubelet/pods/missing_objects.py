@@ -13,6 +13,9 @@ from kube32_sim.kubelet.runtime.unsimulated import Notice, format_start_notice
 
 CERTIFICATES = Resource("cert-manager.io", "v1", "certificates")
 
+# A preview recognizes an assumed Secret by this ending of its notice.
+SUPPLIED_SUFFIX = " comes from a program that is not run"
+
 
 async def handle_missing_object(runtime: PodRuntime, container: str, kind: str, name: str, key: str = "") -> bool:
     """Return whether a container may start without a "ConfigMap" or "Secret", or without one `key` of an existing one.
@@ -22,7 +25,7 @@ async def handle_missing_object(runtime: PodRuntime, container: str, kind: str, 
     namespace = runtime.key[0]
     missing = f'key "{key}" of the {kind} "{name}"' if key else f'{kind} "{name}"'
     if kind == "Secret" and await _is_assumed_secret(runtime.client, runtime.pod, name):
-        clause = f"the missing {missing} comes from a program that is not run"
+        clause = f"the missing {missing}{SUPPLIED_SUFFIX}"
         advice = f"check the name, or annotate the namespace with {ASSUME_SECRETS}=false to make pods wait"
         runtime.add_notice(container, f"assumed {missing}", format_start_notice([clause], advice))
         return True

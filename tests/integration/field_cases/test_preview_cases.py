@@ -83,6 +83,14 @@ def test_how_many_invents_no_lack_of_room(preview):
     assert (code, status["capacity"]["rounds"], "no room" in err) == (0, 2, False)
 
 
+def test_assumed_secret_is_not_hidden_behind_another(tmp_path, capsys):
+    text = find_case(80).read_text()
+    other = text.rpartition("---")[2].replace("name: web", "name: api").replace("databse", "tls")
+    (tmp_path / "app.yaml").write_text(f"{text}---{other}")
+    main.run(["preview", "--nodes", "linux=1", "-f", str(tmp_path / "app.yaml")])
+    assert 'the missing Secret "databse", the missing Secret "tls"' in capsys.readouterr().err
+
+
 def test_hooks_are_not_placed_next_to_the_release(preview):
     code, status, _ = preview(find_case(18).read_text())
     assert (code, list_placed(status)) == (0, {"migrate-0": True, "api-0": True, "api-1": True})

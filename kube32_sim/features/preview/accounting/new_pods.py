@@ -46,6 +46,7 @@ from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.source.kinds import VERTICAL_AUTOSCALER_KEY
 from kube32_sim.features.preview.source.state import get_object_key
 from kube32_sim.features.preview.warnings import Warnings
+from kube32_sim.kubelet.pods.missing_objects import SUPPLIED_SUFFIX
 from kube32_sim.storage.interface import Store
 
 _UID_RANGE = "openshift.io/sa.scc.uid-range"
@@ -94,7 +95,12 @@ class NewPodChecks:
                     doubts += self._check_volumes(pod, workload, predecessors[workload])
                 else:
                     doubts += self._check_resource_taints(pod)
-                doubts += (("StartAssumed", text) for text in log.start_assumptions.get(pod["metadata"]["uid"], ()))
+                for text in log.start_assumptions.get(pod["metadata"]["uid"], ()):
+                    # A missing Secret may be a typo, so its name must not hide behind another assumption.
+                    if text.endswith(SUPPLIED_SUFFIX):
+                        warnings.add("SecretAssumed", text.removesuffix(SUPPLIED_SUFFIX), workload[1])
+                    else:
+                        doubts.append(("StartAssumed", text))
             for kind, *details in doubts:
                 warnings.add(kind, workload[1], *details)
             warnings.add("PeerFailing", self.evidence.iter_failing_peers(workload, pod, predecessors[workload]))

@@ -44,6 +44,7 @@ TEXTS: dict[Kind, str] = {
         "pods would be evicted later, when their toleration of their node's NoExecute taint ends: {objects}"
     ),
     # Severity.OPTIMISTIC
+    "SecretAssumed": "assuming that a program that is not run supplies {objects}, for {details}",
     "ControlPlaneUnready": "{0} has too few ready pods, so the control plane may not create or schedule {objects}",
     "ControlPlaneAssumed": (
         "assuming that the control plane keeps running, although all its nodes are lost with {objects}"
