@@ -327,7 +327,7 @@ async def bootstrap(
 
 
 async def ensure_config_maps(client: LocalClient, store: Store, ca: str, now: str) -> None:
-    """Create the ConfigMaps that kube-apiserver publishes in kube-system, unless they already exist.
+    """Create the ConfigMaps that kube-apiserver publishes in kube-system, or update their CA.
 
     `ca` is the CA certificate to publish, or an empty string without TLS. `now` is an RFC 3339 timestamp.
     """
@@ -339,9 +339,13 @@ async def ensure_config_maps(client: LocalClient, store: Store, ca: str, now: st
         "requestheader-group-headers": '["X-Remote-Group"]',
         "requestheader-username-headers": '["X-Remote-User"]',
     }
+    bootstrapper = Bootstrapper(client, store)
     for name, data in zip(SYSTEM_CONFIG_MAPS, (authentication, {"since": now.partition("T")[0]}), strict=True):
         obj = {"metadata": {"name": name}, "data": data}
-        await Bootstrapper(client, store).ensure(CONFIG_MAPS, "kube-system", obj)
+        current = await bootstrapper.ensure(CONFIG_MAPS, "kube-system", obj) or obj
+        # The CA is another one in a copy of a template, and after a restart with other TLS options.
+        if current.get("data", {}).get("client-ca-file", ca) != ca:
+            await bootstrapper.update(CONFIG_MAPS, "kube-system", {**current, "data": data})
 
 
 async def ensure_storage_class(client: LocalClient, store: Store) -> None:

@@ -74,6 +74,7 @@ class CRDController:
         self._names: dict[str, JsonObject] = {}  # accepted names by CRD name
         self._used_names: dict[str, UsedNames] = {}  # by API group
         self._status_writes: dict[str, int] = {}  # nested status writes in progress, by CRD name
+        self._is_starting = False
         self.recovery = CRDRecovery(registry.store, registry.clock, self.resume)
 
     async def start(self) -> None:
@@ -82,8 +83,12 @@ class CRDController:
         for stored in crds:
             crd = stored.get_object()
             self._record_names(crd, self._collect_names_used_by_others(crd["spec"]["group"], stored.name))
-        for stored in crds:
-            await self.resume(stored)
+        self._is_starting = True
+        try:
+            for stored in crds:
+                await self.resume(stored)
+        finally:
+            self._is_starting = False
         for group in {stored.get_object()["spec"].get("group", "") for stored in self._store.list(API_SERVICES)}:
             try:
                 await self._prune_api_services(group)
@@ -118,6 +123,8 @@ class CRDController:
 
     async def _prune_api_services(self, group: str) -> None:
         """Delete a group's auto-managed APIServices whose version is no longer served."""
+        if self._is_starting:
+            return  # A CRD that has not been registered yet may serve the version. `start` prunes at its end.
         for stored in self._store.list(API_SERVICES):
             if stored.name.endswith(f".{group}") and stored.labels.get(AUTOMANAGED_LABEL) == "true":
                 spec = stored.get_object()["spec"]
