@@ -34,6 +34,7 @@ from benchmarks import (
     scripts,
     snapshots,
     stalls,
+    templates,
     ui,
     watches,
 )
@@ -69,6 +70,7 @@ BENCHMARKS: dict[str, Benchmark] = {
     "scripts": scripts.measure_scripts,
     "snapshot": snapshots.measure_snapshots,
     "metrics": metrics.measure_metrics_endpoint,
+    "template": templates.measure_template,
     "fixture": fixtures.measure_fixture_overhead,
     "repeated-crds": repeated_work.measure_repeated_crds,
     "idle-nodes": repeated_work.measure_idle_nodes,

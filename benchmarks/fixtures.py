@@ -21,31 +21,38 @@ def test_it(kube32, number): ...
 """
 TIMING_PLUGIN = """
 import time
+import psutil
 import pytest
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_protocol(item):
     wall, cpu = time.perf_counter(), time.process_time()
     result = yield
-    print("took", time.perf_counter() - wall, time.process_time() - cpu)
+    print("took", time.perf_counter() - wall, time.process_time() - cpu, psutil.Process().memory_info().rss / 2**20)
     return result
 """
 OPTIONS = ("-q", "-s", "-p", "no:cacheprovider", "-p", "no:schemathesis", "-p", "kube32_sim.testing.plugin")
 
 
-def _write_suite(folder: Path, count: int, profile: str) -> None:
+def _write_suite(folder: Path, source: str) -> None:
     for name, text in (
         ("pytest.ini", "[pytest]\n"),
         ("conftest.py", TIMING_PLUGIN),
-        ("test_it.py", SUITE.format(count=count, profile=profile)),
+        ("test_it.py", source),
     ):
         (folder / name).write_text(text)
 
 
 async def run_suite(count: int, profile: str = "kube32") -> list[tuple[float, float]]:
     """Return the (wall, CPU) seconds of each test but the first, including pytest's overhead."""
+    tests = await run_tests(SUITE.format(count=count, profile=profile), count)
+    return [(wall, cpu) for wall, cpu, _ in tests[1:]]
+
+
+async def run_tests(source: str, count: int) -> list[tuple[float, ...]]:
+    """Run a module of `count` tests. Return the wall and CPU seconds of each, and the resident megabytes after it."""
     with tempfile.TemporaryDirectory() as folder:
-        _write_suite(Path(folder), count, profile)
+        _write_suite(Path(folder), source)
         path = os.pathsep.join((str(ROOT), str(ROOT / "controllers")))
         environment = {**os.environ, "PYTHONPATH": path, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
         command = (sys.executable, "-m", "pytest", *OPTIONS)
@@ -55,7 +62,7 @@ async def run_suite(count: int, profile: str = "kube32") -> list[tuple[float, fl
     lines = [line.partition("took ")[2].split() for line in output.decode().splitlines() if "took " in line]
     if process.returncode or len(lines) != count:
         raise RuntimeError(f"the suite failed: {output.decode()[-500:]}")
-    return [(float(wall), float(cpu)) for wall, cpu in lines[1:]]
+    return [tuple(map(float, line)) for line in lines]
 
 
 async def measure_fixture_overhead(bench: Bench) -> list[Measurement]:

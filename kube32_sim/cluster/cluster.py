@@ -112,6 +112,10 @@ class Cluster:
         if template is None:
             deps = await build_dependencies(self.options)
         else:
+            if not template._stop_stack:
+                raise OptionError("the template is not running; keep it open until its copies have started")
+            if template.runtime.local_programs is not None:
+                local_rules += template.runtime.local_programs.rules
             deps = await copy_dependencies(self.options, template.store, template.clock, template.logs)
         self._stop_stack += deps.closers
         if self.options.profile is None:  # An existing store remembers its profile.

@@ -11,12 +11,18 @@ from kube32_sim.options import SERVE_OPTIONS, OptionError, ServeOptions
 # A copy must not write to its template's kubeconfig or store. It already has the contents of the last two files, as
 # objects and rules, and reading them again would undo later changes.
 _NOT_INHERITED = ("kubeconfig", "store", "etcd", "election", "container_behaviors", "local_programs")
+# These options take effect only when a store is created.
+_FIXED = ("profile", "start_time", "store")
 
 
 def derive_copy_options(template: ServeOptions, overrides: Mapping[str, Any]) -> ServeOptions:
     """Return the options of a copy, or raise OptionError if an override conflicts with the template."""
     defaults = {name: SERVE_OPTIONS[name].default for name in _NOT_INHERITED}
-    options = replace(template, **{**defaults, "port": 0, **overrides})
-    if options.profile != template.profile:
-        raise OptionError(f"the template has the {template.profile} profile, which a copy cannot change")
-    return options
+    inherited = replace(template, **defaults, port=0)
+    for name in _FIXED:
+        value = getattr(inherited, name)
+        if name in overrides and SERVE_OPTIONS[name].resolve(overrides[name]) != value:
+            raise OptionError(
+                f"a copy cannot change {name} from {value!r} to {overrides[name]!r}; set it for the template"
+            )
+    return replace(inherited, **overrides)

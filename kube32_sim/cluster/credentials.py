@@ -27,6 +27,11 @@ if TYPE_CHECKING:
     from kube32_sim.apiserver.server.certificate_authority import CertificateAuthority
 
 
+def is_credential(name: str) -> bool:
+    """Return whether one of a store's private entries belongs to this module."""
+    return name.startswith(("account-tokens", "authority", "administrator"))
+
+
 async def ensure_signing_key(store: Store, options: ServeOptions) -> SigningKey:
     """Load or create the token signing key. Raise OptionError if a key file is unusable."""
     if options.service_account_signing_key_file is not None:

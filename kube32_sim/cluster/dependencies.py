@@ -10,7 +10,7 @@ from functools import partial
 
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.users import ADMIN, User
-from kube32_sim.apimachinery.util.clock import Clock, RealClock, VirtualClock, parse_time
+from kube32_sim.apimachinery.util.clock import Clock, RealClock, VirtualClock, parse_time, round_to_micros
 from kube32_sim.apimachinery.util.hosts import list_certificate_hosts
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.ticking_clock import TickingClock
@@ -25,6 +25,7 @@ from kube32_sim.cluster.credentials import (
     ensure_ca,
     ensure_signing_key,
     get_last_revision,
+    is_credential,
     reissue_stored_tokens,
 )
 from kube32_sim.cluster.profile import resolve_profile
@@ -32,7 +33,7 @@ from kube32_sim.cluster.store_factory import ensure_profile, open_store, resolve
 from kube32_sim.cluster.wiring import Stoppable
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.options import ServeOptions
-from kube32_sim.storage.clone import clone_store
+from kube32_sim.storage.clone import ClonedStore
 from kube32_sim.storage.interface import Store, StoreUnavailableError
 from kube32_sim.storage.logs import LogsByPod, LogStore
 from kube32_sim.storage.memory import MemoryStore
@@ -78,11 +79,12 @@ class _StoreCloser:
         await self._store.close()
 
 
-def _build_clock(options: ServeOptions) -> Clock:
-    """Create the clock for a new cluster. An existing store then moves it to the stored time."""
+def _build_clock(options: ServeOptions, start: float | None = None) -> Clock:
+    """Create a clock that starts at `--start-time`, or else at `start`. An existing store then sets its own time."""
     if options.clock == "real":
         return RealClock()
-    start = None if options.start_time in (None, "now") else parse_time(str(options.start_time))
+    if options.start_time not in (None, "now"):
+        start = parse_time(str(options.start_time))
     if options.clock == "ticking":
         return TickingClock(start, options.clock_speed)
     if options.start_time == "now":
@@ -128,12 +130,11 @@ async def copy_dependencies(
     await template_store.wait_until_durable(template_store.revision)
     await template_store.wait_until_writable()
 
-    clock = _build_clock(options)
-    if isinstance(clock, VirtualClock):
-        clock.jump_forward(template_clock.now())
+    # Nothing suspends from here until the logs are exported, so the time, the objects and the logs agree.
+    clock = _build_clock(replace(options, start_time=None), round_to_micros(template_clock.now()))
     table = build_builtin_table()
     assert isinstance(template_store, MemoryStore)  # Every backend subclasses MemoryStore.
-    store = clone_store(template_store, table, clock)
+    store = ClonedStore(template_store, table, clock, omit_private=is_credential)
     logs = template_logs.export()
     credentials = await _load_credentials(options, store)
     await reissue_stored_tokens(store, credentials.key)

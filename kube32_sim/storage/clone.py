@@ -14,15 +14,16 @@ from kube32_sim.storage.memory import Bucket, MemoryStore
 
 
 class ClonedStore(MemoryStore):
-    """In-memory copy of a store with its own listeners and decode cache. Created by `clone_store`."""
+    """In-memory copy of a store with its own listeners and decode cache."""
 
-    def __init__(self, table: ResourceTable, clock: Clock) -> None:
+    def __init__(
+        self, other: MemoryStore, table: ResourceTable, clock: Clock, *, omit_private: Callable[[str], bool]
+    ) -> None:
+        """Copy the objects, history and private entries of `other`. `table` and `clock` belong to the clone."""
         super().__init__(table, clock)
         self._inherited_fields: dict[GroupResource, tuple[str, ...]] = {}
         """The selectable and indexed fields that the copied objects of each type were stored with."""
-
-    def copy_from(self, other: MemoryStore, table: ResourceTable) -> None:
-        """Copy the objects and history of another store. Call this once, before any other method."""
+        self._private = {name: value for name, value in other._private.items() if not omit_private(name)}
         self.revision = self.last_revision = other.revision
         self._limits = other._limits
         self._buckets.oldest_revision = other._buckets.oldest_revision
@@ -53,16 +54,6 @@ class ClonedStore(MemoryStore):
             bucket.invalidate_indexes()
             return
         super().update_type(group_resource, resource_type, convert)
-
-
-def clone_store(store: MemoryStore, table: ResourceTable, clock: Clock) -> ClonedStore:
-    """Clone the current state of a store without yielding to the event loop.
-
-    `table` and `clock` belong to the clone. The clock must not be behind that of the original.
-    """
-    clone = ClonedStore(table, clock)
-    clone.copy_from(store, table)
-    return clone
 
 
 def _copy_bucket(bucket: Bucket) -> Bucket:

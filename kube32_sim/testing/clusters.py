@@ -12,7 +12,15 @@ import pytest
 
 from kube32_sim.options import OptionError
 from kube32_sim.testing.isolation import ensure_isolation
-from kube32_sim.testing.options import FIXTURE, RUN_PLUGIN, SETTINGS, build_options
+from kube32_sim.testing.options import (
+    FIXTURE,
+    RUN_PLUGIN,
+    SESSION_FIXTURE,
+    SETTINGS,
+    TEMPLATE_FIXTURE,
+    build_options,
+    merge_markers,
+)
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.sync import BlockingCluster
@@ -32,9 +40,16 @@ CLUSTERS = pytest.StashKey[list[FixtureCluster]]()
 
 
 def start_cluster(
-    config: pytest.Config, fixture: str, markers: Iterable[Mapping[str, Any]], kubeconfig: Path, kind_name: str = ""
+    config: pytest.Config,
+    fixture: str,
+    markers: Iterable[Mapping[str, Any]],
+    kubeconfig: Path,
+    kind_name: str = "",
+    template: object = None,
 ) -> BlockingCluster:
     """Start a fixture's cluster with the pytest settings and the markers' options, and add it to `CLUSTERS`.
+
+    `template` is the value of `kube32_template`. If it is a cluster, start a copy with its options as the settings.
 
     Raises:
         pytest.UsageError: An option is invalid, or the store cannot be opened.
@@ -48,10 +63,16 @@ def start_cluster(
     run = config.pluginmanager.get_plugin(RUN_PLUGIN)
     is_explored = run is not None and fixture == run.fixture
     try:
-        options = build_options(settings, markers, kubeconfig)
-        cluster: BlockingCluster = run.start_cluster(options) if run and is_explored else Cluster(options).__enter__()
+        if template is None:
+            unstarted = Cluster(build_options(settings, markers, kubeconfig))
+        elif isinstance(original := getattr(template, "cluster", None), Cluster):
+            unstarted = original.copy(**merge_markers(markers), kubeconfig=kubeconfig)
+        else:
+            raise OptionError(f"it must return a cluster such as {SESSION_FIXTURE}, or None, but returned {template!r}")
+        cluster: BlockingCluster = run.start_cluster(unstarted) if run and is_explored else unstarted.__enter__()
     except (OptionError, StoreError) as error:
-        raise pytest.UsageError(replace_flags(str(error), fixture)) from None
+        context = "" if template is None else f"cannot start a copy of {TEMPLATE_FIXTURE}: "
+        raise pytest.UsageError(context + replace_flags(str(error), fixture)) from None
     ensure_isolation(config).allow(cluster)
     cluster.operations.reword_hints = partial(reword_hints, fixture=fixture)
     title = f'kind cluster "{kind_name}"' if kind_name else f"cluster of the {fixture} fixture"

@@ -16,6 +16,7 @@ from kube32_sim.options.values import Group
 
 FIXTURE = "kube32"
 SESSION_FIXTURE = "kube32_session"
+TEMPLATE_FIXTURE = "kube32_template"
 ACCEPT_MARKER = "kube32_accept"
 ISOLATE_SETTING = "kube32_isolate"
 RUN_PLUGIN = "kube32-run"  # registered only in the process of an exploration's run
@@ -44,10 +45,16 @@ def build_options(settings: Mapping[str, str], markers: Iterable[Mapping[str, An
         OptionError: An option is unknown, reserved or has an invalid value.
     """
     options = dict(DEFAULTS) | {name: _parse_setting(name, text) for name, text in settings.items() if text}
+    return ServeOptions(**options | merge_markers(markers), kubeconfig=kubeconfig)
+
+
+def merge_markers(markers: Iterable[Mapping[str, Any]]) -> dict[str, Any]:
+    """Return the markers' options, of which earlier ones win. Raise OptionError for an unknown or reserved name."""
+    options: dict[str, Any] = {}
     for marker in reversed(list(markers)):
         _check_marker_names(marker)
         options |= marker
-    return ServeOptions(**options, kubeconfig=kubeconfig)
+    return options
 
 
 def _check_marker_names(names: Collection[str]) -> None:

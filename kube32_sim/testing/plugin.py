@@ -31,6 +31,7 @@ from kube32_sim.testing.options import (
     RUN_PLUGIN,
     SETTINGS,
     SUITE_PLUGIN,
+    TEMPLATE_FIXTURE,
     add_options,
 )
 from kube32_sim.testing.suite import SuiteCluster
@@ -139,6 +140,9 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
         is_used = entry.fixture in getattr(item, "fixturenames", ()) or (
             (item.config.option.kube32_cluster or item.config.option.kube32_kind) and has_requests
         )
+        # A test on a copy depends on the template's fixture, but the template's state says nothing about its failure.
+        if isinstance(item, pytest.Function) and entry.cluster is (item.funcargs or {}).get(TEMPLATE_FIXTURE):
+            is_used = not {entry.fixture, TEMPLATE_FIXTURE}.isdisjoint(item._fixtureinfo.argnames)
         if entry.cluster.is_closed or not is_used:
             continue
         # A late import saves about 600 ms for pytest runs that start no cluster.
@@ -200,10 +204,10 @@ def _read_marker_options(request: pytest.FixtureRequest) -> list[Mapping[str, An
 
 
 def _start_cluster(
-    request: pytest.FixtureRequest, markers: list[Mapping[str, Any]], kubeconfig: Path
+    request: pytest.FixtureRequest, markers: list[Mapping[str, Any]], kubeconfig: Path, template: object = None
 ) -> BlockingCluster:
     try:
-        return start_cluster(request.config, request.fixturename or NAME, markers, kubeconfig)
+        return start_cluster(request.config, request.fixturename or NAME, markers, kubeconfig, template=template)
     except pytest.UsageError as error:
         reason = str(error)
     # Fail outside the `except` block. Inside it, the exceptions would be chained, and pytest would print the message
@@ -227,15 +231,25 @@ def _kube32_loop() -> Iterator[None]:
     release_loop()
 
 
+@pytest.fixture(scope="session")
+def kube32_template() -> BlockingCluster | None:
+    """Return None. Override this fixture to return a prepared cluster, and `kube32` starts as a copy of it."""
+    return None
+
+
 @pytest.fixture
 def kube32(
-    request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, _kube32_loop: None
+    request: pytest.FixtureRequest,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    kube32_template: BlockingCluster | None,
+    _kube32_loop: None,
 ) -> Iterator[BlockingCluster]:
     """Start a cluster for this test and point $KUBECONFIG at it.
 
     The clock is ticking by default. Set options with `@pytest.mark.kube32(...)`.
     """
-    cluster = _start_cluster(request, _read_marker_options(request), tmp_path / "kubeconfig")
+    cluster = _start_cluster(request, _read_marker_options(request), tmp_path / "kubeconfig", kube32_template)
     try:
         with ensure_isolation(request.config).use_cluster(cluster, monkeypatch):
             yield cluster

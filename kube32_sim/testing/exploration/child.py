@@ -22,8 +22,8 @@ from typing import Any, NamedTuple
 import pytest
 from _pytest.runner import runtestprotocol
 
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync import BlockingCluster
-from kube32_sim.options import ServeOptions
 from kube32_sim.testing import ApiWarning
 from kube32_sim.testing.exploration.client_time import cap_socket_timeouts, skip_client_time
 from kube32_sim.testing.exploration.cluster import ExploredCluster, PatientFixture, RunPlan
@@ -191,9 +191,9 @@ class ChildRun:
             failure = failure._replace(kind="timeout", text=self._cluster.current_wait)
         self._outcome.failure = failure
 
-    def start_cluster(self, options: ServeOptions) -> BlockingCluster:
-        """Start the cluster that gets the fault."""
-        cluster = ExploredCluster(options, self._plan, self._outcome, self._test, self._errors, self._send)
+    def start_cluster(self, original: Cluster) -> BlockingCluster:
+        """Start the cluster that gets the fault, in place of one that has not been started."""
+        cluster = ExploredCluster(original, self._plan, self._outcome, self._test, self._errors, self._send)
         self._handle = PatientFixture(cluster)
         self._cluster = cluster
         return self._handle

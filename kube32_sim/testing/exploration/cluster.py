@@ -18,7 +18,6 @@ from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync import BlockingCluster
 from kube32_sim.cluster.sync.event_loop import THREAD_NAME
 from kube32_sim.cluster.sync.operations import ClusterOperations, Objects
-from kube32_sim.options import ServeOptions
 from kube32_sim.testing.exploration import damage, reactions
 from kube32_sim.testing.exploration.baseline import Baseline
 from kube32_sim.testing.exploration.errors import ErrorRecorder
@@ -72,15 +71,16 @@ class ExploredCluster(Cluster):
 
     def __init__(
         self,
-        options: ServeOptions,
+        original: Cluster,
         plan: RunPlan,
         outcome: Outcome,
         test: TestObserver,
         errors: ErrorRecorder,
         extend_limit: Callable[[float], None],
     ) -> None:
-        """Create a cluster. `extend_limit` gives the run more seconds before it counts as hung."""
-        super().__init__(options)
+        """Stand in for `original`, which is not started. `extend_limit` gives the run more seconds to finish."""
+        super().__init__(original.options)
+        self._template = original._template
         self.plan = plan
         self.outcome = outcome
         self.test = test

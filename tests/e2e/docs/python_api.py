@@ -21,7 +21,7 @@ INTRO = """# Python API
 This page is generated from the docstrings of the public names, which are [stable](stability.md). For examples, see
 [Test with pytest](../how-to/testing.md).
 """
-FIXTURES = ("kube32", "kube32_session", "kube32_factory")
+FIXTURES = ("kube32", "kube32_session", "kube32_factory", "kube32_template")
 INTERNAL = {"EventClient", "HeartbeatClient", "ExecResult.write_to", "Cluster.add_local_rules", "Cluster.log_requests"}
 """Names that lack an underscore only because other packages of the simulator use them."""
 SHARED_METHODS = {"Cluster.settle", "Cluster.advance", "Cluster.wait_for"}

@@ -31,7 +31,7 @@ class RuleBindings:
     def __init__(self, clock: Clock, store: Store) -> None:
         self._clock = clock
         self._store = store
-        self._rules: list[LocalRule] = []
+        self.rules: list[LocalRule] = []
         # Each pod as it was bound, by UID. The values decode it on demand, because decoded pods take much more memory.
         self._bound: dict[str, Callable[[], JsonObject]] = {
             stored.uid: stored.get_object for stored in store.list(PODS) if _is_bound(stored)
@@ -42,7 +42,7 @@ class RuleBindings:
         for stored in self._store.list(PODS):
             if _select_rules(rules, stored.get_object()):
                 await self._sync_with_store(stored.uid)
-        self._rules[:0] = rules
+        self.rules[:0] = rules
 
     def find_rule(self, pod: JsonObject, container: JsonObject) -> LocalRule | None:
         """Return a container's rule. For a pod that is not yet stored or bound, return the one that it would get."""
@@ -51,7 +51,7 @@ class RuleBindings:
         if read_bound is None and pod["spec"].get("nodeName") and metadata.get("resourceVersion"):
             return None  # The pod has been removed, and its kubelet has not noticed yet.
         bound = pod if read_bound is None else read_bound()
-        rule = _select_rules(self._rules, bound).get(container["name"])
+        rule = _select_rules(self.rules, bound).get(container["name"])
         # The rule was selected for the pod as it was when it was bound. Check it against the current container too:
         # after a change of the image, the rule's command may no longer be the right program to run.
         return rule if rule is not None and matches_container(rule.match, bound, container) else None
@@ -61,7 +61,7 @@ class RuleBindings:
         if event.type == "DELETED":
             self._bound.pop(stored.uid, None)
         elif read_bound := self._bound.get(stored.uid):
-            if _select_rules(self._rules, stored.get_object()) != _select_rules(self._rules, read_bound()):
+            if _select_rules(self.rules, stored.get_object()) != _select_rules(self.rules, read_bound()):
                 self._clock.spawn(self._try_to_persist(stored.uid), "record of a pod's rules")
         elif _is_bound(stored):
             self._bound[stored.uid] = stored.get_object

@@ -45,7 +45,7 @@ MAX_PROGRAMS = 64
 
 
 class LocalPrograms:
-    """The local programs of one cluster. It is their `Host`. Forks and previews have none.
+    """The local programs of one cluster. It is their `Host`. Previews have none.
 
     Args:
         find_record: Returns what the runtime knows about a pod's containers.
@@ -83,6 +83,10 @@ class LocalPrograms:
         self._service_problems: dict[str, str] = {}
         self._is_service_update_due = False
         self._unsubscribe = store.subscribe(self._on_event, [CONFIG_MAPS, SECRETS, PODS, SERVICES])
+
+    @property
+    def rules(self) -> Sequence[LocalRule]:
+        return self._bindings.rules
 
     @property
     def has_running(self) -> bool:
