@@ -408,7 +408,7 @@ class PodRuntime:
         # variables, so reuse that data. At a restart, the data may be outdated and must be read again.
         if not attempt.restart_count and not resumed:
             record.environment_sources = self.record.environment_sources
-        if resumed:
+        if resumed and record.local_rule is None:  # A local program gets a new process, whose output is all new.
             record.repeated_log_bytes = self._node.runtime.logs.get_size(self.pod, attempt.name, attempt.restart_count)
         if log := self._get_run(record).log:
             self._write_log(record, log.encode(), "stdout", attempt.started_at)
