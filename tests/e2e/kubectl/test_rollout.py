@@ -89,6 +89,8 @@ def test_rollout_history_is_empty_and_undo_fails(kubectl):
     assert "REVISION" not in kubectl("rollout", "history", "deployment/web")
     assert kubectl("rollout", "history", "deployment/web").endswith("No rollout history found.\n")
     assert kubectl.fails("rollout", "undo", "deployment/web") == (
+        "Warning: kube32 keeps no rollout history; to go back, apply the earlier manifest, "
+        "or use --profile kubernetes to simulate Kubernetes\n"
         'error: no rollout history found for deployment "web"\n'
     )
     assert kubectl.fails("rollout", "undo", "deployment/web", "--to-revision=1") == (
