@@ -57,6 +57,7 @@ from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.schema import OBJECT_META
 from kube32_sim.apimachinery.serializer.decode import decode_value
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.content_cache import ContentCache
 from kube32_sim.apis import conversion
 from kube32_sim.apis.autoscaling.scale import get_replicas_path
 
@@ -133,6 +134,7 @@ _METADATA = build_field_element("metadata")
 _LABEL_SELECTOR = "io.k8s.apimachinery.pkg.apis.meta.v1.LabelSelector"
 KUBECTL_MANAGER = "kubectl"  # may take over the fields set by client-side apply without a conflict
 UNKNOWN_MANAGER = "unknown"
+_WELL_TYPED_CRDS = ContentCache(max_bytes=1 << 20)
 MAX_ERRORS = 500
 FIELD_SET_CACHE_SIZE = 512
 MAX_ANNOTATION_BYTES = 262144  # the last-applied annotation is dropped if it would exceed this total
@@ -498,10 +500,16 @@ def _validate_configuration(shape: Shape, version: str, kind: str, config: JsonO
     metadata = config.get("metadata")
     if isinstance(metadata, Mapping) and metadata.get("managedFields") is not None:
         raise errors.bad_request("metadata.managedFields must be nil")
+    # CRDs are large, have the same shape in every cluster, and are applied by every test of a suite.
+    crd = orjson.dumps(config) if (version, kind) == ("apiextensions.k8s.io/v1", "CustomResourceDefinition") else None
+    if crd and _WELL_TYPED_CRDS.get(crd) is not None:
+        return
     if messages := validate_value(shape, config):
         raise errors.bad_request(
             f"failed to create typed patch object {_describe_mismatch(version, kind, config, messages)}"
         )
+    if crd:
+        _WELL_TYPED_CRDS.add(crd, b"")
 
 
 def _validate_live_object(shape: Shape, version: str, kind: str, live: JsonObject) -> None:

@@ -14,6 +14,7 @@ from kube32_sim.apimachinery.util.content_cache import ENTRY_BYTES, ContentCache
 from kube32_sim.apis.apiextensions.validation import schemas
 from kube32_sim.apis.apiextensions.validation.openapi import ValidationOptions
 from kube32_sim.apiserver.endpoints.openapi import documents
+from kube32_sim.apiserver.registry import field_manager
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.crd_objects import with_fields
@@ -77,6 +78,17 @@ async def test_later_cluster_checks_only_a_changed_crd_and_repeats_warnings(monk
     for _ in range(2):
         with pytest.raises(ApiError, match="default"):
             await create_crd(2)
+
+
+def test_later_cluster_checks_the_types_only_of_a_changed_applied_crd(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(field_manager, "_WELL_TYPED_CRDS", ContentCache(1 << 20))
+    check = spy(monkeypatch, field_manager, "validate_value")
+    for _ in range(2):
+        with Cluster(clock="virtual", nodes=0) as cluster:
+            cluster.apply(with_fields(size={"type": "string"}))
+            with pytest.raises(ApiError, match="field not declared"):
+                cluster.apply(with_fields(size={"typo": "string"}))
+    assert check.call_count == 3
 
 
 def test_schema_is_checked_again_under_other_settings(monkeypatch: pytest.MonkeyPatch) -> None:
