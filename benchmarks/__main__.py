@@ -64,6 +64,7 @@ BENCHMARKS: dict[str, Benchmark] = {
     "deployment": scheduling.measure_deployment,
     "start-pods": pod_starts.measure_pod_starts,
     "boards": boards.measure_idle_boards,
+    "kubelet-scripts": boards.measure_kubelet_scripts,
     "month": clock.measure_idle_month,
     "month-blocked": clock.measure_blocked_months,
     "failure": clock.measure_node_failure,
