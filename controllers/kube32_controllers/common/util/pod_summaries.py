@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
+from functools import lru_cache
 from math import inf
 from sys import intern
 
@@ -67,7 +68,7 @@ def summarize_workload_pod(
     get_owner: OwnerGetter = get_controller_of,
     get_target_node: Callable[[JsonObject], str] = lambda pod: "",
 ) -> WorkloadPod:
-    """Summarize a pod. The strings that many pods have in common are interned, to save memory."""
+    """Summarize a pod. The strings and labels that many pods have in common are shared, to save memory."""
     metadata = pod["metadata"]
     status = pod.get("status", {})
     owner = get_owner(pod) or {}
@@ -77,7 +78,7 @@ def summarize_workload_pod(
         namespace=intern(metadata["namespace"]),
         name=metadata["name"],
         uid=metadata["uid"],
-        labels=get_labels(pod),
+        labels=_share_labels(*get_labels(pod).items()),
         owner=intern(f"{owner.get('kind')}/{owner.get('name')}"),
         owner_uid=intern(owner.get("uid", "")),
         node=intern(pod["spec"].get("nodeName", "")),
@@ -94,6 +95,11 @@ def summarize_workload_pod(
             item for item in status.get("initContainerStatuses", ()) if item["name"] in sidecars
         ),
     )
+
+
+@lru_cache(maxsize=16)
+def _share_labels(*items: tuple[str, str]) -> Mapping[str, str]:
+    return dict(items)
 
 
 def _get_max_restarts(statuses: Iterable[JsonObject]) -> int:
