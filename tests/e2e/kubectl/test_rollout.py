@@ -88,12 +88,14 @@ def test_rollout_history_is_empty_and_undo_fails(kubectl):
     kubectl("rollout", "status", "deployment/web")
     assert "REVISION" not in kubectl("rollout", "history", "deployment/web")
     assert kubectl("rollout", "history", "deployment/web").endswith("No rollout history found.\n")
-    assert kubectl.fails("rollout", "undo", "deployment/web") == (
+    warning = (
         "Warning: kube32 keeps no rollout history; to go back, apply the earlier manifest, "
         "or use --profile kubernetes to simulate Kubernetes\n"
+    )
+    assert kubectl.fails("rollout", "undo", "deployment/web") == warning + (
         'error: no rollout history found for deployment "web"\n'
     )
-    assert kubectl.fails("rollout", "undo", "deployment/web", "--to-revision=1") == (
+    assert kubectl.fails("rollout", "undo", "deployment/web", "--to-revision=1") == warning + (
         "error: unable to find specified revision 1 in history\n"
     )
 
