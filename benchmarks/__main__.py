@@ -73,6 +73,7 @@ BENCHMARKS: dict[str, Benchmark] = {
     "metrics": metrics.measure_metrics_endpoint,
     "template": templates.measure_template,
     "fixture": fixtures.measure_fixture_overhead,
+    "isolation": fixtures.measure_isolation_overhead,
     "repeated-crds": repeated_work.measure_repeated_crds,
     "idle-nodes": repeated_work.measure_idle_nodes,
     "queued-pods": repeated_work.measure_queued_pods,

@@ -43,19 +43,19 @@ def _write_suite(folder: Path, source: str) -> None:
         (folder / name).write_text(text)
 
 
-async def run_suite(count: int, profile: str = "kube32") -> list[tuple[float, float]]:
+async def run_suite(count: int, profile: str = "kube32", *options: str) -> list[tuple[float, float]]:
     """Return the (wall, CPU) seconds of each test but the first, including pytest's overhead."""
-    tests = await run_tests(SUITE.format(count=count, profile=profile), count)
+    tests = await run_tests(SUITE.format(count=count, profile=profile), count, *options)
     return [(wall, cpu) for wall, cpu, _ in tests[1:]]
 
 
-async def run_tests(source: str, count: int) -> list[tuple[float, ...]]:
+async def run_tests(source: str, count: int, *options: str) -> list[tuple[float, ...]]:
     """Run a module of `count` tests. Return the wall and CPU seconds of each, and the resident megabytes after it."""
     with tempfile.TemporaryDirectory() as folder:
         _write_suite(Path(folder), source)
         path = os.pathsep.join((str(ROOT), str(ROOT / "controllers")))
         environment = {**os.environ, "PYTHONPATH": path, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
-        command = (sys.executable, "-m", "pytest", *OPTIONS)
+        command = (sys.executable, "-m", "pytest", *OPTIONS, *options)
         pipe = asyncio.subprocess.PIPE
         process = await asyncio.create_subprocess_exec(*command, cwd=folder, env=environment, stdout=pipe)
         output, _ = await process.communicate()
@@ -73,3 +73,17 @@ async def measure_fixture_overhead(bench: Bench) -> list[Measurement]:
     note = f"median of {len(runs[0])}, the best of {len(runs)}; {1000 * min(cpus):.1f} ms CPU"
     title = "empty test with the kube32 fixture, two boards"
     return [Measurement("fixture", title, 1000 * min(walls), "ms", 30, note=note)]
+
+
+async def measure_isolation_overhead(bench: Bench) -> list[Measurement]:
+    """Measure the CPU time that isolation adds to a test, in a suite that has imported the official clients."""
+
+    async def measure(setting: str) -> float:
+        imports = ("--assert=plain", "-p", "kubernetes", "-p", "kubernetes_asyncio")
+        run = await run_suite(bench.scale_count(100), "kube32", *imports, "-o", f"kube32_isolate={setting}")
+        return 1000 * statistics.median(cpu for _, cpu in run)
+
+    pairs = [(await measure("true"), await measure("false")) for _ in range(bench.runs)]
+    added = statistics.median(isolated - plain for isolated, plain in pairs)
+    note = ", ".join(f"{isolated:.1f} against {plain:.1f}" for isolated, plain in pairs)
+    return [Measurement("isolation", "CPU time that isolation adds to a test", added, "ms", 5, note=note)]
