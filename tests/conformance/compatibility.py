@@ -141,6 +141,8 @@ unchanged, under [`--kube32-cluster`](../how-to/testing.md#run-a-suite-written-f
 Of kr8s's other tests, ten expect kind's username or client certificate, nine forward ports and were not run, and one
 expects no Metrics API. Two get their expected error inside an `ExceptionGroup`, and one is an expected failure.
 
+With `--kube32-kind`, kr8s needs neither that plugin nor the pod, and its tests of kind's credentials pass too.
+
 We [explored](../how-to/explore.md) up to 40 faults of one test each for Airflow, ClusterSecret, Dagster, kr8s,
 KubeSpawner, luigi and the Python client's leader election. Of 13 reports, nine were distinct defects, all within the
 first 18 runs. Two repeated one of those, one was no defect, and one could not be reproduced. Exploration was adjusted
