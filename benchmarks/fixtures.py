@@ -83,7 +83,8 @@ async def measure_isolation_overhead(bench: Bench) -> list[Measurement]:
         run = await run_suite(bench.scale_count(100), "kube32", *imports, "-o", f"kube32_isolate={setting}")
         return 1000 * statistics.median(cpu for _, cpu in run)
 
-    pairs = [(await measure("true"), await measure("false")) for _ in range(bench.runs)]
+    # Run both suites at once, so that other load on the machine affects them alike.
+    pairs = [await asyncio.gather(measure("true"), measure("false")) for _ in range(bench.runs)]
     added = statistics.median(isolated - plain for isolated, plain in pairs)
     note = ", ".join(f"{isolated:.1f} against {plain:.1f}" for isolated, plain in pairs)
     return [Measurement("isolation", "CPU time that isolation adds to a test", added, "ms", 5, note=note)]

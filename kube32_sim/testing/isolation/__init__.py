@@ -81,7 +81,7 @@ class Isolation:
     def allow(self, cluster: BlockingCluster) -> None:
         """Allow connections to a cluster that the plugin has just started."""
         self.guard.own_ports.add(cluster.port)
-        if self._is_active or self._is_process_isolated:
+        if len(self.guard.own_ports) == 1 and (self._is_active or self._is_process_isolated):
             self.guard.install()  # Starting the first cluster has imported uvloop, which must be guarded too.
 
     @contextmanager

@@ -14,6 +14,8 @@ import tempfile
 from argparse import Namespace
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager, suppress
+from copy import copy
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 from weakref import WeakKeyDictionary
@@ -164,14 +166,18 @@ class Defaults:
         return self.targets[-1] if self.targets else self.process_target or Target(self._kube_directory / "nowhere")
 
     def _apply(self) -> None:
-        # Create the files every time, because the code under test may have edited or removed them.
-        self._kube_directory.mkdir(parents=True, exist_ok=True)
-        _replace_file(self._kube_directory / "nowhere", NOWHERE_KUBECONFIG.encode())
+        target = self._target
+        # Check the files every time, because the code under test may have edited or removed them.
+        if not os.path.isdir(self._kube_directory):
+            self._kube_directory.mkdir(parents=True)
+        path = self._kube_directory / "nowhere"
+        if target.kubeconfig == path and not (path.exists() and path.read_bytes() == NOWHERE_KUBECONFIG.encode()):
+            path.write_bytes(NOWHERE_KUBECONFIG.encode())
         link = self._kube_directory / "config"
         link.unlink(missing_ok=True)
         with suppress(OSError):  # Windows requires a privilege for links.
-            link.symlink_to(self._target.kubeconfig)
-        use_kubeconfig(self._target.kubeconfig, pytest.MonkeyPatch())
+            link.symlink_to(target.kubeconfig)
+        use_kubeconfig(target.kubeconfig, pytest.MonkeyPatch())
         self.configure_clients()
         self.redirect_options()
 
@@ -186,7 +192,9 @@ class Defaults:
             cls = _find_class(f"{package}.client.configuration", "Configuration")
             if cls is None or (keep_loaded and cls._default and self._hosts.get(cls._default, host) == host):
                 continue
-            configuration = cls(host=host)
+            configuration = copy(_create_prototype(cls))
+            configuration.host = host
+            configuration.api_key, configuration.api_key_prefix = {}, {}  # The copy would share these with all others.
             self._hosts[configuration] = host
             if access and access.token:
                 # The name of the key depends on the library's version.
@@ -202,13 +210,17 @@ class Defaults:
     def redirect_options(self) -> None:
         """Replace the user's kubeconfig in pytest's options, which a plugin may pass to a subprocess such as Helm."""
         for name, value in vars(self._options).items():
-            if isinstance(value, str | Path) and self._replaced_kubeconfigs.intersection(split_kubeconfigs(str(value))):
+            if (
+                value
+                and isinstance(value, str | Path)
+                and self._replaced_kubeconfigs.intersection(split_kubeconfigs(str(value)))
+            ):
                 self._outer_options.setdefault(name, value)
                 self._replaced_kubeconfigs.add(str(self._target.kubeconfig))
                 setattr(self._options, name, type(value)(self._target.kubeconfig))
 
 
-def _replace_file(path: Path, content: bytes) -> None:
-    # Truncating a file would make some file systems flush it to the disk, which takes a millisecond or more.
-    path.unlink(missing_ok=True)
-    path.write_bytes(content)
+@cache
+def _create_prototype(configuration_class: type[Any]) -> Any:
+    """Create a `Configuration` to copy. Its constructor is slow, and resets the levels of the library's loggers."""
+    return configuration_class()
