@@ -1,13 +1,13 @@
 """Serve simulator resources whose objects are computed on demand rather than stored, such as the clock.
 
-Some can also be created and deleted (`CreatableResource`) or updated (`UpdatableResource`). Resources that only accept
-a POST, such as snapshots, register a `PostHandler`. Kubernetes' review APIs are in `apiserver.endpoints.reviews`.
+Some can also be created, updated and deleted (`WritableResource`). Resources that only accept a POST, such as
+snapshots, register a `PostHandler`. Kubernetes' review APIs are in `apiserver.endpoints.reviews`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable
-from typing import Protocol, cast, runtime_checkable
+from typing import Protocol, runtime_checkable
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes, Authorizer, format_forbidden_message
@@ -38,10 +38,10 @@ class VirtualResource(Protocol):
 
 
 @runtime_checkable
-class CreatableResource(Protocol):
-    """A virtual resource that supports create and delete.
+class WritableResource(Protocol):
+    """A virtual resource that supports create, update, patch and delete.
 
-    `VirtualRegistry` checks for duplicates and preconditions first. Both verbs may raise ApiError.
+    `VirtualRegistry` checks for duplicates and preconditions first. All verbs may raise ApiError.
     """
 
     async def create(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
@@ -52,10 +52,6 @@ class CreatableResource(Protocol):
 
     async def delete(self, request: WriteRequest) -> None:
         """Delete an object that is known to exist."""
-
-
-class UpdatableResource(VirtualResource, Protocol):
-    """A virtual resource that supports update and patch."""
 
     async def update(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         """Replace an object with `obj`. Return the response with apiVersion and kind, or raise ApiError."""
@@ -130,7 +126,7 @@ class VirtualRegistry:
     async def create(self, request: WriteRequest, obj: JsonObject) -> WriteResult:
         """Create an object. Raises ApiError 405 if unsupported, 422 for an invalid name or 409 for a duplicate."""
         resource_type = request.resource_type
-        resource = self._require_creatable(resource_type, "create")
+        resource = self._require_writable(resource_type, "create")
         metadata = obj.setdefault("metadata", {})
         ensure_no_resource_version(request, metadata)
         request = request._replace(name=metadata.setdefault("name", ""))
@@ -140,16 +136,16 @@ class VirtualRegistry:
 
     async def delete(self, request: WriteRequest, options: DeleteOptions) -> WriteResult:
         resource_type = request.resource_type
-        resource = self._require_creatable(resource_type, "delete")
+        resource = self._require_writable(resource_type, "delete")
         last = self.get(request)
         check_preconditions(resource_type, request.name, last.get_object()["metadata"], options)
         if not options.dry_run:
             await resource.delete(request)
         return WriteResult(None, last.copy(), removed=True)
 
-    def _require_creatable(self, resource_type: ResourceType, verb: str) -> CreatableResource:
+    def _require_writable(self, resource_type: ResourceType, verb: str) -> WritableResource:
         resource = self._types.get((resource_type.group, resource_type.plural))
-        if not isinstance(resource, CreatableResource):
+        if not isinstance(resource, WritableResource):
             raise errors.method_not_supported(
                 resource_type.group, resource_type.plural, verb, "the resource is read-only"
             )
@@ -160,8 +156,7 @@ class VirtualRegistry:
         return await self._types[request.resource_type.group, request.resource_type.plural].post(request, obj)
 
     async def update(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
-        resource = cast(UpdatableResource, self._types[request.resource_type.group, request.resource_type.plural])
-        return await resource.update(request, obj)
+        return await self._require_writable(request.resource_type, "update").update(request, obj)
 
     def _iter_objects(self, resource_type: ResourceType, namespace: str = "", name: str = "") -> Iterable[StoredObject]:
         return filter(None, self._iter_candidates(resource_type, namespace, name))
