@@ -50,29 +50,15 @@ class Bucket:
         self.resource_type = resource_type
         self.read_field_values = build_field_reader(resource_type)
         self.objects: SortedDict = SortedDict()
-        self._indexes: FieldIndexes | None = {}
+        self.indexes: FieldIndexes = {}  # the objects with each (field, value), by key
         self.events: deque[Event] = deque()
         self.oldest_revision = 0
 
-    @property
-    def indexes(self) -> FieldIndexes:
-        """The field indexes, which map each (field, value) pair to the matching objects by key."""
-        if self._indexes is None:
-            self._indexes = {}
-            for field in self.resource_type.indexed_fields:
-                for key, stored in dict.items(self.objects):
-                    self._indexes.setdefault((field, stored.get_field_value(field)), {})[key] = stored
-        return self._indexes
-
-    def invalidate_indexes(self) -> None:
-        """Discard the indexes, so that they are rebuilt from the objects on their next use."""
-        self._indexes = None
-
     def update_type(self, resource_type: ResourceType) -> None:
-        """Replace the resource type and clear the indexes. The caller must invalidate them or `put` every object."""
+        """Replace the resource type and clear the indexes. The caller must `put` every object again."""
         self.resource_type = resource_type
         self.read_field_values = build_field_reader(resource_type)
-        self._indexes = {}
+        self.indexes = {}
 
     def put(self, stored: StoredObject, previous: StoredObject | None) -> None:
         for field in self.resource_type.indexed_fields:
