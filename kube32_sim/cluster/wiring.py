@@ -7,7 +7,6 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
-from aiohttp import web
 from kube32_controllers.common.scheduler import Scheduler
 
 from kube32_sim.apimachinery.errors import ApiError
@@ -140,7 +139,8 @@ class FaultMiddleware:
 
         return handle
 
-    def intercept_non_resource(self, request: web.BaseRequest, info: RequestInfo, user: User) -> web.Response | None:
+    def intercept_non_resource(self, request: Any, info: RequestInfo, user: User) -> Any:
+        """Implement `NonResourceInterceptor`. This layer may not import aiohttp, so it cannot name the HTTP types."""
         if self._faults.active is None:
             return None
         # A late import saves about 8 ms for clusters without API faults.
