@@ -119,7 +119,11 @@ def test_command_help_shows_defaults_and_examples(command: str, capsys: pytest.C
     assert caught.value.code == 0
     text = capsys.readouterr().out
     assert "examples:" in text
-    assert "(default: generic, or linux with --profile kubernetes)" in " ".join(text.split())
+    defaults = {
+        "serve": "generic for the first node and cardputer for the others, or linux for all",
+        "kubelet": "generic, or linux",
+    }
+    assert f"(default: {defaults[command]} with --profile kubernetes)" in " ".join(text.split())
 
 
 @pytest.mark.parametrize(
