@@ -229,6 +229,8 @@ class Cluster:
 
     def _create_controllers(self, recorder: EventRecorder) -> tuple[ControllerManager, LocalKubelets]:
         """Create the controllers and kubelets without starting them. Each leadership term gets new ones."""
+        if self.options.store_config.kind != "memory":
+            self._components.missing_logs.record_takeover()
         kubelets = LocalKubelets(
             options=self.options,
             profile=self.profile,

@@ -31,6 +31,7 @@ from kube32_sim.cluster.wiring import (
 )
 from kube32_sim.features.external_kubelets import ExternalKubelets
 from kube32_sim.features.faults.resource import FaultScenarioResource
+from kube32_sim.features.missing_logs import MissingLogs
 from kube32_sim.kubelet.runtime.exec import ContainerExecutor
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.runtime.skipped_programs import SkippedPrograms
@@ -61,6 +62,7 @@ class Components:
     executor: ContainerExecutor
     external_kubelets: ExternalKubelets
     faults: FaultScenarioResource
+    missing_logs: MissingLogs
     clock_resource: Stoppable
     handler: ApiHandler
     non_resource_handler: NonResourceHandler
@@ -104,6 +106,7 @@ def build_components(
             create_forecast=callbacks.create_forecast,
         )
     )
+    missing_logs = MissingLogs(registry, options.election, callbacks.is_leader)
     handler, non_resource_handler = build_handlers(
         options=options,
         profile=profile,
@@ -115,6 +118,7 @@ def build_components(
         cluster_metrics=backend.metrics,
         faults=faults,
         external_kubelets=external_kubelets,
+        missing_logs=missing_logs,
         record_event=backend.recorder.record,
         is_ready=callbacks.is_ready,
         is_leader=callbacks.is_leader,
@@ -125,6 +129,7 @@ def build_components(
         executor=executor,
         external_kubelets=external_kubelets,
         faults=faults,
+        missing_logs=missing_logs,
         clock_resource=clock_resource,
         handler=handler,
         non_resource_handler=non_resource_handler,

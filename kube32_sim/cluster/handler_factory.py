@@ -36,6 +36,7 @@ from kube32_sim.features.boards.overcommit import OvercommitDetector
 from kube32_sim.features.external_kubelets import ExternalKubelets
 from kube32_sim.features.faults.resource import FaultScenarioResource
 from kube32_sim.features.kubectl_hints import KubectlHints
+from kube32_sim.features.missing_logs import MissingLogs
 from kube32_sim.features.strict.filter import StrictFilter
 from kube32_sim.features.strict.warnings import wrap_with_warnings
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
@@ -55,6 +56,7 @@ def build_handlers(
     runtime: ContainerRuntime,
     cluster_metrics: ClusterMetrics,
     faults: FaultScenarioResource,
+    missing_logs: MissingLogs,
     external_kubelets: ExternalKubelets,
     record_event: Callable[[Emit], None],
     is_ready: Callable[[], bool],
@@ -101,7 +103,7 @@ def build_handlers(
         request_metrics=request_metrics,
         inflight=inflight,
         commands=commands,
-        middleware=_list_middleware(profile, registry, fault_middleware, runtime),
+        middleware=[*_list_middleware(profile, registry, fault_middleware, runtime), missing_logs.wrap],
         inner_middleware=_list_inner_middleware(profile, deps.store, external_kubelets, record_event),
         request_filter=_build_strict_filter(registry, non_resource_handler) if profile.api.strict else None,
         intercept_non_resource=fault_middleware.intercept_non_resource,

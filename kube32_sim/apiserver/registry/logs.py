@@ -223,6 +223,18 @@ def _select_attempt(pod: JsonObject, container: str, previous: bool) -> tuple[in
     raise errors.bad_request(f"{subject} is waiting to start: {_WAITING_DESCRIPTIONS.get(reason, reason)}")
 
 
+def had_started(earlier: JsonObject, pod: JsonObject, options: LogOptions) -> bool:
+    """Return whether an earlier revision of a pod already shows the attempt whose log is requested."""
+    try:
+        container = resolve_container(pod, pod["metadata"]["name"], options.container)
+        requested, _ = _select_attempt(pod, container, options.previous)
+        latest, _ = _select_attempt(earlier, container, previous=False)
+    except errors.ApiError:
+        return False
+    # kube32 rebinds an evicted pod under its UID, and then counts its attempts anew.
+    return requested <= latest and earlier["spec"].get("nodeName") == pod["spec"].get("nodeName")
+
+
 def _get_start_time(pod: JsonObject, state: dict[str, Any]) -> float:
     """Return a run's start time, or the pod's creation time if a hand-written status omits it."""
     return parse_time(state.get("startedAt") or pod["metadata"]["creationTimestamp"])

@@ -51,7 +51,7 @@ def build_service(name: str, address: str, node_port: int | None = None) -> Json
 
 
 @pytest.mark.sample(2)
-@pytest.mark.parametrize(("method", "suffix"), [("GET", "/new"), ("GET", ""), ("GET", "?watch=1"), ("DELETE", "")])
+@pytest.mark.parametrize(("method", "suffix"), [("GET", "/new"), ("GET", ""), ("DELETE", "")])
 async def test_read_reflects_another_replicas_write(
     writer: Cluster, replica: Cluster, method: str, suffix: str
 ) -> None:
@@ -60,6 +60,15 @@ async def test_read_reflects_another_replicas_write(
     assert (await send(replica, f"{MAPS_PATH}/new?resourceVersion=0"))[0] == 404
     status, text = await await_after_resume(paused, send(replica, MAPS_PATH + suffix, method))
     assert (status, '"name":"new"' in text) == (200, True)
+
+
+@pytest.mark.slow
+async def test_new_watch_starts_at_the_latest_state(writer: Cluster, replica: Cluster) -> None:
+    await replica.client.create(MAPS, "default", config_map("a"))
+    paused = PausedWatch(replica.store)
+    await writer.client.patch(MAPS, "default", "a", {"data": {"key": "new"}})
+    _, first_event = await await_after_resume(paused, send(replica, f"{MAPS_PATH}?watch=1"))
+    assert '"key":"new"' in first_event
 
 
 @pytest.mark.slow

@@ -104,7 +104,7 @@ async def test_nodes_get_a_full_timeout_after_an_outage(
         disk.full = True
         await cluster.client.create(SERVICES, "default", SERVICE)
         await disk.wait_for_failure()
-        await cluster.clock.advance(2 * timeout + 3)
+        await cluster.clock.advance(timeout + 1)
         await disk.free_space()
         await cluster.clock.advance(timeout - 1)
         assert failed == set()

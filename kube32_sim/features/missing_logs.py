@@ -1,0 +1,65 @@
+"""Warn a client that a container's log is on another replica, or was lost when a server stopped.
+
+Logs exist only in the memory of the server that ran the kubelet, so they would otherwise just look empty.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from aiohttp import web
+
+from kube32_sim.apimachinery.group_resources import LEASES, PODS
+from kube32_sim.apimachinery.meta import get_annotations, get_nested
+from kube32_sim.apimachinery.options import parse_log_options
+from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
+from kube32_sim.apis.sim.annotations import LOG
+from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
+from kube32_sim.apiserver.registry import logs
+from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.options import LeaderElectionOptions
+from kube32_sim.storage.objects import StoredObject
+
+LOST_WARNING = (
+    "the log may be incomplete: logs are kept only in memory, so what this container wrote before the simulator "
+    "restarted or its leader changed was lost"
+)
+
+
+class MissingLogs:
+    """Middleware for requests for logs. `is_leader` returns None if leader election is disabled."""
+
+    def __init__(
+        self, registry: Registry, election: LeaderElectionOptions, is_leader: Callable[[], bool | None]
+    ) -> None:
+        self._registry = registry
+        self._lease_key = f"{election.leader_elect_resource_namespace}/{election.leader_elect_resource_name}"
+        self._is_leader = is_leader
+        self._earlier_pods: dict[str, StoredObject] = {}  # by UID, as they were at the takeover
+
+    def record_takeover(self) -> None:
+        """Record that this server starts its kubelets now, and lacks what containers have written so far."""
+        self._earlier_pods = {pod.uid: pod for pod in self._registry.store.list_unordered(PODS)}
+
+    def wrap(self, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget) -> HandlerFunc:
+        async def handle(context: RequestContext, accept: str) -> web.StreamResponse:
+            context.warnings += self._list_warnings(context)
+            return await handler(context, accept)
+
+        return handle if (endpoint.subresource, endpoint.verb) == ("log", "get") else handler
+
+    def _list_warnings(self, context: RequestContext) -> list[str]:
+        store = self._registry.store
+        pod = store.get(PODS, f"{context.info.namespace}/{context.info.name}")
+        if pod is not None and LOG in get_annotations(pod.get_object()):
+            return []  # This log is part of the stored pod.
+        if self._is_leader() is False:
+            lease = store.get(LEASES, self._lease_key)
+            holder = (lease and get_nested(lease.get_object(), "spec.holderIdentity")) or ""
+            address = holder.partition("_")[0] or "none is elected yet"
+            return [f"this replica has only the logs that were uploaded to it; ask the leader ({address}) for others"]
+        if pod is None or pod.uid not in self._earlier_pods:
+            return []
+        options = parse_log_options(context.query, context.info.name)
+        earlier = self._earlier_pods[pod.uid].get_object()
+        return [LOST_WARNING] if logs.had_started(earlier, pod.get_object(), options) else []
