@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from kube32_sim.cli.arguments.flags import add_flag, add_serve_flags
 from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP, Commands, add_command, add_replica_options
 from kube32_sim.options import DEFAULT_PROFILE, PROFILES, SERVE_OPTIONS
@@ -40,7 +38,7 @@ def add_parser(commands: Commands) -> None:
         help="Kubelet behavior to simulate: kube32 or kubernetes. Should match the server's --profile. "
         "(default: %(default)s)",
     )
-    board = replace(SERVE_OPTIONS["board"], default_text="generic, or linux with --profile kubernetes")
+    board = SERVE_OPTIONS["board"]._replace(default_text="generic, or linux with --profile kubernetes")
     add_flag(parser, "board", board)
     add_serve_flags(parser, "board_file")
     add_serve_flags(parser, "lease_interval", "node_lease_duration_seconds", "node_status_update_frequency")
