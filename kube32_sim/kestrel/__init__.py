@@ -1,6 +1,9 @@
 """Kestrel, the scheduling core: pure, incremental and integer-only.
 
 `run(operations)` replays operations against an empty cluster. Imports no other package of this project.
+
+Kestrel scans nodes in plain Python until the time that vectorization would have saved exceeds the time to import
+NumPy. Tests check that both implementations give the same results.
 """
 
 from __future__ import annotations

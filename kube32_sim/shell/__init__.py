@@ -10,6 +10,9 @@ each command, and drives it:
     ...      # Call `read_output`. Unless `is_finished`, run again at `wake_time` or after `on_wake`.
 
 The public interface takes ordinary strings. Inside the package, each character of a string stands for one byte.
+
+The shell is our own because scripts must suspend on a simulated clock, receive signals, and stop with a typed error
+at anything unknown. No library does that, and adapting one took threads, native calls and guesses about its output.
 """
 
 from kube32_sim.shell.errors import NotSimulated, StartError

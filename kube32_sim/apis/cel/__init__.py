@@ -2,4 +2,8 @@
 
 `environment` compiles and evaluates expressions, `cost` estimates their cost, and `rules` evaluates the validation
 rules of a custom resource. Only `library` imports the third-party parser and type checker.
+
+`interpreter` evaluates expressions, because the library's evaluator cannot track cost or be interrupted. Where the
+library is not installed, every expression fails to compile, and admission rejects the request whatever the
+`failurePolicy` is.
 """

@@ -1,1 +1,8 @@
-"""The controller runtime: listers, work queues, actions, events and leader election."""
+"""The controller runtime: listers, work queues, actions, events and leader election.
+
+`reconcile` is synchronous, so it must not decode a large set of objects. Controllers that count pods or nodes read a
+small summary of each, which `StoredObject.summarize` computes once per revision. The runner computes summaries and
+decodes pods in batches beforehand, through `Controller.prepare` and `Controller.get_prefetch_target`. During a long
+pass, it returns every two seconds to the keys that have changed again, so that workloads report their progress while
+others are still creating pods.
+"""
