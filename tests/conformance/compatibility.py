@@ -129,7 +129,7 @@ The JavaScript client is tested on Node.js {programs.NODE.version}.
 ## Real projects
 
 These results were measured by hand for version 0.3.0, and the tests do not repeat them. Each suite ran with its files
-unchanged, under [`--kube32-cluster`](../how-to/testing.md#run-a-suite-written-for-kind) and the `kubernetes` profile.
+unchanged, under [`--kube32-cluster`](../how-to/kind.md) and the `kubernetes` profile.
 
 | Suite | Passed | What was added |
 | --- | --- | --- |

@@ -25,12 +25,13 @@ from tests.support.servers import CLONE
 
 DOCUMENTS = sorted([*CLONE.glob("*.md"), *CLONE.glob("docs/**/*.md"), *CLONE.glob("benchmarks/*.md")])
 GENERATED_PAGES = {"commands", "python-api"}
-PAGES_WHOSE_PYTHON_RUNS = {"README", "kestrel", "library", "testing"}
+PAGES_WHOSE_PYTHON_RUNS = {"README", "kestrel", "library", "pytest", "testing"}
 OTHER_SHELL_LINES = (
     "python3 kubelet.py",  # test_walkthroughs.py starts scripts.
     "python3 examples/",
     "etcd ",  # test_scaling.py
     "pytest examples/exploration --kube32-explore",  # test_planted_bugs.py
+    "pytest --kube32-cluster ",  # test_testing_document.py
     "export KUBEBUILDER_ASSETS=",  # The tests of the envtest command stand in for these two.
     "go test ",
     "python3 run.py test",  # CI runs the equivalent of these three.

@@ -1,4 +1,4 @@
-"""Run the examples in docs/how-to/testing.md and check that it covers the API."""
+"""Run the examples in the pytest plugin's guides and reference, and check that they cover the API."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import re
 import pytest
 
 from kube32_sim.cluster.sync import AsyncCluster, BlockingCluster
-from tests.support.documents import blocks
+from tests.support.documents import Page, blocks
 from tests.support.plugin import Suite
 from tests.support.servers import CLONE
 
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.slow
 
 pytest_plugins = ["pytester"]
 
-DOCUMENT = (CLONE / "docs/how-to/testing.md").read_text(encoding="utf-8")
+DOCUMENT = Page("docs/how-to/testing.md").text + Page("docs/reference/pytest.md").text
 EXAMPLES = CLONE / "examples/testing"
 
 
@@ -29,6 +29,16 @@ def test_guide_code_blocks_pass(suite: Suite) -> None:
     tests = blocks(DOCUMENT, "python")
     suite.write(**{f"test_document_{number}": text for number, text in enumerate(tests)})
     suite.run("--asyncio-mode=strict").assert_outcomes(passed=len(tests))
+
+
+def test_command_of_kind_guide_provides_a_cluster(suite: Suite) -> None:
+    (command,) = blocks(Page("docs/how-to/kind.md").text, "sh")
+    suite.write(
+        test_nodes="from kubernetes import client, config\n"
+        "api = client.CoreV1Api(config.new_client_from_config())\n"
+        "def test_nodes(): assert api.read_node('linux-0')\n"
+    )
+    suite.run(*command.split()[1:]).assert_outcomes(passed=1)
 
 
 def test_example_suites_pass(suite: Suite) -> None:
