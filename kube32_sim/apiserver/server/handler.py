@@ -27,6 +27,7 @@ from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.memoize import memoize_short_strings
 from kube32_sim.apimachinery.util.metrics import stopwatch
 from kube32_sim.apimachinery.util.offload import offload
+from kube32_sim.apis import sim
 from kube32_sim.apiserver.authentication import impersonation, openid
 from kube32_sim.apiserver.authentication.authenticator import Authenticator
 from kube32_sim.apiserver.authorization import (
@@ -140,7 +141,9 @@ def _needs_latest_state(context: RequestContext) -> bool:
     if context.info.verb == "deletecollection":
         return True
     has_version = any(context.query.get("resourceVersion") or ())
-    return context.info.verb in READ_VERBS and context.resource_type.is_stored and not has_version
+    # Images, firmware and metrics are computed from stored objects. Only the clock and fault scenarios are not.
+    reads_store = context.resource_type.is_stored or context.resource_type.group != sim.GROUP
+    return context.info.verb in READ_VERBS and reads_store and not has_version
 
 
 class ApiHandler:

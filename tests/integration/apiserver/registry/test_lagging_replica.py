@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+from base64 import b64encode
 from collections.abc import AsyncIterator
+from hashlib import sha256
 
 import aiohttp
 import pytest
@@ -13,9 +15,10 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import IP_ADDRESSES
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.service_addresses import build_ip_address
-from kube32_sim.client import NAMESPACES, SERVICES, Resource
+from kube32_sim.client import NAMESPACES, PODS, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.storage.interface import StoreUnavailableError
+from tests.integration.kube32_api.helpers import GROUP, wasm_pod
 from tests.support.etcd import Etcd, fresh_prefix, stores_on
 from tests.support.objects import MAPS, config_map
 from tests.support.waiting import WAIT_TIMEOUT
@@ -80,6 +83,18 @@ async def test_crd_of_another_replica_is_served(writer: Cluster, replica: Cluste
     crd = {"metadata": {"name": "lamps.example.com"}, "spec": {**spec, "versions": [version]}}
     await writer.client.create(Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions"), "", crd)
     assert (await await_after_resume(paused, send(replica, path)))[0] == 200
+
+
+@pytest.mark.slow
+async def test_image_of_another_replica_is_served(etcd: Etcd) -> None:
+    options = OPTIONS | {"profile": "kube32", "store": f"{etcd.url}{fresh_prefix()}"}
+    async with Cluster(**options) as writer, Cluster(**options) as replica:
+        replica.store._etcd.timeout = WAIT_TIMEOUT
+        paused = PausedWatch(replica.store)
+        pod = wasm_pod("a", annotations={"kube32.io/wasm-base64": b64encode(b"module").decode()})
+        await writer.client.create(PODS, "default", pod)
+        path = f"{GROUP}/images/{sha256(b'module').hexdigest()}"
+        assert await await_after_resume(paused, send(replica, path)) == (200, "module")
 
 
 @pytest.mark.slow
