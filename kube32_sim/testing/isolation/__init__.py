@@ -126,6 +126,7 @@ class Isolation:
         def finish(fixture: FixtureDef[Any], request: Any) -> None:
             __tracebackhide__ = True
             was_active = self._is_active
+            predates_isolation = fixture.cached_result is not None and fixture not in self._isolated_fixtures
             # The last test of a module also tears down the fixtures of earlier tests. Those that it does not use itself
             # need the state in which they were set up, for example to clean up a real cluster.
             if fixture.cached_result is not None:
@@ -135,6 +136,10 @@ class Isolation:
             finally:
                 self._isolated_fixtures.discard(fixture)
                 self._cluster_users.discard(fixture)
+                # Such a fixture may have put back the user's environment, as `mock.patch.dict(os.environ)` does. Begin
+                # isolation anew, or the next fixture's `helm uninstall` would reach the user's cluster.
+                if predates_isolation:
+                    self._switch(False)
                 self._resume(was_active)
 
         patches = pytest.MonkeyPatch()

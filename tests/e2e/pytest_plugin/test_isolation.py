@@ -68,6 +68,7 @@ def production(suite: Suite, monkeypatch: pytest.MonkeyPatch, tls: bool) -> Iter
 
 LIFETIMES = """
 from helpers import *
+from unittest import mock
 
 ENVIRONMENT = dict(os.environ)
 SOCKET = dict(vars(socket.socket))
@@ -149,9 +150,22 @@ class TestFixtureSetsKubeconfig:
     def test_last(self, staging):
         assert os.environ["KUBECONFIG"] == "staging"
 
+@pytest.fixture(scope="module")
+def saved_environment():
+    with mock.patch.dict(os.environ):
+        yield
+
+@pytest.fixture(scope="session")
+def chart(kube32_session):
+    yield
+    assert server() == kube32_session.url
+
+@pytest.mark.usefixtures("saved_environment")
 def test_without_a_fixture(pytestconfig):
     assert_unaffected()
     assert server(pytestconfig.option.kube_config) == REAL_URL
+
+def test_restored_environment_does_not_end_isolation(chart, saved_environment): ...
 """
 OPTION_PLUGIN = """
 import os
@@ -168,7 +182,7 @@ def test_isolation_lasts_as_long_as_a_test_and_its_fixtures(suite: Suite, monkey
     (suite.home / "notes").mkdir()
     (suite.home / "notes/canary").touch()
     suite.write(test_it=LIFETIMES, conftest=OPTION_PLUGIN)
-    suite.run().assert_outcomes(passed=13)
+    suite.run().assert_outcomes(passed=14)
     assert not Path((suite.home / "private-home").read_text()).exists()
     assert (suite.home / "notes/canary").exists()
 
