@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Generator, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -22,7 +22,7 @@ from _pytest.fixtures import FixtureDef  # pytest exports this class only since 
 
 from kube32_sim.testing.isolation.connections import ConnectionGuard
 from kube32_sim.testing.isolation.defaults import Defaults, Target, read_variables, use_kubeconfig
-from kube32_sim.testing.options import FIXTURE, ISOLATE_SETTING, SESSION_FIXTURE
+from kube32_sim.testing.options import FIXTURE, ISOLATE_SETTING, SESSION_FIXTURE, TEMPLATE_FIXTURE
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.sync import BlockingCluster
@@ -36,6 +36,18 @@ def ensure_isolation(config: pytest.Config) -> Isolation:
     if _ISOLATION not in config.stash:
         config.stash[_ISOLATION] = Isolation(config)
     return config.stash[_ISOLATION]
+
+
+def _awaits_copy(request: Any) -> bool:
+    """Return whether a test's copy has yet to start, and none of its function fixtures asks for the template itself."""
+    if getattr(request.node, "funcargs", {}).get(TEMPLATE_FIXTURE) is None or FIXTURE in request._fixture_defs:
+        return False
+    template_users = {
+        name
+        for name, (*_, fixture) in request.node._fixtureinfo.name2fixturedefs.items()
+        if fixture.scope == "function" and {SESSION_FIXTURE, TEMPLATE_FIXTURE}.intersection(fixture.argnames)
+    }
+    return template_users == {FIXTURE}
 
 
 class Isolation:
@@ -169,6 +181,11 @@ class Isolation:
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_fixture_setup(self, fixturedef: FixtureDef[Any], request: Any) -> Generator[None, Any, None]:
+        # In `test_it(api, kube32)`, `api` would otherwise be a client of the template, and change all later copies.
+        if self._is_active and _awaits_copy(request) and self._defaults.nowhere not in self._defaults.targets:
+            stack = ExitStack()
+            stack.enter_context(self._defaults.lead_to(self._defaults.nowhere))
+            request.node.addfinalizer(stack.close)
         variables = read_variables()
         state = (self._is_active, len(self._defaults.targets))
         yield

@@ -162,15 +162,19 @@ class Defaults:
             shutil.rmtree(home, ignore_errors=True)  # This removes links without following them.
 
     @property
+    def nowhere(self) -> Target:
+        return Target(self._kube_directory / "nowhere")
+
+    @property
     def _target(self) -> Target:
-        return self.targets[-1] if self.targets else self.process_target or Target(self._kube_directory / "nowhere")
+        return self.targets[-1] if self.targets else self.process_target or self.nowhere
 
     def _apply(self) -> None:
         target = self._target
         # Check the files every time, because the code under test may have edited or removed them.
         if not os.path.isdir(self._kube_directory):
             self._kube_directory.mkdir(parents=True)
-        path = self._kube_directory / "nowhere"
+        path = self.nowhere.kubeconfig
         if target.kubeconfig == path and not (path.exists() and path.read_bytes() == NOWHERE_KUBECONFIG.encode()):
             path.write_bytes(NOWHERE_KUBECONFIG.encode())
         link = self._kube_directory / "config"

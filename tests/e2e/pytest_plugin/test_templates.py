@@ -13,7 +13,25 @@ pytest_plugins = ["pytester"]
 
 EXAMPLE = (CLONE / "examples/templates/test_template.py").read_text()
 MORE_TESTS = """
-import subprocess
+import os, pathlib, subprocess
+
+def read_default():
+    return pathlib.Path(os.environ["KUBECONFIG"]).read_text()
+
+@pytest.fixture
+def early():
+    assert "no-simulated-cluster" in read_default()
+    yield
+    assert "no-simulated-cluster" in read_default()
+
+def test_early_fixture_cannot_change_the_template(early, kube32):
+    assert kube32.url in read_default()
+
+@pytest.fixture
+def deliberate(kube32_template):
+    assert kube32_template.url in read_default()
+
+def test_fixture_can_ask_for_the_template(tmp_path, deliberate, kube32): ...
 
 @pytest.mark.kube32(nodes=3, clock="virtual")
 def test_kubectl_reaches_the_copy(kube32, kube32_session, kube32_factory):
@@ -50,7 +68,7 @@ def suite(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch, tmp_path: 
 def test_each_test_gets_its_own_copy(suite: Suite, options: tuple[str, ...]) -> None:
     suite.write(test_it=EXAMPLE + MORE_TESTS)
     result = suite.run("-o", "kube32_tls_self_signed=true", *options)
-    result.assert_outcomes(passed=3, failed=1, errors=2)
+    result.assert_outcomes(passed=5, failed=1, errors=2)
     output = result.stdout.str()
     assert "copy of kube32_template: a copy cannot change profile from 'kube32' to 'kubernetes'" in output
     assert "copy of kube32_template: it must return a cluster" in output
