@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 import pytest
 import yaml
 
-from kube32_sim.client.kubeconfig import Access, build_kubeconfig
+from kube32_sim.client.kubeconfig import Access, build_kubeconfig, save_kubeconfig
 from kube32_sim.cluster.sync import BlockingCluster
 from kube32_sim.options import OptionError
 from kube32_sim.options.platforms import require_posix
@@ -32,7 +32,7 @@ from kube32_sim.testing.kind.bootstrap import bootstrap
 from kube32_sim.testing.kind.command import KindError
 from kube32_sim.testing.kind.config import DEFAULT_NAME, plan_cluster
 from kube32_sim.testing.kind.kubeconfigs import edit_kubeconfig
-from kube32_sim.testing.options import SESSION_FIXTURE
+from kube32_sim.testing.options import SESSION_FIXTURE, SUITE_PLUGIN
 
 KIND_VERSION = "0.32.0"
 _OPTIONS = {"profile": "kubernetes", "tls_self_signed": True, "nodes": 0}
@@ -199,9 +199,14 @@ class KindStandIn:
     def _edit(self, path: Path, name: str, access: Access | None) -> None:
         """Edit a kubeconfig. If it is the default one, make the other defaults follow its current context."""
         content = edit_kubeconfig(path, f"kind-{name}", access)
-        if path.resolve() == self._default_kubeconfig.resolve():
+        suite = self._config.pluginmanager.get_plugin(SUITE_PLUGIN)
+        default = suite.cluster.kubeconfig if suite else self._default_kubeconfig
+        if path.is_file() and path.resolve() == default.resolve():
             if not content.get("clusters"):
                 path.write_text(NOWHERE_KUBECONFIG)
+            elif suite and not content.get("current-context"):
+                # Return to the cluster of --kube32-cluster. Without a context, kubectl would try localhost:8080.
+                save_kubeconfig(path, content | {"current-context": content["contexts"][0]["name"]})
             current = self._clusters.get(content.get("current-context", "").removeprefix("kind-"))
-            access = current.handle.cluster.access if current else None
-            self._isolation.retarget_process(Target(self._default_kubeconfig, access))
+            handle = current.handle if current else suite.cluster if suite else None
+            self._isolation.retarget_process(Target(default, handle.cluster.access if handle else None))

@@ -111,6 +111,25 @@ def test_plugins_for_kind_need_only_their_own_options(suite: Suite) -> None:
     result.assert_outcomes(passed=3)
 
 
+BESIDE_SUITE_CLUSTER = """
+import subprocess, pytest
+from kubernetes import client
+
+@pytest.mark.parametrize("verb", ["create", "delete"])
+def test_defaults(verb, kube32_session):
+    subprocess.run(["kind", verb, "cluster"], check=True)
+    host = client.Configuration.get_default_copy().host
+    assert host in subprocess.check_output(["kubectl", "config", "view", "--minify"], text=True)
+    assert (host == kube32_session.url) == (verb == "delete")
+"""
+
+
+@pytest.mark.slow
+def test_defaults_follow_kind_and_return_to_the_suite_cluster(suite: Suite) -> None:
+    suite.write(test_it=BESIDE_SUITE_CLUSTER)
+    suite.run("--kube32-kind", "--kube32-cluster").assert_outcomes(passed=2)
+
+
 @pytest.mark.slow
 def test_exploration_is_refused(suite: Suite) -> None:
     suite.run("--kube32-kind", "--kube32-explore").stderr.fnmatch_lines(["ERROR: --kube32-kind cannot be used with *"])
