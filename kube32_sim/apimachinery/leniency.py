@@ -25,7 +25,7 @@ UNKNOWN_SUFFIX_MSG = "has an unrecognized suffix and counts as 0 in kube32; use 
 
 BOARD_DOMAINS = ("esp32.io/", "esp.io/", "hardware.kube32.io/")
 _INLINE_MODULE = "kube32.io/wasm-base64"
-_LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
+LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _SUFFIXED_NUMBER = re.compile(r"[0-9]{1,20}(\.[0-9]{0,20})? ?[A-Za-z]{1,20}").fullmatch
 
 # A context variable avoids passing a flag through the deeply nested validators of every workload kind.
@@ -71,7 +71,7 @@ def select_size_limited_annotations(annotations: Mapping[str, str]) -> Mapping[s
     return {
         key: value
         for key, value in annotations.items()
-        if key != _INLINE_MODULE and not (key == _LAST_APPLIED and f'"{_INLINE_MODULE}"' in value)
+        if key != _INLINE_MODULE and not (key == LAST_APPLIED and f'"{_INLINE_MODULE}"' in value)
     }
 
 

@@ -9,6 +9,12 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.integers import parse_int64
 
+# The finalizers that ask the garbage collector to delete or to orphan dependents.
+FOREGROUND = "foregroundDeletion"
+ORPHAN = "orphan"
+# The finalizer that keeps a namespace until it is empty.
+KUBERNETES_FINALIZER = "kubernetes"
+
 
 def get_object_key(resource_type: ResourceType, namespace: str, name: str) -> str:
     """Return an object's storage key: `namespace/name`, or `name` for a cluster-scoped type."""
@@ -176,3 +182,11 @@ def is_deep_equal(left: Any, right: Any) -> bool:
     if kind is list:
         return len(left) == len(right) and all(map(is_deep_equal, left, right))
     return bool(left == right)
+
+
+def get_phase(obj: JsonObject) -> str:
+    return str(obj.get("status", {}).get("phase", ""))
+
+
+def list_or_empty(value: Any) -> list[Any]:
+    return value if isinstance(value, list) else []

@@ -11,8 +11,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import lru_cache
 
+from kube32_sim.apimachinery.util.integers import MAX_INT64
+
 NANO = 10**9
-_MAX_INT64 = 2**63 - 1
 _SYNTAX = re.compile(r"([+-]?)0*+([0-9]*+)(?:(\.)([0-9]*+))?([eEinumkKMGTP]*+[-+]?[0-9]*+)")
 _EXPONENT = re.compile(r"[eE]([-+]?[0-9]+)")
 _DECIMAL = {"n": -9, "u": -6, "m": -3, "": 0, "k": 3, "M": 6, "G": 9, "T": 12, "P": 15, "E": 18}
@@ -111,8 +112,8 @@ def _parse(text: str) -> Quantity:
         raise QuantityError(INVALID_NUMBER_MSG)
     mantissa = int(whole + fraction)
     nanos = _to_nanos(mantissa, len(fraction), base, exponent)
-    if form == BINARY_SI and nanos > _MAX_INT64 * NANO:
-        nanos = _MAX_INT64 * NANO
+    if form == BINARY_SI and nanos > MAX_INT64 * NANO:
+        nanos = MAX_INT64 * NANO
     if sign == "-":
         nanos = -nanos
     canonical = text if _looks_canonical(whole, fraction, exponent, form) else _format_canonical(nanos, form)
@@ -186,3 +187,8 @@ def parse_amount(text: str | float | None) -> int:
         return parse_value(str(text)) if text else 0
     except QuantityError:
         return 0
+
+
+def parse_nanos(text: object) -> int:
+    """Convert a quantity to an integer number of nano units for comparison."""
+    return parse(str(text)).nanos

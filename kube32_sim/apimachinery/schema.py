@@ -18,9 +18,17 @@ from kube32_sim.apimachinery.types import JsonObject
 OBJECT_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 
 _FILE = Path(__file__).with_name("openapi_definitions.json.gz")
-_REF_PREFIX_LENGTH = len("#/$defs/")
+REF_PREFIX_LENGTH = len("#/$defs/")
 _GVK_EXTENSION = "x-kubernetes-group-version-kind"
 _providers: list[Callable[[], Mapping[str, JsonObject]]] = []
+
+# Kubernetes' extensions to OpenAPI schemas.
+PRESERVE_UNKNOWN_FIELDS = "x-kubernetes-preserve-unknown-fields"
+EMBEDDED = "x-kubernetes-embedded-resource"
+INT_OR_STRING = "x-kubernetes-int-or-string"
+RULES = "x-kubernetes-validations"
+
+INT_OR_STRING_DEFINITION = "io.k8s.apimachinery.pkg.util.intstr.IntOrString"
 
 
 def register(provider: Callable[[], Mapping[str, JsonObject]]) -> None:
@@ -73,7 +81,7 @@ def is_registered(group: str, version: str, kind: str) -> bool:
 def get_ref_key(schema: JsonObject) -> str | None:
     """Return the definition key in a schema's `$ref`, if it has one."""
     ref: str | None = schema.get("$ref")
-    return None if ref is None else ref[_REF_PREFIX_LENGTH:]
+    return None if ref is None else ref[REF_PREFIX_LENGTH:]
 
 
 def resolve_ref(schema: JsonObject) -> JsonObject:

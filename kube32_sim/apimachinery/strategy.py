@@ -188,7 +188,7 @@ class Strategy:
         """Return whether a terminating object without finalizers can be removed from storage."""
         return True
 
-    def validate_name(self, name: str, *, prefix: bool) -> list[str]:
+    def validate_name(self, name: str, /, *, prefix: bool) -> list[str]:
         """Return errors for a name, or for a generateName if `prefix` is set. Defaults to DNS subdomain rules."""
         return validate_dns1123_subdomain(name, prefix=prefix)
 

@@ -87,6 +87,7 @@ class ApiServiceStrategy(ConditionalUpdateStrategy):
     """Strategy for APIService, which sets the Available condition on create."""
 
     status_reset_metadata = ("labels", "annotations", "finalizers", "ownerReferences")
+    validate_name = staticmethod(validate_path_segment)
 
     def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         service = spec.get("service")
@@ -98,9 +99,6 @@ class ApiServiceStrategy(ConditionalUpdateStrategy):
         remote = (obj.get("spec") or {}).get("service")
         condition = _NOT_FORWARDED_CONDITION if remote else _LOCAL_CONDITION
         obj["status"] = {"conditions": [condition | {"lastTransitionTime": context.now}]}
-
-    def validate_name(self, name: str, *, prefix: bool) -> list[str]:
-        return validate_path_segment(name, prefix=prefix)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_api_service(obj)

@@ -228,6 +228,8 @@ def _validate_dns_labels(text: str, validate: Any, path: str) -> list[FieldError
 class CertificateSigningRequestStrategy(SpecStrategy):
     """Strategy for CSRs. The server records the requesting user, and the spec is immutable."""
 
+    validate_name = staticmethod(validate_path_segment)
+
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         super().prepare_create(obj, context)
         spec = obj["spec"]
@@ -252,9 +254,6 @@ class CertificateSigningRequestStrategy(SpecStrategy):
             conditions = [decisions.get(item.get("type"), item) for item in conditions]
             timestamped = _populate_timestamps(conditions, get_conditions(old), context.now)
             obj["status"] = {**obj["status"], "conditions": timestamped}
-
-    def validate_name(self, name: str, *, prefix: bool) -> list[str]:
-        return validate_path_segment(name, prefix=prefix)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_signing_request(obj)

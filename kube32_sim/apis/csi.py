@@ -28,6 +28,7 @@ MIGRATED_SOURCES = {
     "gcePersistentDisk": ("kubernetes.io/gce-pd", "pdName"),
 }
 """The in-tree disks that a CSI driver attaches, each with its plugin and the field that identifies the disk."""
+PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
 
 
 class CSIVolume(NamedTuple):

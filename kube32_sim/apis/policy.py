@@ -50,9 +50,7 @@ class PodDisruptionBudgetStrategy(ConditionalUpdateStrategy):
     """Write strategy for PodDisruptionBudget objects."""
 
     initial_status_counters = _BUDGET_COUNTS
-
-    def validate_name(self, name: str, *, prefix: bool) -> list[str]:
-        return validate_path_segment(name, prefix=prefix)
+    validate_name = staticmethod(validate_path_segment)
 
     def hides_metadata_errors(self, context: WriteContext) -> bool:
         return True

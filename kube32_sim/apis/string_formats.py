@@ -9,7 +9,7 @@ from datetime import date
 from functools import cache
 
 from kube32_sim.apimachinery import quantity
-from kube32_sim.apimachinery.validation.names import count_utf8_bytes
+from kube32_sim.apimachinery.validation.names import PLAIN_LABEL, count_utf8_bytes
 from kube32_sim.apis.ip_validation import parse_cidr_sloppy, parse_ip_sloppy
 
 _ATOM = r"[A-Za-z0-9!#$%&'*+\-/=?^_`{|}~\u0080-\U0010ffff]++"
@@ -34,7 +34,7 @@ def is_email_address(text: str) -> bool:
 _SCHEME = re.compile(r"([a-zA-Z][a-zA-Z0-9+.-]*):")
 _BAD_ESCAPE = re.compile("%(?![0-9a-fA-F]{2})")
 _PORT = re.compile(r":[0-9]*")
-_USER = re.compile(r"[A-Za-z0-9\-._:~!$&'()*+,;=%@]*")
+URL_USER_INFO = re.compile(r"[A-Za-z0-9\-._:~!$&'()*+,;=%@]*")
 _HOST_FORBIDDEN = re.compile(r'[\x00-\x20"<>\\^`{|}#/?@]')
 _HOST_ESCAPES = re.compile("%(?!25)[0-7]")
 
@@ -60,7 +60,7 @@ def is_request_uri(text: str) -> bool:
 
 def _is_authority(text: str) -> bool:
     user, separator, host = text.rpartition("@")
-    if separator and (not _USER.fullmatch(user) or _BAD_ESCAPE.search(user)):
+    if separator and (not URL_USER_INFO.fullmatch(user) or _BAD_ESCAPE.search(user)):
         return False
     if host.startswith("["):
         inside, bracket, port = host.rpartition("]")
@@ -75,7 +75,6 @@ _UUID = "[0-9a-fA-F]{8}-?[0-9a-fA-F]{4}-?%s[0-9a-fA-F]{3}-?%s[0-9a-fA-F]{3}-?[0-
 _HEX_DIGIT = "[0-9a-fA-F]"
 _BYTE = "(?:0|[1-9][0-9]?|1[0-9][0-9]?|2[0-4][0-9]|25[0-5])"
 _SPACE = r"[\t\n\f\r ]*"
-_LABEL = "[a-z0-9](?:[-a-z0-9]*[a-z0-9])?"
 _CARD = (
     "(?:4[0-9]{12}(?:[0-9]{3})?|5[1-5][0-9]{14}|6(?:011|5[0-9][0-9])[0-9]{12}|3[47][0-9]{13}"
     "|3(?:0[0-5]|[68][0-9])[0-9]{11}|(?:2131|1800|35[0-9]{3})[0-9]{11})"
@@ -225,8 +224,8 @@ _CHECKS: dict[str, Callable[[str], bool]] = {
     "datetime": _is_date_time,
     "duration": _is_duration,
     "quantity": quantity.is_quantity,
-    "k8sshortname": _limit_length(63, _build_matcher(_LABEL)),
-    "k8slongname": _limit_length(253, _build_matcher(rf"{_LABEL}(?:\.{_LABEL})*")),
+    "k8sshortname": _limit_length(63, _build_matcher(PLAIN_LABEL)),
+    "k8slongname": _limit_length(253, _build_matcher(rf"{PLAIN_LABEL}(?:\.{PLAIN_LABEL})*")),
 }
 
 

@@ -19,10 +19,11 @@ from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.default_classes import DEFAULT_STORAGE_CLASS_KEYS, LOCAL_PROVISIONER, STANDARD_CLASS
 from kube32_sim.apis.discovery.endpoint_slices import SERVICE_LABEL
 from kube32_sim.apis.networking import SERVICE_CIDR_FINALIZER
-from kube32_sim.apis.rbac.authorizer import GROUP as RBAC_GROUP
+from kube32_sim.apis.rbac import GROUP as RBAC_GROUP
 from kube32_sim.apis.rbac.bootstrap import load_bootstrap_objects
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.computed_endpoints import KUBERNETES_SERVICE_KEY
+from kube32_sim.apiserver.registry.custom_types import API_SERVER_MANAGER
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.rbac import RulesWriter
 from kube32_sim.apiserver.registry.registry import Registry
@@ -173,7 +174,6 @@ def _build_port(port: int) -> JsonObject:
 
 log = logging.getLogger(__name__)
 
-API_SERVER_MANAGER = "kube-apiserver"  # field manager of bootstrap objects
 SYSTEM_NAMESPACES = ("default", "kube-system", "kube-public", "kube-node-lease")
 SYSTEM_CONFIG_MAPS = ("extension-apiserver-authentication", "kube-apiserver-legacy-service-account-token-tracking")
 KUBE32_NAMESPACE = "kube32-cluster"

@@ -12,8 +12,8 @@ from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.serializer import field_validation, jsontext, yamltext
+from kube32_sim.apimachinery.serializer.yamltext import UTF16_MARKS
 
-_UTF16_BOMS = (b"\xff\xfe", b"\xfe\xff")
 _UTF8_BOM = b"\xef\xbb\xbf"
 _LINE = re.compile(r"\bline (\d+)")
 _DOCUMENT_MARKER = re.compile(rb"(?:---|\.\.\.)(?=\s|$)")
@@ -31,7 +31,7 @@ class Document(NamedTuple):
 
 def parse_documents(data: bytes) -> Iterator[Document]:
     """Yield the non-empty documents of a stream in order."""
-    if data.startswith(_UTF16_BOMS):
+    if data.startswith(UTF16_MARKS):
         data = data.decode("utf-16", "replace").encode()
     data = data.removeprefix(_UTF8_BOM)
     documents = _parse_json_stream(data) if data.lstrip().startswith(b"{") else None

@@ -20,6 +20,7 @@ import aiohttp
 import orjson
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.serializer.negotiation import JSON
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.hosts import describe_socket_error
 from kube32_sim.apimachinery.util.key_pairs import load_key_pair
@@ -31,7 +32,6 @@ from kube32_sim.client.exec_credentials import Credential, ExecPluginError
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.version import VERSION
 
-JSON = "application/json"
 log = logging.getLogger(__name__)
 
 LARGE_BODY_BYTES = 1 << 20

@@ -16,13 +16,13 @@ from kube32_sim.apimachinery.util.durations import to_seconds
 from kube32_sim.apimachinery.util.hosts import format_url_host, get_client_host
 from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 from kube32_sim.apiserver.bootstrap import (
-    API_SERVER_MANAGER,
     bootstrap,
     ensure_config_maps,
     ensure_default_roles,
     ensure_endpoints,
     ensure_storage_class,
 )
+from kube32_sim.apiserver.registry.custom_types import API_SERVER_MANAGER
 from kube32_sim.apiserver.registry.policies import sync_policy_statuses
 from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.apiserver.server.exposure import check_exposure

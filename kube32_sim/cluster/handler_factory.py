@@ -14,7 +14,6 @@ from kube32_sim.apimachinery.util.metrics import ClusterMetrics
 from kube32_sim.apiserver.authentication.authenticator import Authenticator
 from kube32_sim.apiserver.authentication.client_certificates import X509Authenticator
 from kube32_sim.apiserver.authentication.credentials import Credentials
-from kube32_sim.apiserver.bootstrap import API_SERVER_MANAGER
 from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler, get_crd_loaders
 from kube32_sim.apiserver.filters.inflight import InflightLimiter
 from kube32_sim.apiserver.filters.origins import build_origin_filter
@@ -23,9 +22,10 @@ from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.metrics.collector import MetricsCollector
 from kube32_sim.apiserver.metrics.requests import RequestMetrics
 from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED_RESOURCES
+from kube32_sim.apiserver.registry.custom_types import API_SERVER_MANAGER
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
-from kube32_sim.apiserver.server.handler import ApiHandler, Middleware, RequestFilter
+from kube32_sim.apiserver.server.handler import ApiHandler, Middleware
 from kube32_sim.client import SECRETS
 from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.cluster.dependencies import ClusterDependencies
@@ -105,7 +105,7 @@ def build_handlers(
         commands=commands,
         middleware=[*_list_middleware(profile, registry, fault_middleware, runtime), missing_logs.wrap],
         inner_middleware=_list_inner_middleware(profile, deps.store, external_kubelets, record_event),
-        request_filter=_build_strict_filter(registry, non_resource_handler) if profile.api.strict else None,
+        request_filter=StrictFilter(registry, non_resource_handler) if profile.api.strict else None,
         intercept_non_resource=fault_middleware.intercept_non_resource,
     )
     return handler, non_resource_handler
@@ -157,7 +157,3 @@ def _build_authenticator(
         certificates=X509Authenticator() if requests_certificates else None,
         origins=build_origin_filter(options),
     )
-
-
-def _build_strict_filter(registry: Registry, documents: NonResourceHandler) -> RequestFilter:
-    return StrictFilter(registry, documents)

@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.users import build_node_user
 from kube32_sim.apimachinery.util.clock import Clock, VirtualClock, format_rfc3339_micro
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.builtin import build_builtin_table
+from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
 from kube32_sim.apis.core.service_account_tokens import SigningKey
 from kube32_sim.apiserver.authentication.credentials import Credentials
 from kube32_sim.apiserver.bootstrap import bootstrap
@@ -29,7 +30,6 @@ from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneS
 from kube32_sim.features.preview.cluster_copy.scope import RunScope
 from kube32_sim.features.preview.source.server_options import INHERITED_OPTIONS
 from kube32_sim.features.why.journal import Journal
-from kube32_sim.kubelet.node.objects import LEASE_NAMESPACE
 from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.platforms import select_platform
 from kube32_sim.kubelet.process import PROGRAM as KUBELET

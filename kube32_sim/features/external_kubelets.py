@@ -12,7 +12,7 @@ import logging
 from collections.abc import Callable, Iterator, Sequence
 from math import ceil, inf
 
-from kube32_controllers.common.node_monitor import LEASE_NAMESPACE, NodeMonitorBase, is_marked_unknown, is_self_reported
+from kube32_controllers.common.node_monitor import NodeMonitorBase, is_marked_unknown, is_self_reported
 
 from kube32_sim.apimachinery.group_resources import LEASES, NODES
 from kube32_sim.apimachinery.meta import find_condition, get_name, get_nested
@@ -24,7 +24,7 @@ from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apimachinery.util.ticking_clock import TickingClock
 from kube32_sim.apimachinery.util.timers import Callback
-from kube32_sim.apis.core.node_state import is_node_ready
+from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, is_node_ready
 from kube32_sim.apis.sim.annotations import get_node_fault
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.storage.interface import Store

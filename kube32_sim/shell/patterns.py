@@ -26,7 +26,7 @@ CLASSES = {
 }
 """The character classes, each in ascending order."""
 
-_MAX_PATTERN_BYTES = 1024
+MAX_PATTERN_BYTES = 1024
 _CHARACTERS_PER_STEP = 32
 _ESCAPES = {ord(character): "\\" + character for character in "\\*?[]-!^"}
 
@@ -57,8 +57,8 @@ class Pattern:
         self._masks: dict[bool, dict[str, int]] = {False: {}, True: {}}
         self.literal: str | None = text
         if has_wildcards(text) or "\\" in text:
-            if len(text) > _MAX_PATTERN_BYTES:
-                raise exceeded(f"{_MAX_PATTERN_BYTES} bytes for a pattern")
+            if len(text) > MAX_PATTERN_BYTES:
+                raise exceeded(f"{MAX_PATTERN_BYTES} bytes for a pattern")
             meter.charge(len(text) // 4)
             self._elements, self.literal = _parse(text)
 

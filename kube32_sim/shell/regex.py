@@ -7,12 +7,11 @@ from functools import lru_cache
 from typing import Any
 
 from kube32_sim.shell.errors import NotSimulated, quote, unsupported
-from kube32_sim.shell.patterns import CLASSES
+from kube32_sim.shell.patterns import CLASSES, MAX_PATTERN_BYTES
 from kube32_sim.shell.system.limits import exceeded
 from kube32_sim.shell.system.meter import Meter
 from kube32_sim.shell.text import is_digits
 
-_MAX_PATTERN_BYTES = 1024
 _MAX_PROGRAM_MEMORY = 256 << 10
 _MAX_REPEAT = 255
 # In the worst case, RE2 runs each instruction of an expression for each byte of the text. This many executed
@@ -38,8 +37,8 @@ class Regex:
         self, pattern: str, meter: Meter, *, is_extended: bool, ignores_case: bool = False, template: str = "{}"
     ) -> None:
         """Compile a pattern. `template` is an RE2 expression into which it is put, such as `^(?:{})$`."""
-        if len(pattern) > _MAX_PATTERN_BYTES:
-            raise exceeded(f"{_MAX_PATTERN_BYTES} bytes for a regular expression")
+        if len(pattern) > MAX_PATTERN_BYTES:
+            raise exceeded(f"{MAX_PATTERN_BYTES} bytes for a regular expression")
         self._meter = meter
         translated, self._depends_on_locale = _translate(pattern, is_extended)
         self._depends_on_locale |= ignores_case or "\\W" in template

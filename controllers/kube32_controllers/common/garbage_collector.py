@@ -17,6 +17,7 @@ from itertools import islice
 
 from kube32_controllers.common.util.pod_control import BURST
 from kube32_controllers.common.util.source import AllResourcesSource, to_resource
+from kube32_sim.apimachinery.meta import FOREGROUND, ORPHAN
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
@@ -35,8 +36,6 @@ from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
 
 COMPONENT = "garbage-collector-controller"
-FOREGROUND = "foregroundDeletion"
-ORPHAN = "orphan"
 BATCH_DELAY = 1.0  # seconds until the next batch of an owner's dependents
 PRUNE_THRESHOLD = 500  # minimum size of the absent owner cache, as in kube-controller-manager
 

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 from kube32_controllers.common.util.source import AllResourcesSource, to_resource
 from kube32_sim.apimachinery.group_resources import PODS
+from kube32_sim.apimachinery.meta import KUBERNETES_FINALIZER
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
@@ -30,7 +31,6 @@ from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
 
 COMPONENT = "namespace-controller"
-FINALIZER = "kubernetes"
 _METADATA_FIELDS = ("name", "uid", "deletionTimestamp", "deletionGracePeriodSeconds", "finalizers")
 _DELETION_FAILED = "Failed to delete all resource types, {} remaining: {}"
 UPSTREAM_DELAY = 5.0  # seconds before kube-controller-manager starts to empty a namespace
@@ -58,7 +58,9 @@ def reconcile_namespace(
 
     With `awaits_pods`, `content` holds only pods. Like upstream, the conditions then report errors, but no content.
     """
-    if "deletionTimestamp" not in namespace["metadata"] or FINALIZER not in namespace["spec"].get("finalizers", []):
+    if "deletionTimestamp" not in namespace["metadata"] or KUBERNETES_FINALIZER not in namespace["spec"].get(
+        "finalizers", []
+    ):
         return ReconcileResult()
     name = namespace["metadata"]["name"]
     # A namespace that other finalizers hold must first stop reporting that it has content.
@@ -105,7 +107,7 @@ def _compute_overdue_time(namespace: JsonObject, pods: Sequence[JsonObject]) -> 
 
 
 def _build_finalize_update(namespace: JsonObject) -> Update:
-    remaining = [finalizer for finalizer in namespace["spec"]["finalizers"] if finalizer != FINALIZER]
+    remaining = [finalizer for finalizer in namespace["spec"]["finalizers"] if finalizer != KUBERNETES_FINALIZER]
     obj = {**namespace, "apiVersion": "v1", "kind": "Namespace", "spec": {**namespace["spec"], "finalizers": remaining}}
     return Update(NAMESPACES, "", obj, "finalize")
 

@@ -17,6 +17,7 @@ from kube32_sim.apimachinery.meta import find_condition, get_conditions, get_nam
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time, parse_time
+from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
 from kube32_sim.client import LEASES, NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
@@ -30,7 +31,6 @@ from kube32_sim.client.runtime.controller import (
 from kube32_sim.storage.objects import Event
 
 COMPONENT = "node-controller"
-LEASE_NAMESPACE = "kube-node-lease"
 REASON_STATUS_UNKNOWN = "NodeStatusUnknown"
 REASON_NEVER_UPDATED = "NodeStatusNeverUpdated"
 STALL_THRESHOLD = 5.0

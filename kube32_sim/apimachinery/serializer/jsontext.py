@@ -19,7 +19,7 @@ from kube32_sim.apimachinery.types import JsonObject
 
 MAX_VALUES = 300_000  # per body; one for every five bytes of the largest object that is stored by default
 DEPTH_HEADROOM = 12  # nesting levels reserved for managedFields, which mirror the object inside its metadata
-_SURROGATE = re.compile("[\ud800-\udfff]")
+SURROGATE = re.compile("[\ud800-\udfff]")
 _GO_ERROR_CONTEXTS = {
     "Expecting property name enclosed in double quotes": "looking for beginning of object key string",
     "Expecting ':' delimiter": "after object key",
@@ -169,11 +169,11 @@ def _loads_slow(
 
 def _replace_surrogates(value: Any) -> Any:
     if isinstance(value, str):
-        return _SURROGATE.sub("\ufffd", value)
+        return SURROGATE.sub("\ufffd", value)
     if isinstance(value, _ObjectPairs):
-        return _ObjectPairs((_SURROGATE.sub("\ufffd", name), _replace_surrogates(item)) for name, item in value)
+        return _ObjectPairs((SURROGATE.sub("\ufffd", name), _replace_surrogates(item)) for name, item in value)
     if isinstance(value, dict):
-        return {_SURROGATE.sub("\ufffd", name): _replace_surrogates(item) for name, item in value.items()}
+        return {SURROGATE.sub("\ufffd", name): _replace_surrogates(item) for name, item in value.items()}
     return [_replace_surrogates(item) for item in value] if isinstance(value, list) else value
 
 

@@ -21,8 +21,8 @@ STREAM = ";stream=watch"
 
 Encoding = Literal["json", "yaml", "protobuf"]
 
-_ROUTE_MEDIA_TYPES = (JSON, YAML, PROTOBUF)
-_ROUTE_STREAMS = (*_ROUTE_MEDIA_TYPES, f"{JSON}{STREAM}", f"{PROTOBUF}{STREAM}")
+RESPONSE_MEDIA_TYPES = (JSON, YAML, PROTOBUF)
+_ROUTE_STREAMS = (*RESPONSE_MEDIA_TYPES, f"{JSON}{STREAM}", f"{PROTOBUF}{STREAM}")
 ENCODINGS: dict[str, Encoding] = {JSON: "json", YAML: "yaml", PROTOBUF: "protobuf"}
 _META = frozenset(("v1", "v1beta1"))
 _TRANSFORMS = {"Table": "table", "PartialObjectMetadata": "partial", "PartialObjectMetadataList": "partial-list"}
@@ -134,7 +134,7 @@ def _select_format(accept: str, convert: TransformSelector, server_version: str 
         if parameters.get("stream", "watch") != "watch" or parameters.get("sv", server_version) != server_version:
             continue
         requested: dict[str, str] = {key: parameters[key] for key in ("as", "g", "v") if key in parameters}
-        for media in _ROUTE_MEDIA_TYPES:
+        for media in RESPONSE_MEDIA_TYPES:
             form = convert(requested, media) if _matches(clause, media) else None
             if form is None or (media == YAML and "stream" in parameters):
                 continue
@@ -208,10 +208,10 @@ def supports_protobuf(resource_type: ResourceType) -> bool:
 @lru_cache(maxsize=512)
 def _negotiate(accept: str, protobuf: bool, table: bool, watch: bool, streams: bool, routed: bool) -> NegotiatedFormat:
     if routed:
-        check_route_accept(accept, *(_ROUTE_STREAMS if streams else _ROUTE_MEDIA_TYPES))
+        check_route_accept(accept, *(_ROUTE_STREAMS if streams else RESPONSE_MEDIA_TYPES))
     accepted = _select_format(accept, partial(_select_meta_transform, protobuf, table), "v1")
     if accepted is None:
-        raise _build_not_acceptable_error(*_ROUTE_MEDIA_TYPES)
+        raise _build_not_acceptable_error(*RESPONSE_MEDIA_TYPES)
     if watch and accepted.encoding == "yaml":
         raise _build_not_acceptable_error(f"{JSON}{STREAM}", f"{PROTOBUF}{STREAM}")
     return accepted
@@ -225,7 +225,7 @@ def check_route_accept(accept: str, *produced: str) -> None:
 
 def check_log_accept(accept: str) -> None:
     """Raise a 406 unless a log request accepts plain text, JSON, YAML or protobuf. Logs are always sent as text."""
-    check_route_accept(accept, "text/plain", *_ROUTE_MEDIA_TYPES)
+    check_route_accept(accept, "text/plain", *RESPONSE_MEDIA_TYPES)
 
 
 def get_watch_content_type(accepted: NegotiatedFormat) -> str:
@@ -265,10 +265,10 @@ def negotiate_discovery(accept: str, *, aggregated: bool, routed: bool = True) -
     if not accept or accept == JSON:
         return DEFAULT_FORMAT
     if routed:
-        check_route_accept(accept, *_ROUTE_MEDIA_TYPES)
+        check_route_accept(accept, *RESPONSE_MEDIA_TYPES)
     accepted = _select_format(accept, _select_discovery_transform if aggregated else _select_no_transform)
     if accepted is None:
-        raise _build_not_acceptable_error(*_ROUTE_MEDIA_TYPES)
+        raise _build_not_acceptable_error(*RESPONSE_MEDIA_TYPES)
     if accepted.form == "discovery":
         suffix = f";g=apidiscovery.k8s.io;v={accepted.version};as=APIGroupDiscoveryList"
         return accepted._replace(content_type=f"{accepted.content_type}{suffix}")
@@ -316,7 +316,7 @@ def get_body_encoding(content_type: str, *, protobuf: bool = True) -> str:
     match = _MEDIA_TYPE.fullmatch(content_type)
     media = _BODY_ENCODINGS.get(match[1].lower() if match else content_type)
     if media is None or (media == "protobuf" and not protobuf):
-        supported = ", ".join(_ROUTE_MEDIA_TYPES if media is None else (JSON, YAML))
+        supported = ", ".join(RESPONSE_MEDIA_TYPES if media is None else (JSON, YAML))
         raise unsupported_media_type(
             f"the body of the request was in an unknown format - accepted media types include: {supported}"
         )

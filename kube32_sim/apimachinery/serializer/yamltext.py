@@ -23,7 +23,7 @@ _TRUE = frozenset(("y", "Y", "yes", "Yes", "YES", "true", "True", "TRUE", "on", 
 _FALSE = frozenset(("n", "N", "no", "No", "NO", "false", "False", "FALSE", "off", "Off", "OFF"))
 _INTEGER = re.compile(r"[-+]?(?:0[xX][0-9a-fA-F]+|0[bB][01]+|0[oO]?[0-7]+|[1-9][0-9]*|0)")
 _FLOAT = re.compile(r"[-+]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][-+]?[0-9]+)?")
-_STRING_TAG = "tag:yaml.org,2002:str"
+STRING_TAG = "tag:yaml.org,2002:str"
 _BINARY_TAG = "tag:yaml.org,2002:binary"
 
 # Limits how long parsing can block the event loop. Nodes from expanded aliases count too.
@@ -33,7 +33,7 @@ MAX_DEPTH = 250
 # libyaml takes quadratic time in the number of `%TAG` directives, and holds the GIL meanwhile.
 _MAX_TAGS = 20
 _TAG_DIRECTIVE = re.compile(rb"(?:^|[\r\n]|\xc2\x85|\xe2\x80[\xa8\xa9])%TAG")
-_UTF16_MARKS = (b"\xff\xfe", b"\xfe\xff")
+UTF16_MARKS = (b"\xff\xfe", b"\xfe\xff")
 # Aliases may expand to this many nodes, plus ten for each node in the source.
 _MAX_ALIASED_NODES = 100_000
 # An alias shares its value, but every later encoding of the document writes the value out in full.
@@ -137,7 +137,7 @@ def _parse_events(data: bytes) -> Iterator[Any]:
     # A late import saves about 20 ms for commands that handle no YAML.
     import yaml
 
-    if data.startswith(_UTF16_MARKS):
+    if data.startswith(UTF16_MARKS):
         data = data.decode("utf-16", "replace").encode("utf-8", "replace")
     if data.count(b"%TAG") > _MAX_TAGS and any(
         count == _MAX_TAGS for count, _ in enumerate(_TAG_DIRECTIVE.finditer(data))
@@ -280,7 +280,7 @@ def _resolve_scalar(event: Any) -> Any:
     text: str = event.value
     if event.tag == _BINARY_TAG:
         return _resolve_binary(text)
-    if not event.implicit[0] or event.tag == _STRING_TAG:
+    if not event.implicit[0] or event.tag == STRING_TAG:
         return text
     return _resolve_plain(text)
 

@@ -1,10 +1,13 @@
-"""Parse decimal integers of untrusted length, and define the int32 limit."""
+"""Parse decimal integers of untrusted length, and define the limits of Go's integer types."""
 
 import re
 
 MAX_INT32 = 2**31 - 1
 _MAX_DIGITS = 30
 _INTEGER = re.compile(r"[+-]?[0-9]+")
+MIN_INT64 = -(2**63)
+MAX_INT64 = 2**63 - 1
+MAX_UINT64 = 2**64 - 1
 
 
 def parse_clamped(text: str) -> int:

@@ -34,9 +34,9 @@ _is_wildcard = re.compile(_WILDCARD).fullmatch
 _is_percent = re.compile(_PERCENT).fullmatch
 _is_port_name = re.compile("[-a-z0-9]+").fullmatch
 _has_letter = re.compile("[a-z]").search
-_PLAIN_LABEL = "[a-z0-9](?:[-a-z0-9]*[a-z0-9])?"
+PLAIN_LABEL = "[a-z0-9](?:[-a-z0-9]*[a-z0-9])?"
 _is_plain_key = re.compile(
-    rf"(?:(?=[^/]{{1,253}}/){_PLAIN_LABEL}(?:\.{_PLAIN_LABEL})*/)?(?:[A-Za-z0-9][-A-Za-z0-9_.]{{0,61}})?[A-Za-z0-9]"
+    rf"(?:(?=[^/]{{1,253}}/){PLAIN_LABEL}(?:\.{PLAIN_LABEL})*/)?(?:[A-Za-z0-9][-A-Za-z0-9_.]{{0,61}})?[A-Za-z0-9]"
 ).fullmatch
 
 EMPTY_MSG = "must be non-empty"

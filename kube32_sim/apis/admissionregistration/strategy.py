@@ -8,7 +8,7 @@ from __future__ import annotations
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.admissionregistration import permissions
+from kube32_sim.apis.admissionregistration import ADMISSION_GROUP, permissions
 from kube32_sim.apis.base_strategies import ALL_METADATA, SpecStrategy
 
 
@@ -35,9 +35,6 @@ def set_match_resources_defaults(match: JsonObject | None) -> None:
     for field in ("resourceRules", "excludeResourceRules"):
         for rule in match.get(field) or ():
             rule.setdefault("scope", "*")
-
-
-_GROUP = "admissionregistration.k8s.io"
 
 
 class WebhookConfigurationStrategy(Strategy):
@@ -110,15 +107,15 @@ class AdmissionPolicyBindingStrategy(SpecStrategy):
         from kube32_sim.apis.admissionregistration.policy_validation import validate_policy_binding
 
         errors = validate_policy_binding(obj["spec"], validating=not self.mutating)
-        policy_resource = (_GROUP, f"{'mutating' if self.mutating else 'validating'}admissionpolicies")
+        policy_resource = (ADMISSION_GROUP, f"{'mutating' if self.mutating else 'validating'}admissionpolicies")
         return errors or permissions.authorize_binding(obj, policy_resource, context)
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {
-    (_GROUP, "ValidatingWebhookConfiguration"): WebhookConfigurationStrategy(mutating=False),
-    (_GROUP, "MutatingWebhookConfiguration"): WebhookConfigurationStrategy(mutating=True),
-    (_GROUP, "ValidatingAdmissionPolicy"): AdmissionPolicyStrategy(mutating=False),
-    (_GROUP, "MutatingAdmissionPolicy"): AdmissionPolicyStrategy(mutating=True),
-    (_GROUP, "ValidatingAdmissionPolicyBinding"): AdmissionPolicyBindingStrategy(mutating=False),
-    (_GROUP, "MutatingAdmissionPolicyBinding"): AdmissionPolicyBindingStrategy(mutating=True),
+    (ADMISSION_GROUP, "ValidatingWebhookConfiguration"): WebhookConfigurationStrategy(mutating=False),
+    (ADMISSION_GROUP, "MutatingWebhookConfiguration"): WebhookConfigurationStrategy(mutating=True),
+    (ADMISSION_GROUP, "ValidatingAdmissionPolicy"): AdmissionPolicyStrategy(mutating=False),
+    (ADMISSION_GROUP, "MutatingAdmissionPolicy"): AdmissionPolicyStrategy(mutating=True),
+    (ADMISSION_GROUP, "ValidatingAdmissionPolicyBinding"): AdmissionPolicyBindingStrategy(mutating=False),
+    (ADMISSION_GROUP, "MutatingAdmissionPolicyBinding"): AdmissionPolicyBindingStrategy(mutating=True),
 }

@@ -11,6 +11,7 @@ from urllib.parse import urlsplit
 from kube32_sim.apimachinery.errors import FieldError, duplicate, invalid_value, not_supported, required
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
+from kube32_sim.apis.admissionregistration import DRY_RUN_SIDE_EFFECTS, REVIEW_VERSIONS
 from kube32_sim.apis.admissionregistration.expressions import Expression, ExpressionCompiler
 from kube32_sim.apis.cel.types import BOOL
 from kube32_sim.apis.validation import (
@@ -27,10 +28,8 @@ from kube32_sim.apis.validation import (
 FAILURE_POLICIES = ("Fail", "Ignore")
 _MATCH_POLICIES = ("Equivalent", "Exact")
 REINVOCATION_POLICIES = ("IfNeeded", "Never")
-_SIDE_EFFECTS = ("None", "NoneOnDryRun")
 OPERATIONS = ("*", "CONNECT", "CREATE", "DELETE", "UPDATE")
 _SCOPES = ("*", "Cluster", "Namespaced")
-_REVIEW_VERSIONS = ("v1", "v1beta1")
 _MAX_CONDITIONS = 64
 _URL_FORMAT_HINT = "; desired format: https://host[/path]"
 
@@ -57,8 +56,8 @@ def _validate_webhook(webhook: JsonObject, path: str) -> list[FieldError]:
     errors += validate_optional_enum(webhook.get("failurePolicy"), FAILURE_POLICIES, f"{path}.failurePolicy")
     errors += validate_optional_enum(webhook.get("matchPolicy"), _MATCH_POLICIES, f"{path}.matchPolicy")
     if webhook.get("sideEffects") is None:
-        errors.append(required(f"{path}.sideEffects", f"must specify one of {', '.join(_SIDE_EFFECTS)}"))
-    errors += validate_optional_enum(webhook.get("sideEffects"), _SIDE_EFFECTS, f"{path}.sideEffects")
+        errors.append(required(f"{path}.sideEffects", f"must specify one of {', '.join(DRY_RUN_SIDE_EFFECTS)}"))
+    errors += validate_optional_enum(webhook.get("sideEffects"), DRY_RUN_SIDE_EFFECTS, f"{path}.sideEffects")
     seconds = webhook.get("timeoutSeconds", 10)
     if not 1 <= seconds <= 30:
         reason = "the timeout value must be between 1 and 30 seconds"
@@ -84,7 +83,7 @@ def validate_fully_qualified_name(name: str, path: str) -> list[FieldError]:
 
 
 def validate_review_versions(versions: Sequence[str], path: str) -> list[FieldError]:
-    supported = ", ".join(_REVIEW_VERSIONS)
+    supported = ", ".join(REVIEW_VERSIONS)
     if not versions:
         return [required(path, f"must specify one of {supported}")]
     errors: list[FieldError] = []
@@ -93,7 +92,7 @@ def validate_review_versions(versions: Sequence[str], path: str) -> list[FieldEr
             errors.append(invalid_value(f"{path}[{index}]", version, "duplicate version"))
         else:
             errors += validate_format(version, names.validate_dns1035_label, f"{path}[{index}]")
-    if not any(version in _REVIEW_VERSIONS for version in versions):
+    if not any(version in REVIEW_VERSIONS for version in versions):
         errors.append(invalid_value(path, list(versions), f"must include at least one of {supported}"))
     return errors
 

@@ -195,6 +195,7 @@ class StatefulSetStrategy(WorkloadStrategy):
 
     initial_status_counters = ("replicas", "availableReplicas")
     status_counters = validation.STATEFUL_SET_COUNTERS
+    validate_name = staticmethod(validate_dns1123_label)
 
     def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         spec.setdefault("replicas", 1)
@@ -219,9 +220,6 @@ class StatefulSetStrategy(WorkloadStrategy):
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         _drop_max_unavailable(obj)
         super().prepare_update(obj, old, context)
-
-    def validate_name(self, name: str, *, prefix: bool) -> list[str]:
-        return validate_dns1123_label(name, prefix=prefix)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validation.validate_stateful_set(obj["spec"], is_create=True)

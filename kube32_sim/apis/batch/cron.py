@@ -13,7 +13,7 @@ from functools import cache
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.gotime import parse_go_duration
-from kube32_sim.apimachinery.util.integers import parse_clamped
+from kube32_sim.apimachinery.util.integers import MAX_INT64, parse_clamped
 
 _MONTHS = {
     name: n
@@ -27,7 +27,6 @@ _FIELD_RANGES: tuple[tuple[int, int, dict[str, int]], ...] = (
     (1, 12, _MONTHS),
     (0, 6, _DAYS),
 )
-_MAX_INT64 = 2**63 - 1
 _DESCRIPTORS = {
     "@yearly": "0 0 1 1 *",
     "@annually": "0 0 1 1 *",
@@ -165,7 +164,7 @@ def _parse_number(text: str, names: dict[str, int]) -> tuple[int, str]:
     if not digits.isascii() or not digits.isdigit():
         return 0, _format_atoi_error(text, "invalid syntax")
     number = parse_clamped(text)
-    if abs(number) > _MAX_INT64:
+    if abs(number) > MAX_INT64:
         return 0, _format_atoi_error(text, "value out of range")
     return number, f"negative number ({number}) not allowed: {text}" if number < 0 else ""
 

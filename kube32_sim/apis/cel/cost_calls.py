@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from kube32_sim.apis.cel.cost_sizes import MAX_UINT64, ONE, UNKNOWN, ZERO, Range, build_fixed_range
+from kube32_sim.apimachinery.util.integers import MAX_UINT64
+from kube32_sim.apis.cel.cost_sizes import ONE, UNKNOWN, ZERO, Range, build_fixed_range
 from kube32_sim.apis.cel.tree import DYN, CheckedType, Constant, Expr
 
 TRAVERSAL_FACTOR = 0.1  # cost per character of a scanned string

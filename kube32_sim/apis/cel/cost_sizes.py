@@ -12,10 +12,9 @@ from math import ceil
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field
+from kube32_sim.apimachinery.util.integers import MAX_UINT64
 from kube32_sim.apis.cel.tree import CheckedType
 from kube32_sim.apis.cel.types import escape_property_name
-
-MAX_UINT64 = (1 << 64) - 1
 
 
 class Range(NamedTuple):

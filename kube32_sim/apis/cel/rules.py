@@ -20,6 +20,7 @@ from kube32_sim.apimachinery.errors import (
     invalid_value,
     required,
 )
+from kube32_sim.apimachinery.schema import RULES
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import report_work
 from kube32_sim.apis.apiextensions.structural.correlation import CorrelatedObject
@@ -69,8 +70,6 @@ def normalize_field_path(path: str, schema: dict[str, Any]) -> str:
     return normalized
 
 
-RULES = "x-kubernetes-validations"
-EMBEDDED = "x-kubernetes-embedded-resource"
 # Rules were type-checked when the CRD was stored. Declaring `self` as `dyn` here lets CRDs share compiled programs.
 _DEFAULT_ENV = Environment({"self": DYN, "oldSelf": DYN}, typed=True)
 _OPTIONAL_OLD_SELF_ENV = Environment({"self": DYN, "oldSelf": build_optional_type(DYN)}, typed=True)

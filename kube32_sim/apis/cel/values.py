@@ -5,13 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from kube32_sim.apimachinery.util.integers import MAX_INT64, MAX_UINT64, MIN_INT64
 from kube32_sim.apis.cel.budget import charge_work
 from kube32_sim.apis.cel.types import unescape_property_name
 
 NO_OVERLOAD_MSG = "no such overload"
-MIN_INT = -(2**63)
-MAX_INT = 2**63 - 1
-MAX_UINT = 2**64 - 1
 NANOS_PER_SECOND = 10**9
 
 
@@ -181,14 +179,14 @@ def get_type_name(value: Any) -> str:
 
 def check_int(value: int) -> int:
     """Return `value`, or raise `ValueError` if it does not fit in a signed 64-bit integer."""
-    if not MIN_INT <= value <= MAX_INT:
+    if not MIN_INT64 <= value <= MAX_INT64:
         raise ValueError("integer overflow")
     return int(value)
 
 
 def check_uint(value: int) -> UInt:
     """Return `value` as a `UInt`, or raise `ValueError` if it does not fit in an unsigned 64-bit integer."""
-    if not 0 <= value <= MAX_UINT:
+    if not 0 <= value <= MAX_UINT64:
         raise ValueError("unsigned integer overflow")
     return UInt(value)
 

@@ -32,9 +32,7 @@ class EventStrategy(Strategy):
 
     allow_create_on_update = True
     propagates_deletion = False
-
-    def validate_name(self, name: str, *, prefix: bool) -> list[str]:
-        return validate_path_segment(name, prefix=prefix)
+    validate_name = staticmethod(validate_path_segment)
 
     def hides_metadata_errors(self, context: WriteContext) -> bool:
         return not context.resource_type.group

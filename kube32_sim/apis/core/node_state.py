@@ -18,6 +18,7 @@ _MEMORY_FREE_ANNOTATION = "kube32.io/memory-free"
 _MEMORY_RESOURCES = ("memory", "esp32.io/psram", "esp.io/psram")
 _MICROCONTROLLER_MEMORY = range(16 << 10, 33 << 20)
 """Memory sizes in bytes that identify a board. An ESP32 has up to 32Mi of PSRAM and under 1Mi of internal memory."""
+LEASE_NAMESPACE = "kube-node-lease"
 
 
 def get_simulated_node_type(node: JsonObject) -> str:

@@ -15,6 +15,7 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.core.pod.requests import get_resized_resources
 from kube32_sim.apis.core.pod.resources import ResourceList, compute_pod_requests_and_limits
+from kube32_sim.apis.core.quota_validation import COMPUTE_RESOURCES
 from kube32_sim.apis.default_classes import get_storage_class
 from kube32_sim.apis.resource.pod_claims import MAX_DEVICES_PER_CLAIM, list_alternatives
 
@@ -23,7 +24,6 @@ ZERO = parse("0")
 _OBJECT_COUNT_RESOURCES = frozenset(
     ("pods", "services", "secrets", "configmaps", "persistentvolumeclaims", "replicationcontrollers", "resourcequotas")
 )
-_COMPUTE_RESOURCES = ("cpu", "memory", "ephemeral-storage")
 _STORAGE_CLASS_SUFFIX = ".storageclass.storage.k8s.io/"
 _DEVICE_CLASS_SUFFIX = ".deviceclass.resource.k8s.io/devices"
 
@@ -60,7 +60,7 @@ def find_group_resource(name: str) -> GroupResource | None:
         return CLAIMS
     if name.endswith(_DEVICE_CLASS_SUFFIX):
         return RESOURCE_CLAIMS
-    return PODS if name in _COMPUTE_RESOURCES or name.startswith(("requests.", "limits.", "hugepages-")) else None
+    return PODS if name in COMPUTE_RESOURCES or name.startswith(("requests.", "limits.", "hugepages-")) else None
 
 
 def parse_hard_limits(quota: JsonObject) -> ResourceList:
@@ -160,9 +160,9 @@ def _compute_request_and_limit_usage(requests: Mapping[str, Any], limits: Mappin
     usage: dict[str, Any] = {}
     for name, amount in requests.items():
         usage[f"requests.{name}"] = amount
-        if name in _COMPUTE_RESOURCES or name.startswith("hugepages-"):
+        if name in COMPUTE_RESOURCES or name.startswith("hugepages-"):
             usage[name] = amount
-    usage.update((f"limits.{name}", amount) for name, amount in limits.items() if name in _COMPUTE_RESOURCES)
+    usage.update((f"limits.{name}", amount) for name, amount in limits.items() if name in COMPUTE_RESOURCES)
     return usage
 
 

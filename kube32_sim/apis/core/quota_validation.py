@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.errors import (
     invalid_value,
     required,
 )
+from kube32_sim.apimachinery.quantity import parse_nanos
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.core.pod.validation.resources import (
@@ -27,10 +28,10 @@ from kube32_sim.apis.validation import record_unique, validate_format
 
 _LIMIT_FIELDS = ("max", "min", "default", "defaultRequest", "maxLimitRequestRatio")
 _INTEGER_MSG = "must be an integer"
-_COMPUTE_RESOURCES = ("cpu", "memory", "ephemeral-storage")
+COMPUTE_RESOURCES = ("cpu", "memory", "ephemeral-storage")
 _QUOTA_RESOURCES = OBJECT_COUNT_RESOURCES.union(
-    _COMPUTE_RESOURCES,
-    (f"{kind}.{name}" for kind in ("requests", "limits") for name in _COMPUTE_RESOURCES),
+    COMPUTE_RESOURCES,
+    (f"{kind}.{name}" for kind in ("requests", "limits") for name in COMPUTE_RESOURCES),
     ("requests.storage",),
 )
 """Standard quota resource names, except huge pages."""
@@ -43,17 +44,12 @@ _RESOURCES_BY_SCOPE = dict.fromkeys(
 ) | {"BestEffort": _POD_COUNT, "VolumeAttributesClass": frozenset(("persistentvolumeclaims", "requests.storage"))}
 
 
-def to_nanos(text: Any) -> int:
-    """Convert a quantity to an integer number of nano units for comparison."""
-    return quantity.parse(str(text)).nanos
-
-
 def _may_overcommit(name: str) -> bool:
     return is_native_resource(name) and not is_huge_page(name)
 
 
 def validate_non_negative_quantity(value: Any, path: str) -> list[FieldError]:
-    return [invalid_value(path, str(value), NON_NEGATIVE_MSG)] if to_nanos(value) < 0 else []
+    return [invalid_value(path, str(value), NON_NEGATIVE_MSG)] if parse_nanos(value) < 0 else []
 
 
 def validate_limit_range(spec: JsonObject) -> list[FieldError]:
@@ -124,7 +120,7 @@ _FIELD_LABELS = {"min": "min", "max": "max", "default": "default", "defaultReque
 def _validate_limit_order(name: str, values: Mapping[str, Any], path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for low, high, field, reported in _LIMIT_ORDERING_RULES:
-        if low in values and high in values and to_nanos(values[low]) > to_nanos(values[high]):
+        if low in values and high in values and parse_nanos(values[low]) > parse_nanos(values[high]):
             label = "default limit" if (low, high) == ("defaultRequest", "default") else _FIELD_LABELS[high]
             reason = f"{_FIELD_LABELS[low]} value {values[low]} is greater than {label} value {values[high]}"
             errors.append(invalid_value(f"{path}.{field}[{name}]", str(values[reported]), reason))
@@ -137,11 +133,11 @@ def _validate_ratio(name: str, values: Mapping[str, Any], path: str) -> list[Fie
     if ratio is None:
         return []
     errors: list[FieldError] = []
-    if to_nanos(ratio) < quantity.NANO:
+    if parse_nanos(ratio) < quantity.NANO:
         errors.append(invalid_value(subpath, str(ratio), f"ratio {ratio} is less than 1"))
-    if "min" in values and "max" in values and to_nanos(values["min"]) > 0:
-        max_ratio = to_nanos(values["max"]) / to_nanos(values["min"])
-        if to_nanos(ratio) / quantity.NANO > max_ratio:
+    if "min" in values and "max" in values and parse_nanos(values["min"]) > 0:
+        max_ratio = parse_nanos(values["max"]) / parse_nanos(values["min"])
+        if parse_nanos(ratio) / quantity.NANO > max_ratio:
             errors.append(invalid_value(subpath, str(ratio), f"ratio {ratio} is greater than max/min = {max_ratio:f}"))
     return errors
 
@@ -150,7 +146,7 @@ def _validate_no_overcommit(name: str, values: Mapping[str, Any], path: str) -> 
     """Require the default request to equal the default limit for resources that cannot be overcommitted."""
     default = values.get("default")
     request = values.get("defaultRequest")
-    if default is None or request is None or _may_overcommit(name) or to_nanos(default) == to_nanos(request):
+    if default is None or request is None or _may_overcommit(name) or parse_nanos(default) == parse_nanos(request):
         return []
     reason = f"default value {default} must equal to defaultRequest value {request} in {name}"
     return [invalid_value(f"{path}.defaultRequest[{name}]", str(request), reason)]
@@ -242,7 +238,7 @@ def _validate_quantities(values: JsonObject, path: str) -> list[FieldError]:
         subpath = f"{path}[{name}]"
         value = values[name]
         errors += _validate_quota_name(name, subpath) + validate_non_negative_quantity(value, subpath)
-        if (name in OBJECT_COUNT_RESOURCES or is_extended_resource(name)) and to_nanos(value) % quantity.NANO:
+        if (name in OBJECT_COUNT_RESOURCES or is_extended_resource(name)) and parse_nanos(value) % quantity.NANO:
             errors.append(invalid_value(subpath, str(value), _INTEGER_MSG))
     return errors
 
@@ -266,11 +262,11 @@ def get_quota_warnings(spec: JsonObject) -> list[str]:
     """Return a warning if the quota for CPU, memory or ephemeral storage requests exceeds the quota for its limits."""
     hard = spec.get("hard") or {}
     warnings = []
-    for name in _COMPUTE_RESOURCES:
+    for name in COMPUTE_RESOURCES:
         request = f"requests.{name}"
         limit = f"limits.{name}"
         if request not in hard and name in ("cpu", "memory"):
             request = name
-        if request in hard and limit in hard and to_nanos(hard[request]) > to_nanos(hard[limit]):
+        if request in hard and limit in hard and parse_nanos(hard[request]) > parse_nanos(hard[limit]):
             warnings.append(f"ResourceQuota {request} ({hard[request]}) should be less than {limit} ({hard[limit]})")
     return warnings

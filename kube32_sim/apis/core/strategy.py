@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import FieldError, invalid_value
+from kube32_sim.apimachinery.meta import KUBERNETES_FINALIZER
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_finalizer_names, validate_finalizers
@@ -12,7 +13,6 @@ from kube32_sim.apis.core import node_validation
 from kube32_sim.apis.core.event_strategy import EventStrategy
 
 NAME_LABEL = "kubernetes.io/metadata.name"
-KUBERNETES_FINALIZER = "kubernetes"
 ENFORCE_MOUNTABLE_SECRETS = "kubernetes.io/enforce-mountable-secrets"
 
 
@@ -76,6 +76,7 @@ class NamespaceStrategy(Strategy):
 
     returns_deleted_object = True
     deleted_in_two_steps = True
+    validate_name = staticmethod(validate_dns1123_label)
 
     def set_defaults(self, obj: JsonObject) -> None:
         if name := obj["metadata"].get("name"):
@@ -105,9 +106,6 @@ class NamespaceStrategy(Strategy):
 
     def can_delete(self, obj: JsonObject) -> bool:
         return not obj.get("spec", {}).get("finalizers")
-
-    def validate_name(self, name: str, *, prefix: bool) -> list[str]:
-        return validate_dns1123_label(name, prefix=prefix)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         errors = []

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from kube32_sim.apimachinery.leniency import BOARD_DOMAINS
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.kube32.modules import ENTRY_POINTS
 from kube32_sim.apis.kube32.wasm import WasmError, read_interface
 
 TRIGGER_LABEL = "kube32.io/trigger"
@@ -16,7 +17,6 @@ FINISHED_PHASES = ("Saved", "Completed", "Failed")
 
 _PORTABLE_RESOURCES = ("hardware.kube32.io/ipc", "esp32.io/psram", "esp.io/psram")
 _HARDWARE_CAPABILITIES = ("DISPLAY", "KEYBOARD", "SPEAKER", "SD", "CHIP_TEMP")
-_ENTRY_POINTS = ("_start", "app_main", "main")
 
 
 def is_running(pod: JsonObject) -> bool:
@@ -64,6 +64,6 @@ def find_entry_point(module: bytes) -> str:
     The result is "" if there is no such export or a board could not load the module.
     """
     try:
-        return next((name for name in read_interface(module).exports if name in _ENTRY_POINTS), "")
+        return next((name for name in read_interface(module).exports if name in ENTRY_POINTS), "")
     except WasmError:
         return ""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kube32_sim.apimachinery.schema import INT_OR_STRING_DEFINITION
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.kube32 import API_VERSION, PREFIX
 from kube32_sim.apis.sim.schema_helpers import (
@@ -15,7 +16,6 @@ from kube32_sim.apis.sim.schema_helpers import (
     describe_string_array,
 )
 
-_INT_OR_STRING = "io.k8s.apimachinery.pkg.util.intstr.IntOrString"
 _ANY_VALUE = "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSON"
 
 
@@ -81,12 +81,12 @@ def _build_device_schemas() -> dict[str, JsonObject]:
     i2c = {
         "bus": describe_integer("The I2C bus number: 0 (default) or 1."),
         "address": describe_ref(
-            _INT_OR_STRING, "The device's address, 0x08 to 0x77. The default depends on the driver."
+            INT_OR_STRING_DEFINITION, "The device's address, 0x08 to 0x77. The default depends on the driver."
         ),
         "mux": describe_ref(f"{PREFIX}.DeviceMux", "The multiplexer between the bus and the device."),
     }
     mux = {
-        "address": describe_ref(_INT_OR_STRING, "The multiplexer's address, 0x70 (default) to 0x77."),
+        "address": describe_ref(INT_OR_STRING_DEFINITION, "The multiplexer's address, 0x70 (default) to 0x77."),
         "channel": describe_integer("The multiplexer channel, 0 to 7. Required."),
     }
     return {

@@ -51,8 +51,7 @@ DRIVERS = {
 class DeviceStrategy(SpecStrategy):
     """Write strategy for Devices. The name must be a DNS label, because it is also used for the Device's Service."""
 
-    def validate_name(self, name: str, *, prefix: bool) -> list[str]:
-        return validate_dns1123_label(name, prefix=prefix)
+    validate_name = staticmethod(validate_dns1123_label)
 
     def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         if spec.setdefault("activation", "OnDemand") == "OnDemand":

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from kube32_sim.apimachinery.meta import find_condition, get_name
 from kube32_sim.apimachinery.tables import Cell, format_human_duration
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.admissionregistration import ADMISSION_GROUP
 from kube32_sim.apis.printers.helpers import (
     AGE,
     NAME,
@@ -168,7 +169,6 @@ _POLICY_BINDING_COLUMNS = build_columns(
     build_string_column("ParamRef", "The name or selector of the parameter objects."),
     AGE,
 )
-_ADMISSION = "admissionregistration.k8s.io"
 
 COLUMNS = {
     ("rbac.authorization.k8s.io", "RoleBinding"): _BINDING_COLUMNS,
@@ -182,24 +182,24 @@ COLUMNS = {
         build_string_column("RequestedDuration", "How long the certificate should be valid."),
         build_string_column("Condition", "The approval and issuance status."),
     ),
-    (_ADMISSION, "MutatingWebhookConfiguration"): _WEBHOOKS_COLUMNS,
-    (_ADMISSION, "ValidatingWebhookConfiguration"): _WEBHOOKS_COLUMNS,
-    (_ADMISSION, "ValidatingAdmissionPolicy"): build_columns(
+    (ADMISSION_GROUP, "MutatingWebhookConfiguration"): _WEBHOOKS_COLUMNS,
+    (ADMISSION_GROUP, "ValidatingWebhookConfiguration"): _WEBHOOKS_COLUMNS,
+    (ADMISSION_GROUP, "ValidatingAdmissionPolicy"): build_columns(
         _build_validating_policy_cells,
         NAME,
         build_integer_column("Validations", "The number of validations."),
         _PARAM_KIND,
         AGE,
     ),
-    (_ADMISSION, "MutatingAdmissionPolicy"): build_columns(
+    (ADMISSION_GROUP, "MutatingAdmissionPolicy"): build_columns(
         _build_mutating_policy_cells,
         NAME,
         build_integer_column("Mutations", "The number of mutations."),
         _PARAM_KIND,
         AGE,
     ),
-    (_ADMISSION, "ValidatingAdmissionPolicyBinding"): _POLICY_BINDING_COLUMNS,
-    (_ADMISSION, "MutatingAdmissionPolicyBinding"): _POLICY_BINDING_COLUMNS,
+    (ADMISSION_GROUP, "ValidatingAdmissionPolicyBinding"): _POLICY_BINDING_COLUMNS,
+    (ADMISSION_GROUP, "MutatingAdmissionPolicyBinding"): _POLICY_BINDING_COLUMNS,
     ("flowcontrol.apiserver.k8s.io", "FlowSchema"): build_columns(
         _build_flow_schema_cells,
         NAME,

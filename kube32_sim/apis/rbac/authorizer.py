@@ -20,6 +20,7 @@ from kube32_sim.apimachinery.errors import format_aggregate, format_go_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import SERVICE_ACCOUNT_PREFIX, User
 from kube32_sim.apimachinery.util.offload import run_on_event_loop
+from kube32_sim.apis.rbac import GROUP
 
 MAX_RULE_EXPANSION = 4096  # rules with more verb, group and resource combinations are scanned, not indexed
 
@@ -165,7 +166,6 @@ def _rule_allows(rule: JsonObject, attributes: AuthorizationAttributes, patterns
     )
 
 
-GROUP = "rbac.authorization.k8s.io"
 MAX_CACHED_USERS = 1024  # one entry per user and namespace; about 50 KB for the admin role
 _PLURALS = {"Role": "role", "ClusterRole": "clusterrole"}
 

@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.rbac import GROUP
 from kube32_sim.apis.rbac.aggregation import aggregate_rules
-from kube32_sim.apis.rbac.authorizer import GROUP
 
 CONTROLLER_PREFIX = "system:controller:"
 _AGGREGATE_PREFIX = "rbac.authorization.k8s.io/aggregate-to-"

@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.errors import ApiError, format_aggregate, format_go
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.rbac.authorizer import GROUP
+from kube32_sim.apis.rbac import GROUP
 
 Masks = list[tuple[str, int]]  # each value of a rule field, with the bitmask of held rules that allow it
 

@@ -6,17 +6,15 @@ from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import validate_path_segment
-from kube32_sim.apis.rbac import escalation, validation
+from kube32_sim.apis.rbac import GROUP, escalation, validation
 
 
 class _RbacStrategy(Strategy):
     allow_create_on_update = True
+    validate_name = staticmethod(validate_path_segment)
 
     def __init__(self, *, namespaced: bool) -> None:
         self.namespaced = namespaced
-
-    def validate_name(self, name: str, *, prefix: bool) -> list[str]:
-        return validate_path_segment(name, prefix=prefix)
 
 
 class RoleStrategy(_RbacStrategy):
@@ -48,10 +46,10 @@ class RoleBindingStrategy(_RbacStrategy):
     def set_defaults(self, obj: JsonObject) -> None:
         reference = obj.setdefault("roleRef", {})
         if not reference.get("apiGroup"):
-            reference["apiGroup"] = validation.GROUP
+            reference["apiGroup"] = GROUP
         for subject in obj.get("subjects") or ():
             if not subject.get("apiGroup") and subject.get("kind") in ("User", "Group"):
-                subject["apiGroup"] = validation.GROUP
+                subject["apiGroup"] = GROUP
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validation.validate_binding(obj, self.namespaced)
@@ -61,8 +59,8 @@ class RoleBindingStrategy(_RbacStrategy):
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {
-    (validation.GROUP, "Role"): RoleStrategy(namespaced=True),
-    (validation.GROUP, "ClusterRole"): RoleStrategy(namespaced=False),
-    (validation.GROUP, "RoleBinding"): RoleBindingStrategy(namespaced=True),
-    (validation.GROUP, "ClusterRoleBinding"): RoleBindingStrategy(namespaced=False),
+    (GROUP, "Role"): RoleStrategy(namespaced=True),
+    (GROUP, "ClusterRole"): RoleStrategy(namespaced=False),
+    (GROUP, "RoleBinding"): RoleBindingStrategy(namespaced=True),
+    (GROUP, "ClusterRoleBinding"): RoleBindingStrategy(namespaced=False),
 }

@@ -5,9 +5,8 @@ from __future__ import annotations
 from kube32_sim.apimachinery.errors import FieldError, invalid_value, not_supported, required
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
+from kube32_sim.apis.rbac import GROUP
 from kube32_sim.apis.validation import validate_format, validate_label_selector, validate_required
-
-GROUP = "rbac.authorization.k8s.io"
 
 
 def validate_rules(obj: JsonObject, namespaced: bool) -> list[FieldError]:

@@ -12,12 +12,11 @@ from kube32_sim.apimachinery.errors import (
     invalid_value,
     required,
 )
-from kube32_sim.apimachinery.quantity import canonicalize, parse
+from kube32_sim.apimachinery.quantity import canonicalize, parse, parse_nanos
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.core.pod.validation.formatting import to_go_node_selector_term
 from kube32_sim.apis.core.pod.validation.scheduling import validate_node_selector
-from kube32_sim.apis.core.quota_validation import to_nanos
 from kube32_sim.apis.core.volume.sources import validate_driver_name
 from kube32_sim.apis.resource.validation import (
     TAINT_EFFECTS,
@@ -183,16 +182,16 @@ def _validate_request_policy(policy: JsonObject, capacity: str, path: str) -> li
 def _validate_allowed_values(values: list[str], default: str, capacity: str, path: str) -> list[FieldError]:
     def validate_option(value: str, item_path: str) -> list[FieldError]:
         reason = f"option is larger than capacity value: {capacity}"
-        return [invalid_value(item_path, value, reason)] if to_nanos(value) > to_nanos(capacity) else []
+        return [invalid_value(item_path, value, reason)] if parse_nanos(value) > parse_nanos(capacity) else []
 
     errors = [
         invalid_value(f"{path}[{index}]", value, "values must be sorted in ascending order")
         for index, (previous, value) in enumerate(pairwise(values), 1)
-        if to_nanos(previous) > to_nanos(value)
+        if parse_nanos(previous) > parse_nanos(value)
     ]
     errors += validate_list(values, _MAX_VALID_VALUES, validate_option, path)
     errors += validate_unique([str(parse(value).value) for value in values], path)
-    if to_nanos(default) not in map(to_nanos, values):
+    if parse_nanos(default) not in map(parse_nanos, values):
         errors.append(invalid_value(path, default, "default value is not valid according to the requestPolicy"))
     return errors
 
@@ -203,7 +202,7 @@ def _validate_allowed_range(limits: JsonObject, default: str, capacity: str, pat
     step = limits.get("step")
     if low is None:
         return [required(f"{path}.min", "required when validRange is defined")]
-    first_step = step and canonicalize(f"{to_nanos(low) + to_nanos(step)}n")
+    first_step = step and canonicalize(f"{parse_nanos(low) + parse_nanos(step)}n")
     orderings = (
         (low, capacity, "min", low, f"min is larger than capacity value: {capacity}"),
         (low, default, "min", default, f"default is less than min: {low}"),
@@ -215,10 +214,10 @@ def _validate_allowed_range(limits: JsonObject, default: str, capacity: str, pat
     errors = [
         invalid_value(f"{path}.{field}", value, reason)
         for smaller, larger, field, value, reason in orderings
-        if smaller and larger and to_nanos(smaller) > to_nanos(larger)
+        if smaller and larger and parse_nanos(smaller) > parse_nanos(larger)
     ]
     return errors + [
         invalid_value(f"{path}.step", value, f"value is not a multiple of a given step ({step}) from ({low})")
         for value in (default, high)
-        if value and step and (not to_nanos(step) or (parse(value).value - parse(low).value) % parse(step).value)
+        if value and step and (not parse_nanos(step) or (parse(value).value - parse(low).value) % parse(step).value)
     ]

@@ -25,9 +25,9 @@ from kube32_sim.apimachinery.users import ANONYMOUS, SERVICE_ACCOUNT_PREFIX, Use
 from kube32_sim.apimachinery.util.memoize import memoize_short_strings
 from kube32_sim.apimachinery.validation.names import validate_dns1123_subdomain
 from kube32_sim.apiserver.authorization import authorize
+from kube32_sim.apiserver.registry.reviews import AUTHENTICATION_GROUP
 
 EXTRA_PREFIX = "impersonate-extra-"
-AUTHENTICATION_GROUP = "authentication.k8s.io"
 _AUTHENTICATED = "system:authenticated"
 NODE_USER_PREFIX = "system:node:"
 NODES_GROUP = "system:nodes"

@@ -20,11 +20,10 @@ from aiohttp import hdrs, web
 from kube32_sim.apimachinery import paths
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.serializer import negotiation
-from kube32_sim.apimachinery.serializer.yamltext import is_plain_string
+from kube32_sim.apimachinery.serializer.yamltext import STRING_TAG, is_plain_string
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.memoize import memoize_short_strings
 
-_YAML_STRING_TAG = "tag:yaml.org,2002:str"
 _TIME = r"[0-9]{1,2}:[0-9]{1,2}:[0-9]{1,2}(?:[.,][0-9]+)?"
 _AMBIGUOUS_SCALAR = re.compile(
     rf"[0-9]{{4}}-[0-9]{{1,2}}-[0-9]{{1,2}}(?:[Tt]{_TIME}(?:Z|[-+][0-9]{{2}}:[0-9]{{2}})| {_TIME})?"
@@ -107,7 +106,7 @@ def _get_yaml_dumper() -> Any:
         """
         plain = is_plain_string(text) and _AMBIGUOUS_SCALAR.fullmatch(text) is None
         style = "|" if "\n" in text else None if plain else '"'
-        return dumper.represent_scalar(_YAML_STRING_TAG, text, style=style)
+        return dumper.represent_scalar(STRING_TAG, text, style=style)
 
     Dumper.add_representer(str, represent_string)
     return Dumper

@@ -13,10 +13,10 @@ from kube32_sim.apimachinery.serializer.decode import DecodeError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.floats import convert_whole_floats
 from kube32_sim.apimachinery.validation.meta import validate_annotations, validate_labels
+from kube32_sim.apis.admissionregistration import REVIEW_VERSIONS
 from kube32_sim.apis.apiextensions.version import CrdState, CustomVersion
 from kube32_sim.apis.conversion import ConversionFailedError
 from kube32_sim.apiserver.admission.webhook.client import WebhookUnreachableError
-from kube32_sim.apiserver.admission.webhook.configuration import REVIEW_VERSIONS
 from kube32_sim.apiserver.admission.webhook.review import InvalidResponseError, decode_review
 from kube32_sim.apiserver.registry.interfaces import merge_converted_metadata
 from kube32_sim.apiserver.registry.registry import Registry

@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 AUTOMANAGED_LABEL = "kube-aggregator.kubernetes.io/automanaged"
-MANAGER = "kube-apiserver"
+API_SERVER_MANAGER = "kube-apiserver"
 MAX_ATTEMPTS = 5  # status writes per CRD, in case a webhook modifies the status every time
 _HOLDS_NAMING_LOCK: ContextVar[bool] = ContextVar("naming", default=False)
 _SORT_KEYS = orjson.OPT_SORT_KEYS
@@ -251,7 +251,9 @@ class CRDController:
                 del self._status_writes[stored.name]
 
     def _build_request(self, group_resource: GroupResource, namespace: str, name: str) -> WriteRequest:
-        return WriteRequest(self._table.get_by_group_resource(group_resource), namespace, name, manager=MANAGER)
+        return WriteRequest(
+            self._table.get_by_group_resource(group_resource), namespace, name, manager=API_SERVER_MANAGER
+        )
 
     async def _serve(self, stored: StoredObject) -> None:
         self._register_types(stored)
@@ -355,7 +357,7 @@ class CRDController:
         """
         for stored in self._store.list(resource_type.group_resource):
             if not stored.deleting:
-                request = WriteRequest(resource_type, stored.namespace, stored.name, manager=MANAGER)
+                request = WriteRequest(resource_type, stored.namespace, stored.name, manager=API_SERVER_MANAGER)
                 try:
                     await self._registry.delete(request, DeleteOptions(uid=stored.uid), admit=False)
                 except errors.ApiError as error:

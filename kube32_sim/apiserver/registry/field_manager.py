@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 import orjson
 
 from kube32_sim.apimachinery import errors, schema
+from kube32_sim.apimachinery.leniency import LAST_APPLIED
 from kube32_sim.apimachinery.managedfields import update
 from kube32_sim.apimachinery.managedfields.apply import (
     ApplyConflictError,
@@ -129,7 +130,6 @@ def to_parent_owners(owners: ManagedFields, scale_owners: ManagedFields, version
     return drop_empty_managers(merged)
 
 
-LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _METADATA = build_field_element("metadata")
 _LABEL_SELECTOR = "io.k8s.apimachinery.pkg.apis.meta.v1.LabelSelector"
 KUBECTL_MANAGER = "kubectl"  # may take over the fields set by client-side apply without a conflict

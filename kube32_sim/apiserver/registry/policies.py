@@ -16,6 +16,7 @@ from kube32_sim.apimachinery.group_resources import VALIDATING_POLICIES
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.offload import run_on_event_loop, run_step
+from kube32_sim.apis.admissionregistration import ADMISSION_GROUP
 from kube32_sim.apiserver.admission.matching import EquivalentResourceMapper, RequestMatcher, build_policy_matcher
 from kube32_sim.apiserver.admission.request import DELETE, AdmissionRequest
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
@@ -26,9 +27,8 @@ from kube32_sim.storage.objects import Event, StoredObject
 if TYPE_CHECKING:  # CEL is slow to import, and most clusters have no policies
     from kube32_sim.apiserver.admission.policy.compiled import Binding, Policy, PolicyWithBindings
 
-_GROUP = "admissionregistration.k8s.io"
-_VALIDATING = ((_GROUP, "validatingadmissionpolicies"), (_GROUP, "validatingadmissionpolicybindings"))
-_MUTATING = ((_GROUP, "mutatingadmissionpolicies"), (_GROUP, "mutatingadmissionpolicybindings"))
+_VALIDATING = ((ADMISSION_GROUP, "validatingadmissionpolicies"), (ADMISSION_GROUP, "validatingadmissionpolicybindings"))
+_MUTATING = ((ADMISSION_GROUP, "mutatingadmissionpolicies"), (ADMISSION_GROUP, "mutatingadmissionpolicybindings"))
 _EXEMPT_RESOURCES = frozenset((*_VALIDATING, *_MUTATING))  # so that a broken policy can always be fixed
 _RequestKey = tuple[ResourceType, str, str]
 

@@ -14,8 +14,9 @@ from kube32_sim.apimachinery.authorization import (
 )
 from kube32_sim.apimachinery.group_resources import CLUSTER_ROLES
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.rbac import GROUP
 from kube32_sim.apis.rbac.aggregation import aggregate_rules
-from kube32_sim.apis.rbac.authorizer import GROUP, RbacAuthorizer
+from kube32_sim.apis.rbac.authorizer import RbacAuthorizer
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
 

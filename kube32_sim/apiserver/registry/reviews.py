@@ -17,7 +17,7 @@ from kube32_sim.apis import authorization
 from kube32_sim.apis.core.service_account_tokens import SigningKey, sign_token
 
 _AUTHORIZATION = "authorization.k8s.io"
-_AUTHENTICATION = "authentication.k8s.io"
+AUTHENTICATION_GROUP = "authentication.k8s.io"
 _MIN_EXPIRATION_SECONDS = 600
 _MAX_EXPIRATION_SECONDS = 1 << 32
 _HOUR = 3600
@@ -168,7 +168,7 @@ def issue_token(
     metadata = {key: source[key] for key in ("name", "namespace", "uid") if key in source}
     return {
         "kind": "TokenRequest",
-        "apiVersion": f"{_AUTHENTICATION}/v1",
+        "apiVersion": f"{AUTHENTICATION_GROUP}/v1",
         "metadata": {**request.get("metadata", {}), **metadata, "creationTimestamp": format_rfc3339(now)},
         "spec": spec,
         "status": {"token": token, "expirationTimestamp": format_rfc3339(now + seconds)},
@@ -185,7 +185,7 @@ def check_token_request(request: JsonObject) -> None:
         reason = "may not specify a duration larger than 2^32 seconds"
     if reason:
         error = invalid_value("spec.expirationSeconds", seconds, reason)
-        raise invalid(_AUTHENTICATION, "TokenRequest", "", [error])
+        raise invalid(AUTHENTICATION_GROUP, "TokenRequest", "", [error])
 
 
 def _build_claims(

@@ -25,9 +25,8 @@ from kube32_sim.apis.core.service_account_tokens import (
 from kube32_sim.apiserver.registry import reviews
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.apiserver.registry.reviews import AuthenticationResult
+from kube32_sim.apiserver.registry.reviews import AUTHENTICATION_GROUP, AuthenticationResult
 
-GROUP = "authentication.k8s.io"
 BINDABLE_KINDS = {"Pod": "pods", "Node": "nodes", "Secret": "secrets"}  # deleting the object revokes the token
 LEEWAY = 60.0  # seconds for which a token stays valid after its object's deletionTimestamp
 _PLURALS = {kind.lower(): plural for kind, plural in BINDABLE_KINDS.items()}
@@ -161,7 +160,7 @@ def create_token(registry: Registry, request: WriteRequest, token_request: JsonO
     if name and name != request.name:
         reason = "must match the service account name if specified"
         error = errors.invalid_value("metadata.name", name, reason)
-        raise errors.invalid(GROUP, "TokenRequest", request.name, [error])
+        raise errors.invalid(AUTHENTICATION_GROUP, "TokenRequest", request.name, [error])
     account = registry.get(request).get_object()
     reviews.check_token_request(token_request)
     bound = (token_request.get("spec") or {}).get("boundObjectRef")

@@ -14,6 +14,7 @@ from kube32_sim.cli.failures import report_failure
 from kube32_sim.cli.progress import show_progress_bar
 from kube32_sim.client.kubeconfig import find_access
 from kube32_sim.client.manifests import Manifest, read_manifests
+from kube32_sim.client.references import DEFAULT_NAMESPACE
 from kube32_sim.features.preview.output.placements import render
 from kube32_sim.features.preview.output.warnings import Verdict, format_warnings, summarize_warnings
 from kube32_sim.features.preview.questions.kestrel.admission import admit_pods, is_kestrel_preview
@@ -27,7 +28,6 @@ from kube32_sim.options import ServeOptions
 from kube32_sim.options.nodes import LINUX
 from kube32_sim.options.serve import SchedulerName
 
-DEFAULT_NAMESPACE = "default"
 STARTUP_SECONDS = 2.0  # simulated, until new nodes accept pods
 _NODE_COUNTS = re.compile(r"-?\d+|[^/]*=[^/]*")
 

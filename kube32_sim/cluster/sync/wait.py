@@ -8,8 +8,6 @@ from contextlib import closing
 from datetime import timedelta
 from typing import TYPE_CHECKING, Protocol
 
-from kube32_controllers.common.node_monitor import LEASE_NAMESPACE
-
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_conditions
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
@@ -17,6 +15,7 @@ from kube32_sim.apimachinery.util.clock import IDLE_POLL_SECONDS, Clock, RealClo
 from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
 from kube32_sim.apimachinery.util.terminal import escape_unprintable
 from kube32_sim.apimachinery.util.usage_errors import UsageTimeoutError, UsageValueError
+from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.client import CLOCKS, DEPLOYMENTS, EVENTS, JOBS, LEASES, NODES, PODS, REPLICA_SETS, Resource

@@ -13,12 +13,11 @@ from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import find_fault_obstacle, has_simulated_kubelet
+from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, find_fault_obstacle, has_simulated_kubelet
 from kube32_sim.apis.sim.annotations import FAULT, get_node_fault, parse_fault
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext, read_body
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.apiserver.registry.write import KindHook, Write
-from kube32_sim.kubelet.node.objects import LEASE_NAMESPACE
 from kube32_sim.storage.interface import Store
 
 _FAULT_KEY = FAULT.encode()

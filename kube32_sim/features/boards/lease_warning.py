@@ -10,9 +10,8 @@ from kube32_sim.apimachinery.group_resources import LEASES, NODES
 from kube32_sim.apimachinery.meta import get_conditions, get_name, get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.util.clock import Clock, format_rfc3339_micro
-from kube32_sim.apis.core.node_state import has_simulated_kubelet
+from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, has_simulated_kubelet
 from kube32_sim.apiserver.registry.write import KindHook, Write
-from kube32_sim.kubelet.node.objects import LEASE_NAMESPACE
 from kube32_sim.storage.interface import Store
 
 # A correct kubelet reports its status after each renewal, so its first renewal after an outage still finds the node

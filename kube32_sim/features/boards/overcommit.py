@@ -16,14 +16,18 @@ from kube32_sim.apimachinery.meta import get_conditions, get_nested
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import has_simulated_kubelet, list_constant_resources, reports_free_resources
+from kube32_sim.apis.core.node_state import (
+    LEASE_NAMESPACE,
+    has_simulated_kubelet,
+    list_constant_resources,
+    reports_free_resources,
+)
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
 from kube32_sim.apiserver.endpoints.responses import build_warning_header
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.features.boards.external_faults import get_object_name, read_field
-from kube32_sim.kubelet.node.objects import LEASE_NAMESPACE
 from kube32_sim.scheduler.kube32.model import compute_pod_request, index_amounts_by_name
 from kube32_sim.storage.interface import Store
 

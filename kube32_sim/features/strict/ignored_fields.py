@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from kube32_sim.apimachinery.group_resources import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS
-from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.meta import get_nested, list_or_empty
 from kube32_sim.apimachinery.types import GroupResource
 
 _POD_FIELDS = dict.fromkeys(
@@ -75,11 +75,11 @@ def describe_ignored_fields(group_resource: GroupResource, body: Any) -> list[st
         fields += _find_ignored_fields(spec, IGNORED_FIELDS[group_resource], "spec", defaults)
         if group_resource == NODES:
             fields += (
-                ["spec.taints"] if any(map(_is_scheduling_taint, _list_or_empty(get_nested(spec, "taints")))) else []
+                ["spec.taints"] if any(map(_is_scheduling_taint, list_or_empty(get_nested(spec, "taints")))) else []
             )
             numbers += _find_unquoted_quantities(get_nested(obj, "status"), "capacity", "allocatable")
         else:
-            for container in _list_or_empty(get_nested(get_nested(spec, "template.spec") or spec, "containers")):
+            for container in list_or_empty(get_nested(get_nested(spec, "template.spec") or spec, "containers")):
                 numbers += _find_unquoted_quantities(get_nested(container, "resources"), "requests", "limits")
     messages = [f"kube32 ignores {_format_names(fields)}"] if fields else []
     if numbers:
@@ -90,10 +90,6 @@ def describe_ignored_fields(group_resource: GroupResource, body: Any) -> list[st
 def _format_names(names: list[str]) -> str:
     unique = list(dict.fromkeys(names))
     return ", ".join(unique[:_MAX_LISTED]) + (" and more" if len(unique) > _MAX_LISTED else "")
-
-
-def _list_or_empty(value: Any) -> list[Any]:
-    return value if isinstance(value, list) else []
 
 
 def _find_ignored_fields(obj: Any, tree: Mapping[str, Any], path: str, defaults: Mapping[str, object]) -> Iterator[str]:

@@ -6,7 +6,9 @@ import difflib
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from math import floor, inf
-from typing import Any, Protocol
+from typing import Any
+
+from kube32_controllers.common.scheduler import Scheduler
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
@@ -32,7 +34,6 @@ from kube32_sim.features.why.journal_index import RESOURCE_BY_KIND, JournalIndex
 from kube32_sim.features.why.upcoming import Forecast
 from kube32_sim.kubelet.runtime.explain import explain_containers
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
-from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.storage.objects import StoredObject
 
 RELEVANT_REASONS = frozenset(
@@ -120,19 +121,6 @@ MAX_NODES = 200  # nodes listed for a pending pod
 MAX_SUGGESTIONS, MAX_COMPARED_NAMES = 3, 2000  # for "did you mean"; fuzzy matching is slow
 
 
-class SchedulingExplainer(Protocol):
-    """The part of the scheduler that explains why a pod is unschedulable."""
-
-    @property
-    def cache(self) -> SchedulerCache: ...
-
-    def handles(self, pod: JsonObject) -> bool:
-        """Return whether the pod is waiting for this scheduler."""
-
-    def explain_by_node(self, pod: JsonObject) -> dict[str, str]:
-        """Map each node name to its reason for rejecting the pod, or "" if the pod fits."""
-
-
 class ExplanationResource:
     """Handler of the `explanations` resource. `scheduler` is None if scheduling is disabled."""
 
@@ -140,7 +128,7 @@ class ExplanationResource:
         self,
         registry: Registry,
         journal: Journal,
-        scheduler: SchedulingExplainer | None,
+        scheduler: Scheduler | None,
         runtime: ContainerRuntime,
         profile: str | None = None,
         forecast: Forecast | None = None,

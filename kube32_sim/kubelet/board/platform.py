@@ -37,6 +37,12 @@ class BoardPlatform(Platform):
     stops_finished_pods = False
     deletion_latency = 0.0
 
+    get_effective_pod = staticmethod(lifecycle.trim_pod_for_board)
+    admit = staticmethod(admission.admit)
+    advance = staticmethod(lifecycle.advance_on_board)
+    generate_status = staticmethod(generate_board_status)
+    restore_state = staticmethod(restore_board_state)
+
     def __init__(self, node_type: NodeType, rules: KubeletRules) -> None:
         self.node_builder = BoardNodeBuilder(node_type)
         self._node_type = node_type
@@ -58,9 +64,6 @@ class BoardPlatform(Platform):
     async def after_pods(self, context: NodeContext) -> None:
         """Do nothing, because a board neither disrupts pods nor attaches volumes."""
 
-    def get_effective_pod(self, pod: JsonObject) -> JsonObject:
-        return lifecycle.trim_pod_for_board(pod)
-
     def on_pod_update(self, worker: PodWorker, old: JsonObject) -> None:
         """Do nothing, because a board reads a pod's spec only when it starts the container."""
 
@@ -81,17 +84,11 @@ class BoardPlatform(Platform):
         problems = await load_module(context.client, worker.pod, context.name, self._node_type.chip)
         return problems._replace(config_errors=config_errors)
 
-    def admit(self, worker: PodWorker, problems: StartProblems, context: NodeContext, now: float) -> AdvanceResult:
-        return admission.admit(worker, problems, context, now)
-
     def evict(self, worker: PodWorker, context: NodeContext, now: float) -> None:
         """Do nothing, because a board does not evict pods."""
 
     def resize(self, worker: PodWorker, state: PodState, context: NodeContext, now: float) -> AdvanceResult | None:
         return None
-
-    def advance(self, pod: JsonObject, state: PodState, runtime: RuntimeView, now: float) -> AdvanceResult:
-        return lifecycle.advance_on_board(pod, state, runtime, now)
 
     def enforce_limits(self, worker: PodWorker, state: PodState, now: float) -> None:
         """Do nothing, because a board does not limit storage."""
@@ -114,12 +111,6 @@ class BoardPlatform(Platform):
         if is_deleting and not entry.pod["metadata"].get("finalizers"):
             return False
         return has_transitioned(entry.outbox.published, state)
-
-    def generate_status(self, pod: JsonObject, state: PodState, host_ip: str, pod_ip: str) -> JsonObject:
-        return generate_board_status(pod, state, host_ip, pod_ip)
-
-    def restore_state(self, pod: JsonObject, now: float) -> PodState | None:
-        return restore_board_state(pod, now)
 
     def restore_allocations(self, worker: PodWorker, state: PodState, context: NodeContext) -> None:
         if state.blocked is None:

@@ -74,27 +74,23 @@ class LinuxNodeBuilder(NodeBuilder):
         return bool((before.get("nodeInfo") or {}).get("osImage") == status["nodeInfo"]["osImage"])
 
     def find_capacity_changes(self, old: JsonObject, new: JsonObject) -> Mapping[str, str | None]:
-        return _find_extended_capacity_changes(old, new)
+        """Return the new capacity of each extended resource whose capacity changed but whose allocatable did not.
+
+        A resource that was removed maps to None.
+        """
+        capacity_before, allocatable_before, capacity, allocatable = (
+            (node.get("status") or {}).get(field) or {} for node in (old, new) for field in RESOURCE_FIELDS
+        )
+        return {
+            name: capacity.get(name)
+            for name in capacity_before | capacity
+            if "/" in name
+            and capacity.get(name) != capacity_before.get(name)
+            and allocatable.get(name) == allocatable_before.get(name)
+        }
 
     def get_instructions(self, node: JsonObject | None) -> object:
         return get_nested(node, "status.volumesAttached")
-
-
-def _find_extended_capacity_changes(old: JsonObject, new: JsonObject) -> dict[str, str | None]:
-    """Return the new capacity of each extended resource whose capacity changed while its allocatable amount did not.
-
-    A resource that was removed maps to None.
-    """
-    capacity_before, allocatable_before, capacity, allocatable = (
-        (node.get("status") or {}).get(field) or {} for node in (old, new) for field in RESOURCE_FIELDS
-    )
-    return {
-        name: capacity.get(name)
-        for name in capacity_before | capacity
-        if "/" in name
-        and capacity.get(name) != capacity_before.get(name)
-        and allocatable.get(name) == allocatable_before.get(name)
-    }
 
 
 def _build_linux_info(name: str, node_type: NodeType) -> JsonObject:

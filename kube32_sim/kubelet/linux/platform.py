@@ -5,8 +5,7 @@ from __future__ import annotations
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished
-from kube32_sim.apis.sim.annotations import NodeFault
-from kube32_sim.kubelet.interface import NodeContext, Platform, StartProblems
+from kube32_sim.kubelet.interface import NodeContext, Platform
 from kube32_sim.kubelet.linux import admission, disruptions, pod_lifecycle, resize, volume_manager
 from kube32_sim.kubelet.linux.node import LinuxNodeBuilder
 from kube32_sim.kubelet.linux.restore import restore_pod_state
@@ -22,7 +21,6 @@ from kube32_sim.kubelet.state.kubelet import PodEntry
 from kube32_sim.kubelet.state.pod import (
     BROWNOUT_MESSAGE,
     AdvanceResult,
-    PodLifecycleEvent,
     PodState,
     is_waiting_for_hook,
 )
@@ -35,6 +33,16 @@ class LinuxPlatform(Platform):
     runtime_features = RuntimeFeatures()
     reports_unstarted_pods = True
     stops_finished_pods = True
+
+    on_fault_change = staticmethod(disruptions.on_fault_change)
+    needs_start_check = staticmethod(admission.needs_another_check)
+    list_wait_events = staticmethod(admission.list_wait_events)
+    check_start = staticmethod(check_start)
+    admit = staticmethod(admission.admit)
+    advance = staticmethod(pod_lifecycle.advance)
+    enforce_limits = staticmethod(disruptions.enforce_storage_limits)
+    generate_status = staticmethod(generate_pod_status)
+    restore_state = staticmethod(restore_pod_state)
 
     def __init__(self, node_type: NodeType, rules: KubeletRules) -> None:
         self.node_builder = LinuxNodeBuilder(node_type)
@@ -49,9 +57,6 @@ class LinuxPlatform(Platform):
         from kube32_sim.kubelet.linux.predicates import PredicateLedger
 
         return PredicateLedger(self._node_type)
-
-    def on_fault_change(self, before: NodeFault, context: NodeContext) -> None:
-        disruptions.on_fault_change(before, context)
 
     def on_power_loss(self, context: NodeContext) -> None:
         """Do nothing, because a power loss affects only the pods."""
@@ -83,18 +88,6 @@ class LinuxPlatform(Platform):
         if self._rules.waits_for_volumes and worker.entry.volumes is None:
             worker.entry.volumes = await list_attachable_volumes(context.client, worker.pod)
 
-    def needs_start_check(self, worker: PodWorker, state: PodState) -> bool:
-        return admission.needs_another_check(worker, state)
-
-    def list_wait_events(self, state: PodState) -> tuple[PodLifecycleEvent, ...]:
-        return admission.list_wait_events(state)
-
-    async def check_start(self, worker: PodWorker, context: NodeContext) -> StartProblems:
-        return await check_start(worker, context)
-
-    def admit(self, worker: PodWorker, problems: StartProblems, context: NodeContext, now: float) -> AdvanceResult:
-        return admission.admit(worker, problems, context, now)
-
     def evict(self, worker: PodWorker, context: NodeContext, now: float) -> None:
         disruptions.evict_for_fault(worker, context.status.node or {}, now)
 
@@ -102,12 +95,6 @@ class LinuxPlatform(Platform):
         if not worker.entry.needs_resize or worker.entry.grant is None:
             return None
         return resize.resize_pod(worker, state, context, now)
-
-    def advance(self, pod: JsonObject, state: PodState, runtime: RuntimeView, now: float) -> AdvanceResult:
-        return pod_lifecycle.advance(pod, state, runtime, now)
-
-    def enforce_limits(self, worker: PodWorker, state: PodState, now: float) -> None:
-        disruptions.enforce_storage_limits(worker, state, now)
 
     def holds_resources(self, state: PodState) -> bool:
         return not state.is_terminal
@@ -128,12 +115,6 @@ class LinuxPlatform(Platform):
 
     def should_write_status(self, entry: PodEntry, state: PodState, *, is_deleting: bool) -> bool:
         return not is_waiting_for_hook(state.all_containers)
-
-    def generate_status(self, pod: JsonObject, state: PodState, host_ip: str, pod_ip: str) -> JsonObject:
-        return generate_pod_status(pod, state, host_ip, pod_ip)
-
-    def restore_state(self, pod: JsonObject, now: float) -> PodState | None:
-        return restore_pod_state(pod, now)
 
     def restore_allocations(self, worker: PodWorker, state: PodState, context: NodeContext) -> None:
         pod = worker.pod

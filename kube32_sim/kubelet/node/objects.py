@@ -11,6 +11,7 @@ from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apis import kube32
+from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
 from kube32_sim.apis.core.node_ttl import TTL_ANNOTATION
 from kube32_sim.apis.kube32.peripherals import PERIPHERALS, PSRAM
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
@@ -18,7 +19,6 @@ from kube32_sim.kubelet.node import addresses
 from kube32_sim.kubelet.node_types import HARDWARE_PREFIX, SD, NodeType, detect_node_type
 from kube32_sim.version import PROVIDER
 
-LEASE_NAMESPACE = "kube-node-lease"
 RESOURCE_FIELDS = ("capacity", "allocatable")
 RESOURCE_ALIASES = {name: name.replace("esp32.io/", "esp.io/") for name in (*PERIPHERALS, PSRAM)}
 _OPTIONAL_RESOURCES = frozenset({*RESOURCE_ALIASES, *RESOURCE_ALIASES.values(), SD, "ephemeral-storage", "pods"})

@@ -11,19 +11,13 @@ from kube32_sim.apimachinery.errors import ApiError, already_exists
 from kube32_sim.apimachinery.meta import strip_managed_fields
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, format_rfc3339, format_rfc3339_micro, parse_time
-from kube32_sim.apis.core.node_state import is_node_ready
+from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, is_node_ready
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.sim.annotations import NO_FAULT, NodeFault, get_node_fault, validate_sim_annotations
 from kube32_sim.client import LEASES, NODES, Client, HeartbeatClient, WatchEvent
 from kube32_sim.client.runtime.controller import Emit, build_object_reference
 from kube32_sim.client.runtime.recorder import EventRecorder
-from kube32_sim.kubelet.node.objects import (
-    LEASE_NAMESPACE,
-    NodeBuilder,
-    build_lease,
-    build_lease_spec,
-    derive_boot_id,
-)
+from kube32_sim.kubelet.node.objects import NodeBuilder, build_lease, build_lease_spec, derive_boot_id
 from kube32_sim.kubelet.retry import list_and_watch
 from kube32_sim.kubelet.state.node import NodeState, PowerState
 from kube32_sim.storage.interface import HeartbeatWriter

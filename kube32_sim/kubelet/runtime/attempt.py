@@ -14,6 +14,7 @@ from kube32_sim.kubelet.runtime.pod_handle import PodHandle
 from kube32_sim.kubelet.runtime.program import SIGTERM, Program, ProgramExit
 from kube32_sim.kubelet.runtime.records import AttemptRecord, ProbeRun
 from kube32_sim.kubelet.runtime.timers import call_after_scripts
+from kube32_sim.kubelet.runtime.unsimulated import PROBE_SUCCESS
 from kube32_sim.storage.logs import Stream
 
 if TYPE_CHECKING:
@@ -22,8 +23,6 @@ if TYPE_CHECKING:
     from kube32_sim.kubelet.runtime.local.program import LocalProgram
     from kube32_sim.kubelet.runtime.scripts.container_shell import ContainerShell
     from kube32_sim.kubelet.runtime.scripts.runner import ScriptRunner
-
-_SUCCESS = ProbeResult(success=True)
 
 
 class AttemptOwner(PodHandle, Protocol):
@@ -203,7 +202,7 @@ class AttemptRuntime:
             result = unsimulated.CRASHED
         if isinstance(result, str):
             self._owner.report_assumed_success(self.name, f"{kind} probe", command, result)
-        probe.result = _SUCCESS if isinstance(result, str) else result
+        probe.result = PROBE_SUCCESS if isinstance(result, str) else result
         self._tasks.pop(kind, None)
         self._owner.wake()
 

@@ -21,7 +21,6 @@ ContainerKind = Literal["container", "init", "sidecar", "ephemeral"]
 HookKind = Literal["postStart", "preStop"]
 
 START_ERROR = "StartError"  # the termination reason of a command that cannot be executed
-PROJECTED_VOLUME_TYPES = ("configMap", "secret", "downwardAPI", "projected")
 
 
 class RuntimeFeatures(NamedTuple):

@@ -48,6 +48,7 @@ from kube32_sim.kubelet.runtime.program import (
 from kube32_sim.kubelet.runtime.records import AttemptRecord, PodRecord
 from kube32_sim.kubelet.runtime.skipped_programs import SkippedPrograms
 from kube32_sim.kubelet.runtime.stock_images import find_stock_image
+from kube32_sim.kubelet.runtime.unsimulated import PROBE_SUCCESS
 from kube32_sim.kubelet.runtime.usage import PodUsage, simulate_pod_usage
 from kube32_sim.kubelet.runtime.volumes import (
     SANDBOX_FILES,
@@ -68,7 +69,6 @@ MAX_POD_TERMINATION_MESSAGES_LENGTH = 12 << 10  # Upstream divides this evenly b
 LOG_CHECK_BYTES = 64 << 10  # how much a log grows between two checks of the pod's disk usage
 # A log counts toward ephemeral storage only up to this size, at which upstream rotates and compresses it.
 MAX_LOG_FILE_BYTES = 10 << 20
-_SUCCESS = ProbeResult(success=True)
 _NO_RUN = AttemptBehavior()
 
 
@@ -253,7 +253,7 @@ class PodRuntime:
         if behavior is not None and (answer := behavior.find_exec_answer(command)) is not None:
             return ProbeResult(answer.exit_code == 0, answer.stdout + answer.stderr)
         if self._node.runtime.strict:
-            return _SUCCESS
+            return PROBE_SUCCESS
         return None if running is None else running.get_probe_result(kind, due)
 
     def _answer_network_probe(self, record: AttemptRecord, kind: ProbeKind, *, has_started: bool) -> ProbeResult | None:

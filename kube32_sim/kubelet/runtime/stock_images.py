@@ -90,8 +90,8 @@ class StockImage(NamedTuple):
         return not any(path == program if directory else path.endswith(f"/{name}") for path in self.shells)
 
 
-_NOBODY = 65534
-_USER_NAMES = {0: "root", _NOBODY: "nobody"}
+NOBODY = 65534
+_USER_NAMES = {0: "root", NOBODY: "nobody"}
 _ALPINE_ROOT_GROUPS = {
     1: "bin", 2: "daemon", 3: "sys", 4: "adm", 6: "disk", 10: "wheel", 11: "floppy", 20: "dialout", 26: "tape",
     27: "video",
@@ -111,9 +111,9 @@ _BUSYBOX = StockImage(
     other_directories=("/bin", "/dev", "/proc", "/sys", "/usr/bin"),
     links={},
     user_names=_USER_NAMES,
-    group_names={0: "root", 10: "wheel", _NOBODY: "nobody"},
+    group_names={0: "root", 10: "wheel", NOBODY: "nobody"},
     root_groups=(10,),
-    owners={"/home": _NOBODY, "/usr/sbin": 1, "/var/www": 33},
+    owners={"/home": NOBODY, "/usr/sbin": 1, "/var/www": 33},
     omitted_utilities=("pgrep",),  # Only Alpine's build of BusyBox has `pgrep -u`.
 )
 _LINUX_DIRECTORIES = (
@@ -138,7 +138,7 @@ _ALPINE = StockImage(
     other_directories=_LINUX_DIRECTORIES,
     links={"/var/run": "../run"},
     user_names=_USER_NAMES,
-    group_names={0: "root", **_ALPINE_ROOT_GROUPS, 65533: "nogroup", _NOBODY: "nobody"},
+    group_names={0: "root", **_ALPINE_ROOT_GROUPS, 65533: "nogroup", NOBODY: "nobody"},
     root_groups=tuple(_ALPINE_ROOT_GROUPS),
 )
 _BASH = _ALPINE._replace(
@@ -175,7 +175,7 @@ _DEBIAN = StockImage(
     other_directories=_LINUX_DIRECTORIES,
     links={"/var/run": "/run"},
     user_names=_USER_NAMES,
-    group_names={0: "root", _NOBODY: "nogroup"},
+    group_names={0: "root", NOBODY: "nogroup"},
     old_bash_tags=r"([6-9]|1[01])\b|jessie|stretch|buster|bullseye",
     omitted_utilities=("kill", "pgrep"),
 )

@@ -27,7 +27,7 @@ STDIN_ONCE_SECONDS = 2.0  # assumed lifetime of a stdinOnce container; long enou
 FAILURE = "so the container fails"
 CRASHED = ProbeResult(success=False, output="the container crashes at startup, before it answers any probe")
 
-_SUCCESS = ProbeResult(success=True)
+PROBE_SUCCESS = ProbeResult(success=True)
 _MAX_COMMAND_LENGTH = 80
 _MAX_COMMAND_LENGTH_IN_EVENT = 40
 _START_PREFIX = "its start assumes that "
@@ -78,10 +78,10 @@ def assume_probe_result(record: AttemptRecord, kind: ProbeKind) -> ProbeResult |
     that the container ends with its own exit code.
     """
     if kind == "liveness":
-        return _SUCCESS
+        return PROBE_SUCCESS
     if record.is_startup_crash:
         return CRASHED
-    return None if record.is_script_starting else _SUCCESS
+    return None if record.is_script_starting else PROBE_SUCCESS
 
 
 def is_task(pod: JsonObject, spec: JsonObject, kind: ContainerKind) -> bool:

@@ -11,8 +11,10 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 from kube32_sim.apimachinery.group_resources import CLAIMS, NODES, VOLUMES
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod import PROJECTED_VOLUME_TYPES
 from kube32_sim.apis.core.pod.state import get_claim_name
-from kube32_sim.kubelet.runtime.interface import PROJECTED_VOLUME_TYPES, find_volume
+from kube32_sim.apis.csi import PROVISIONED_BY
+from kube32_sim.kubelet.runtime.interface import find_volume
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event
 
@@ -24,7 +26,6 @@ if TYPE_CHECKING:
 SHARED_MEMORY = "/dev/shm"
 SANDBOX_FILES = "/etc"
 
-_PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
 _PROVISIONED_PREFIX = "pvc-"  # followed by the UID of the claim, in a PersistentVolume's name
 
 # Nodes have files in these directories, and may have any file below them.
@@ -214,7 +215,7 @@ def locate_volume(
 
 
 def _is_provisioned(volume: JsonObject) -> bool:
-    return _PROVISIONED_BY in get_annotations(volume) and get_name(volume).startswith(_PROVISIONED_PREFIX)
+    return PROVISIONED_BY in get_annotations(volume) and get_name(volume).startswith(_PROVISIONED_PREFIX)
 
 
 def _get_volume_key(volume: JsonObject) -> str:

@@ -8,9 +8,10 @@ from itertools import pairwise
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.integers import MAX_INT32
 from kube32_sim.apimachinery.validation.names import validate_qualified_name
+from kube32_sim.apis.core.pod import REQUIRED
 from kube32_sim.apis.core.pod.validation.scheduling import validate_node_affinity, validate_spread_constraints
 from kube32_sim.scheduler.kubernetes.config_schema import ConfigError, check_range
-from kube32_sim.scheduler.kubernetes.constraints import REQUIRED, parse_node_selector, parse_preferred_nodes
+from kube32_sim.scheduler.kubernetes.constraints import parse_node_selector, parse_preferred_nodes
 from kube32_sim.scheduler.kubernetes.profiles import KubeSchedulerProfile, ScoringStrategy
 
 _STRATEGIES = ("LeastAllocated", "MostAllocated", "RequestedToCapacityRatio")

@@ -9,9 +9,8 @@ from typing import NamedTuple
 
 from kube32_sim.apimachinery.selectors import NOTHING, LabelSelector, Requirement, compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod import PREFERRED
 
-REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
-PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
 _OPERATORS = {"In": "in", "NotIn": "notin", "Exists": "exists", "DoesNotExist": "!", "Gt": ">", "Lt": "<"}
 
 

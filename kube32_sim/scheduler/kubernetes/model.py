@@ -28,14 +28,13 @@ from kube32_sim.apimachinery.group_resources import (
 from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import reports_free_resources
+from kube32_sim.apis.core.pod import PREFERRED, REQUIRED
 from kube32_sim.apis.core.pod.requests import get_resized_resources
 from kube32_sim.apis.resource.pod_claims import ClaimReference, list_claim_references
 from kube32_sim.kestrel.models import Node, PodSpec, Taint, Toleration, build_request
 from kube32_sim.kestrel.policies import SchedulingPolicy
 from kube32_sim.scheduler.cache import ZONE_LABEL, PodInfo, PodRequirements, ResourceModel
 from kube32_sim.scheduler.kubernetes.constraints import (
-    PREFERRED,
-    REQUIRED,
     NodeTerm,
     PodTerm,
     SpreadConstraint,

@@ -8,12 +8,12 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.token_volume import TOKEN_VOLUME_PREFIX
 from kube32_sim.testing.exploration.outcome import FieldPath, Fields, FinalObject
 
 MAX_VALUE_LENGTH = 60
 # The server picks these values, and a mere retry changes them. Operators also copy them into their own fields.
 _SERVER_FIELD = re.compile(r"(?i:.*resource[-_]?version)|(observedG|g)eneration|clusterIPs?|(healthCheckN|n)odePort")
-_TOKEN_VOLUME = "kube-api-access-"  # Admission adds this volume to each pod, with a random suffix.
 # This matches timestamps by their format. Looking for values that differ between two runs without faults would miss
 # some, because both runs can start within the same second.
 _TIME = re.compile(
@@ -58,7 +58,7 @@ def flatten(obj: JsonObject, generated_names: Collection[str] = ()) -> Fields:
             value = _index_items(value)
         if isinstance(value, dict):
             for key, item in value.items():
-                if not (_SERVER_FIELD.fullmatch(key) or key.startswith(_TOKEN_VOLUME)):
+                if not (_SERVER_FIELD.fullmatch(key) or key.startswith(TOKEN_VOLUME_PREFIX)):
                     yield from walk((*path, mask(key)), item)
         elif value is not None:
             yield path, mask(json.dumps(sorted(value, key=str) if isinstance(value, list) else value))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.scheduler.kubernetes.constraints import PREFERRED, REQUIRED
+from kube32_sim.apis.core.pod import PREFERRED, REQUIRED
 from kube32_sim.scheduler.kubernetes.profiles import list_default_plugins
 from tests.conformance.scheduler.generator import NODE_LABELS, NODE_NAMES, ZONE, ObjectGenerator, build
 

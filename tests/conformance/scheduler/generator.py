@@ -9,7 +9,7 @@ from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339
-from kube32_sim.scheduler.kubernetes.constraints import PREFERRED, REQUIRED
+from kube32_sim.apis.core.pod import PREFERRED, REQUIRED
 
 HOSTNAME, ZONE = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
 NAMESPACES = {"one": {"team": "a", "resource.kubernetes.io/admin-access": "true"}, "two": {"team": "b"}, "three": {}}

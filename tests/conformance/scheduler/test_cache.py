@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod import REQUIRED
 from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.scheduler.kubernetes import snapshot
-from kube32_sim.scheduler.kubernetes.constraints import REQUIRED
 from tests.conformance.scheduler.generator import NODE_NAMES, ObjectGenerator, namespaces
 from tests.conformance.scheduler.results import build_algorithm, put_objects, simulate
 from tests.support.objects import container, node, pod, with_kind

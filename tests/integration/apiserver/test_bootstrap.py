@@ -11,7 +11,8 @@ import pytest_asyncio
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.rbac.bootstrap import load_bootstrap_objects
 from kube32_sim.apiserver import bootstrap as bootstrapping
-from kube32_sim.apiserver.bootstrap import API_SERVER_MANAGER, build_endpoint_slice, get_advertise_address
+from kube32_sim.apiserver.bootstrap import build_endpoint_slice, get_advertise_address
+from kube32_sim.apiserver.registry.custom_types import API_SERVER_MANAGER
 from kube32_sim.client import (
     API_SERVICES,
     DEPLOYMENTS,

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from kube32_controllers.common.job.indexes import NO_INDEXES, IndexSet, parse_indexes, to_index_set
 from kube32_controllers.common.job.pods import JobPods, classify_pods, get_completion_index, is_indexed
 from kube32_controllers.common.util.pod_control import get_creation_time
-from kube32_sim.apimachinery.meta import get_conditions, get_nested, parse_int_annotation
+from kube32_sim.apimachinery.meta import get_conditions, get_nested, get_phase, parse_int_annotation
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apimachinery.util.integers import MAX_INT32
@@ -110,7 +110,7 @@ def _count_earlier_failures(pod: JsonObject) -> int:
 def _has_failed(job: JsonObject, pod: JsonObject) -> bool:
     if is_terminating(pod):  # Without the finalizer, the pod was either surplus or has already been counted.
         return bool(classify_pods(job, (pod,)).failed)
-    return _get_phase(pod) == "Failed"
+    return get_phase(pod) == "Failed"
 
 
 def _parse_count_annotation(pod: JsonObject, annotation: str) -> int:
@@ -163,7 +163,7 @@ def compute_backoff_deadlines(job: JsonObject, pods: Sequence[JsonObject], now: 
             if (index := get_completion_index(pod)) is not None:
                 until[index] = get_finish_time(pod) + _compute_backoff_delay(_count_earlier_failures(pod) + 1)
     elif failed:
-        last_success = max((get_finish_time(pod) for pod in pods if _get_phase(pod) == "Succeeded"), default=0.0)
+        last_success = max((get_finish_time(pod) for pod in pods if get_phase(pod) == "Succeeded"), default=0.0)
         # Also count pods created in the same second as the last success, or they would be replaced without a backoff.
         recent = [
             pod for pod in failed if get_finish_time(pod) > last_success or get_creation_time(pod) == last_success
@@ -175,10 +175,6 @@ def compute_backoff_deadlines(job: JsonObject, pods: Sequence[JsonObject], now: 
 
 def _compute_backoff_delay(failures: int) -> float:
     return min(MAX_BACKOFF, INITIAL_BACKOFF * 2.0 ** min(failures - 1, 10))  # A larger exponent could overflow.
-
-
-def _get_phase(pod: JsonObject) -> str:
-    return str(pod.get("status", {}).get("phase", ""))
 
 
 def get_finish_time(pod: JsonObject) -> float:

@@ -8,9 +8,10 @@ from kube32_controllers.common.util.daemons import HASH_LABEL
 from kube32_controllers.common.util.pod_control import build_pod_from_template
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod import REQUIRED
 from kube32_sim.apis.core.taints import is_tolerated
 from kube32_sim.client.runtime.controller import build_object_reference
-from kube32_sim.scheduler.kubernetes.constraints import REQUIRED, parse_node_selector
+from kube32_sim.scheduler.kubernetes.constraints import parse_node_selector
 
 _TOLERATED_TAINTS = {
     "not-ready": "NoExecute",

@@ -10,11 +10,11 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from kube32_controllers.common.util.pod_control import get_creation_time
 from kube32_controllers.common.util.status import build_status_patch
 from kube32_controllers.common.volume_protection import PodsByClaim, iter_pod_claim_names
-from kube32_controllers.upstream.volume.provisioner import PROVISIONED_BY, plan_provisioning, plan_volume_deletion
-from kube32_sim.apimachinery.meta import get_annotations, get_name
+from kube32_controllers.upstream.volume.provisioner import plan_provisioning, plan_volume_deletion
+from kube32_sim.apimachinery.meta import get_annotations, get_name, get_phase
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
-from kube32_sim.apis.csi import format_provisioner_remedy, get_driver_name, is_simulated
+from kube32_sim.apis.csi import PROVISIONED_BY, format_provisioner_remedy, get_driver_name, is_simulated
 from kube32_sim.apis.default_classes import (
     BETA_STORAGE_CLASS_ANNOTATION,
     DEFAULT_STORAGE_CLASS_KEYS,
@@ -98,7 +98,7 @@ class PersistentVolumeBinder(Controller):
             waiting_events, requeue_at = self._describe_wait(key, obj, lister, now)
             node = self._find_consumer_node(obj, lister)
             actions = _sync_unbound_claim(obj, lister, node, waiting_events, self._provisioners)
-        if namespace and _get_phase(obj) != "Bound":
+        if namespace and get_phase(obj) != "Bound":
             self._pending[key] = None
         else:
             self._pending.pop(key, None)
@@ -212,7 +212,7 @@ def _sync_bound_claim(claim: JsonObject, lister: Lister) -> Iterator[Action]:
     volume = lister.get(VOLUMES, "", claim["spec"].get("volumeName", ""))
     if volume is not None and not _is_reserved_for_other_claim(volume, claim):
         yield from _plan_binding(volume, claim)
-    elif _get_phase(claim) != "Lost":
+    elif get_phase(claim) != "Lost":
         yield build_status_patch(CLAIMS, claim, phase="Lost", accessModes=None, capacity=None)
         if volume is None:
             reason = "ClaimLost"
@@ -240,7 +240,7 @@ def _plan_binding(volume: JsonObject, claim: JsonObject) -> Iterator[Action]:
         if not claim["spec"].get("volumeName"):
             annotations |= chosen
         yield _build_patch(CLAIMS, claim, annotations, volumeName=volume["metadata"]["name"])
-    if _get_phase(claim) != "Bound":
+    if get_phase(claim) != "Bound":
         yield build_status_patch(
             CLAIMS,
             claim,
@@ -277,7 +277,7 @@ def _reclaim_volume(volume: JsonObject, provisioners: Collection[str]) -> Iterat
     spec = volume["spec"]
     policy = spec.get("persistentVolumeReclaimPolicy")
     provisioner = get_annotations(volume).get(PROVISIONED_BY)
-    if _get_phase(volume) not in ("Released", "Failed"):
+    if get_phase(volume) not in ("Released", "Failed"):
         yield build_status_patch(VOLUMES, volume, phase="Released")
     elif policy == "Recycle" and ("hostPath" in spec or "nfs" in spec):
         yield _build_unbind_patch(volume)
@@ -295,7 +295,7 @@ def _reclaim_volume(volume: JsonObject, provisioners: Collection[str]) -> Iterat
 
 
 def _fail_volume(volume: JsonObject, reason: str, message: str) -> Iterator[Action]:
-    if _get_phase(volume) != "Failed":
+    if get_phase(volume) != "Failed":
         yield build_status_patch(VOLUMES, volume, phase="Failed", message=message)
         yield _build_volume_event(volume, "Warning", reason, message)
 
@@ -337,7 +337,3 @@ def _build_volume_event(volume: JsonObject, event_type: str, reason: str, messag
 
 def _get_reference_key(reference: JsonObject) -> str:
     return f"{reference.get('namespace', '')}/{reference.get('name', '')}"
-
-
-def _get_phase(obj: JsonObject) -> str:
-    return str(obj.get("status", {}).get("phase", ""))

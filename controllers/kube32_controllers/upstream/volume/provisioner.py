@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name, 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apis.core.pod.state import is_terminating
-from kube32_sim.apis.csi import describe_ignored_input, get_csi_driver_name, get_driver_name
+from kube32_sim.apis.csi import PROVISIONED_BY, describe_ignored_input, get_csi_driver_name, get_driver_name
 from kube32_sim.apis.default_classes import LOCAL_PROVISIONER
 from kube32_sim.client import CSI_NODES, NODES, VOLUME_ATTRIBUTES_CLASSES, VOLUMES, Resource
 from kube32_sim.client.runtime.controller import Action, Create, Delete, Emit, Lister, Patch, build_object_reference
@@ -18,7 +18,6 @@ from kube32_sim.scheduler.interface import SELECTED_NODE
 from kube32_sim.scheduler.kubernetes.constraints import parse_node_term
 from kube32_sim.scheduler.kubernetes.volume_matching import allows_multiple_nodes, build_topology_terms
 
-PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
 _SIDECAR_FINALIZER_PREFIXES = ("external-attacher/", "external-provisioner.volume.kubernetes.io/")
 
 

@@ -13,6 +13,7 @@ from typing import Any
 from kube32_sim.apimachinery import selectors
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.floats import is_integral
+from kube32_sim.apimachinery.util.integers import MAX_INT64, MIN_INT64
 from kube32_sim.apimachinery.util.offload import report_work
 from kube32_sim.apis.apiextensions.structural.patterns import PatternError, compile_matcher
 from kube32_sim.apis.apiextensions.structural.validation import (
@@ -22,8 +23,6 @@ from kube32_sim.apis.apiextensions.structural.validation import (
     validate_number,
 )
 from kube32_sim.apis.apiextensions.structural.values import (
-    MAX_INT64,
-    MIN_INT64,
     EnumValues,
     get_additional_properties,
     get_allowed_types,

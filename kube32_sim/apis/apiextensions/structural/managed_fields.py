@@ -11,11 +11,11 @@ from kube32_sim.apimachinery.managedfields.shapes import (
     compile_shape,
     get_schemaless_resource_shape,
 )
+from kube32_sim.apimachinery.schema import PRESERVE_UNKNOWN_FIELDS
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural.embedded import is_embedded
 from kube32_sim.apis.apiextensions.structural.values import get_additional_properties, get_items_schema
 
-_PRESERVE = "x-kubernetes-preserve-unknown-fields"
 _META: JsonObject = {
     "apiVersion": {"type": "string"},
     "kind": {"type": "string"},
@@ -29,7 +29,7 @@ def build_object_shape(schema: JsonObject) -> Shape:
         return get_schemaless_resource_shape()
     typed = _add_implied_keywords(schema, preserved=False)
     inner = compile_shape({key: value for key, value in typed.items() if key != "x-kubernetes-map-type"})
-    allows_unknown = schema.get(_PRESERVE) or schema.get("additionalProperties") is not None
+    allows_unknown = schema.get(PRESERVE_UNKNOWN_FIELDS) or schema.get("additionalProperties") is not None
     item = inner.item or FREE_SHAPE if allows_unknown else None
     return Shape(MAP, properties={**(typed.get("properties") or {}), **_META}, item=item)
 
@@ -40,9 +40,9 @@ def _add_implied_keywords(schema: JsonObject, *, preserved: bool) -> JsonObject:
     Embedded resources get apiVersion, kind and ObjectMeta. Unlike in pruning, preserving unknown fields extends to all
     descendants, so an apply may contain unknown fields there, which are then pruned.
     """
-    preserved = preserved or bool(schema.get(_PRESERVE))
+    preserved = preserved or bool(schema.get(PRESERVE_UNKNOWN_FIELDS))
     adapt = partial(_add_implied_keywords, preserved=preserved)
-    result = {**schema, _PRESERVE: preserved}
+    result = {**schema, PRESERVE_UNKNOWN_FIELDS: preserved}
     properties = {name: adapt(child) for name, child in (schema.get("properties") or {}).items()}
     if is_embedded(schema):
         properties |= _META

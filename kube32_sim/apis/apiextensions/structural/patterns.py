@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator
 from functools import lru_cache, partial
 from typing import Any
 
+from kube32_sim.apimachinery.serializer.jsontext import SURROGATE
 from kube32_sim.apimachinery.util.offload import MAX_INLINE_WORK, report_work
 
 # Error messages and limits follow Go's regexp/syntax package.
@@ -179,7 +180,6 @@ def _get_group_name_prefix(text: str) -> str:
 _SMALL_MEMORY_LIMIT = 1 << 20  # bytes per program
 _LARGE_MEMORY_LIMIT = 8 << 20  # enough for 256 repetitions of a large Unicode class, as in AWS's tag patterns
 _MAX_SMALL_LENGTH = 4096  # RE2's compile time can be quadratic in the length, even within the memory limit.
-_SURROGATE = re.compile("[\ud800-\udfff]")
 
 _Span = tuple[int, int]  # the start and end offsets of a match
 _Program = Callable[[bytes], Iterator[_Span]]
@@ -216,7 +216,7 @@ def _matches(program: _Program, text: str) -> bool:
 
 def _encode(text: str) -> bytes:
     """Encode text for RE2's wrapper, which is much slower on `str`. As in Go, lone surrogates become U+FFFD."""
-    return (text if text.isascii() else _SURROGATE.sub("\ufffd", text)).encode()
+    return (text if text.isascii() else SURROGATE.sub("\ufffd", text)).encode()
 
 
 @lru_cache(maxsize=4096)

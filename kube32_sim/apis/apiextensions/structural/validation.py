@@ -30,13 +30,12 @@ from kube32_sim.apimachinery.errors import (
 from kube32_sim.apimachinery.managedfields.gotext import format_number, quote
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.floats import is_integral
+from kube32_sim.apimachinery.util.integers import MAX_INT64, MIN_INT64
 from kube32_sim.apimachinery.util.offload import report_work
 from kube32_sim.apis.apiextensions.structural.correlation import CorrelatedObject
 from kube32_sim.apis.apiextensions.structural.patterns import PatternError, compile_matcher
 from kube32_sim.apis.apiextensions.structural.pruning import META_FIELDS
 from kube32_sim.apis.apiextensions.structural.values import (
-    MAX_INT64,
-    MIN_INT64,
     EnumValues,
     get_additional_properties,
     get_allowed_types,

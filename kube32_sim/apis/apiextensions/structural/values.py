@@ -8,10 +8,8 @@ from typing import Any
 
 from kube32_sim.apimachinery.managedfields.gotext import format_value
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.integers import MAX_INT64, MIN_INT64
 from kube32_sim.apis.string_formats import get_format_checker
-
-MAX_INT64 = (1 << 63) - 1
-MIN_INT64 = -(1 << 63)
 
 _NUMERIC_FORMATS = {"integer": ("int32", "int64"), "number": ("float", "double")}
 

@@ -9,12 +9,13 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.errors import FieldError, invalid_value
+from kube32_sim.apimachinery.schema import EMBEDDED, RULES
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.validation.formatting import format_rule
 from kube32_sim.apis.cel.cost import estimate_cost
 from kube32_sim.apis.cel.cost_sizes import Cardinality, CostBudget, SizedType, build_sized_type
 from kube32_sim.apis.cel.environment import CompileError, Environment
-from kube32_sim.apis.cel.rules import EMBEDDED, RULES, validate_value
+from kube32_sim.apis.cel.rules import validate_value
 from kube32_sim.apis.cel.schema_types import to_cel_type
 from kube32_sim.apis.cel.types import BOOL, STRING, CelType, build_optional_type
 

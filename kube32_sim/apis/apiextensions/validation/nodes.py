@@ -6,13 +6,9 @@ from collections.abc import Iterator
 
 from kube32_sim.apimachinery.types import JsonObject
 
-PRESERVE_UNKNOWN_FIELDS = "x-kubernetes-preserve-unknown-fields"
-EMBEDDED = "x-kubernetes-embedded-resource"
-INT_OR_STRING = "x-kubernetes-int-or-string"
 LIST_TYPE = "x-kubernetes-list-type"
 MAP_TYPE = "x-kubernetes-map-type"
 MAP_KEYS = "x-kubernetes-list-map-keys"
-RULES = "x-kubernetes-validations"
 
 MAX_DEPTH = 100  # keeps schema traversal within Python's recursion limit
 

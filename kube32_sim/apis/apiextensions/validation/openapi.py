@@ -6,16 +6,14 @@ import re
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value, not_supported, required
+from kube32_sim.apimachinery.schema import EMBEDDED, PRESERVE_UNKNOWN_FIELDS, RULES
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.validation.nodes import (
     COMBINATORS,
-    EMBEDDED,
     LIST_TYPE,
     MAP_KEYS,
     MAP_TYPE,
     MAX_DEPTH,
-    PRESERVE_UNKNOWN_FIELDS,
-    RULES,
     is_trivial,
 )
 from kube32_sim.apis.apiextensions.validation.selectable import is_field_path

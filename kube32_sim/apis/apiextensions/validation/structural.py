@@ -6,19 +6,10 @@ Follows `validation.go` and `complete.go` in upstream's `pkg/apiserver/schema`.
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value, required
+from kube32_sim.apimachinery.schema import EMBEDDED, INT_OR_STRING, PRESERVE_UNKNOWN_FIELDS, RULES
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural.patterns import PatternError, compile_matcher
-from kube32_sim.apis.apiextensions.validation.nodes import (
-    COMBINATORS,
-    EMBEDDED,
-    INT_OR_STRING,
-    LIST_TYPE,
-    MAP_KEYS,
-    MAP_TYPE,
-    PRESERVE_UNKNOWN_FIELDS,
-    RULES,
-    is_trivial,
-)
+from kube32_sim.apis.apiextensions.validation.nodes import COMBINATORS, LIST_TYPE, MAP_KEYS, MAP_TYPE, is_trivial
 
 # Schema levels, worded as in the error for a missing type.
 _ROOT = "at the root"

@@ -6,8 +6,9 @@ from math import inf
 from typing import Any
 
 from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.util.integers import MAX_INT64, MIN_INT64
 from kube32_sim.apis.cel.functions.declarations import QUANTITY, Overload, declare_function, declare_method
-from kube32_sim.apis.cel.values import MAX_INT, MIN_INT, OpaqueValue
+from kube32_sim.apis.cel.values import OpaqueValue
 
 
 def _from_nanos(nanos: int) -> OpaqueValue:
@@ -25,7 +26,7 @@ def parse_quantity(text: str) -> OpaqueValue:
 
 def _is_integer(value: OpaqueValue) -> bool:
     whole, rest = divmod(_to_nanos(value), quantity.NANO)
-    return rest == 0 and MIN_INT <= whole <= MAX_INT
+    return rest == 0 and MIN_INT64 <= whole <= MAX_INT64
 
 
 def _as_integer(value: OpaqueValue) -> int:

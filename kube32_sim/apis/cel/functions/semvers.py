@@ -6,13 +6,12 @@ import re
 from functools import partial
 
 from kube32_sim.apimachinery.errors import format_go_value
-from kube32_sim.apimachinery.util.integers import parse_clamped
+from kube32_sim.apimachinery.util.integers import MAX_UINT64, parse_clamped
 from kube32_sim.apis.cel.functions.declarations import SEMVER, Overload, can_parse, declare_function, declare_method
 from kube32_sim.apis.cel.values import OpaqueValue
 
 _DIGITS = re.compile(r"[0-9]+")
 _WORD = re.compile(r"[0-9A-Za-z-]+")
-_MAX_UINT64 = 2**64 - 1
 
 
 def _parse_number(text: str, part: str) -> int:
@@ -20,7 +19,7 @@ def _parse_number(text: str, part: str) -> int:
         raise ValueError(f"Invalid character(s) found in {part} number {format_go_value(text)}")
     if len(text) > 1 and text[0] == "0":
         raise ValueError(f"{part.capitalize()} number must not contain leading zeroes {format_go_value(text)}")
-    if parse_clamped(text) > _MAX_UINT64:
+    if parse_clamped(text) > MAX_UINT64:
         raise ValueError(f"strconv.ParseUint: parsing {format_go_value(text)}: value out of range")
     return parse_clamped(text)
 

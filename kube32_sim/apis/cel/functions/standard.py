@@ -10,13 +10,11 @@ from functools import partial
 from typing import Any
 
 from kube32_sim.apimachinery.util.floats import format_float
+from kube32_sim.apimachinery.util.integers import MAX_INT64, MAX_UINT64, MIN_INT64
 from kube32_sim.apis.cel.budget import charge_work
 from kube32_sim.apis.cel.functions.declarations import build_conversion_error, declare_builtin
 from kube32_sim.apis.cel.functions.times import ZERO_TIMESTAMP, format_time
 from kube32_sim.apis.cel.values import (
-    MAX_INT,
-    MAX_UINT,
-    MIN_INT,
     NONE,
     Duration,
     OptionalValue,
@@ -49,7 +47,7 @@ def _divide(left: int, right: int) -> int:
 def _compute_remainder(left: int, right: int) -> int:
     if right == 0:
         raise ValueError("modulus by zero")
-    if (left, right) == (MIN_INT, -1):
+    if (left, right) == (MIN_INT64, -1):
         raise ValueError("integer overflow")
     return left - right * _divide(left, right)
 
@@ -69,7 +67,7 @@ def _concatenate(left: Any, right: Any) -> Any:
 
 
 def _to_int(value: float) -> int:
-    if type(value) is float and not MIN_INT < value < MAX_INT:  # CEL excludes both limits for a double.
+    if type(value) is float and not MIN_INT64 < value < MAX_INT64:  # CEL excludes both limits for a double.
         raise ValueError("integer overflow")
     return check_int(int(value))
 
@@ -78,7 +76,7 @@ def _parse_integer(text: str, *, signed: bool) -> int:
     match = _INTEGER.fullmatch(text)
     if match is not None and (signed or not match[1]):
         value = int(f"{match[1]}0{match[2]}")
-        if MIN_INT <= value <= (MAX_INT if signed else MAX_UINT):
+        if MIN_INT64 <= value <= (MAX_INT64 if signed else MAX_UINT64):
             return value if signed else UInt(value)
     raise build_conversion_error("int" if signed else "uint")
 

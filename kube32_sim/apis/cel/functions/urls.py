@@ -10,11 +10,11 @@ from urllib.parse import quote, unquote
 from kube32_sim.apimachinery.paths import parse_query
 from kube32_sim.apis.cel.functions.declarations import URL, Overload, can_parse, declare_function, declare_method
 from kube32_sim.apis.cel.values import OpaqueValue
+from kube32_sim.apis.string_formats import URL_USER_INFO
 
 _SCHEME = re.compile(r"[a-zA-Z][a-zA-Z0-9+.-]*")
 _CONTROL = re.compile(r"[\x00-\x1f\x7f]")
 _INVALID_ESCAPE = re.compile(r"%(?![0-9a-fA-F]{2})(.{0,2})", re.DOTALL)
-_USER = re.compile(r"[A-Za-z0-9\-._:~!$&'()*+,;=%@]*")
 _INVALID_HOST_CHAR = re.compile(r"[ \"<>\\^`{|}]")
 _PATH_SAFE_CHARS = "$&+,/:;=@!'()*~%[]-._"
 
@@ -81,7 +81,7 @@ def _split_scheme(text: str) -> tuple[str, str]:
 
 def _parse_host(authority: str) -> str:
     user, at, host = authority.rpartition("@")
-    if at and not _USER.fullmatch(user):
+    if at and not URL_USER_INFO.fullmatch(user):
         raise ValueError("net/url: invalid userinfo")
     if host.startswith("["):
         inside, closing, port = host.rpartition("]")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod import PROJECTED_VOLUME_TYPES
 from kube32_sim.apis.core.pod.validation.resources import aggregate_resources, is_huge_page, is_pod_level_resource
 
 _IMAGE_REFERENCE_RE = re.compile(
@@ -19,7 +20,6 @@ _DISABLED_PROJECTIONS = ("clusterTrustBundle", "podCertificate")
 
 The gates are ClusterTrustBundleProjection and PodCertificateRequest.
 """
-_SOURCES_WITH_FILE_MODE = ("configMap", "secret", "downwardAPI", "projected")
 
 
 def set_pod_defaults(pod: JsonObject, explicit_requests: tuple[str, ...] = ()) -> None:
@@ -197,7 +197,7 @@ def set_volume_defaults(volume: JsonObject) -> None:
     if not (volume.keys() - {"name"}):
         volume["emptyDir"] = {}
         return
-    for field in _SOURCES_WITH_FILE_MODE:
+    for field in PROJECTED_VOLUME_TYPES:
         if field in volume:
             volume[field].setdefault("defaultMode", _DEFAULT_FILE_MODE)
     if "downwardAPI" in volume:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod import PREFERRED, REQUIRED
 from kube32_sim.apis.core.pod.validation.annotations import iter_app_armor_profiles
-from kube32_sim.apis.core.pod.validation.scheduling import PREFERRED, REQUIRED
 
 
 def merge_label_keys(pod: JsonObject) -> None:

@@ -23,6 +23,7 @@ class ServiceStrategy(SpecStrategy):
 
     allow_create_on_update = True
     returns_deleted_object = True
+    validate_name = staticmethod(validate_dns1123_label)
 
     def reset_status(self, obj: JsonObject) -> None:
         obj["status"] = {"loadBalancer": {}}
@@ -67,9 +68,6 @@ class ServiceStrategy(SpecStrategy):
     def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_status_update(obj, old, context)
         _set_default_ip_modes(obj)  # `set_spec_defaults` does not run if only the status was patched.
-
-    def validate_name(self, name: str, *, prefix: bool) -> list[str]:
-        return validate_dns1123_label(name, prefix=prefix)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_service(obj)

@@ -110,7 +110,7 @@ _VALIDATORS: dict[str, Validator] = {
     "storageos": _validate_storage_os,
     "csi": _validate_csi,
 }
-_PATH_OVERRIDES = {"gcePersistentDisk": "persistentDisk"}  # upstream's error paths
+PATH_OVERRIDES = {"gcePersistentDisk": "persistentDisk"}  # upstream's error paths
 
 
 def get_sources(spec: JsonObject) -> JsonObject:
@@ -130,7 +130,7 @@ def validate_sources(spec: JsonObject, volume_name: str, path: str) -> list[Fiel
             subpath = f"{path}.{'cephFS' if kind == 'cephfs' else kind}"
             errors.append(forbidden_field(subpath, "may not specify more than 1 volume type"))
             continue
-        subpath = f"{path}.{_PATH_OVERRIDES.get(kind, kind)}"
+        subpath = f"{path}.{PATH_OVERRIDES.get(kind, kind)}"
         errors += (
             _validate_iscsi(source, volume_name, subpath) if kind == "iscsi" else _VALIDATORS[kind](source, subpath)
         )

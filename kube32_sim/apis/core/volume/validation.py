@@ -6,7 +6,7 @@ import posixpath
 from typing import Any
 
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value, not_supported, required
-from kube32_sim.apimachinery.quantity import NANO
+from kube32_sim.apimachinery.quantity import NANO, parse_nanos
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apimachinery.validation.meta import IMMUTABLE_MSG
@@ -14,7 +14,6 @@ from kube32_sim.apis.core.node_labels import get_node_affinity_warnings
 from kube32_sim.apis.core.pod.validation.formatting import to_go_node_selector_term
 from kube32_sim.apis.core.pod.validation.resources import is_native_resource
 from kube32_sim.apis.core.pod.validation.scheduling import validate_node_selector
-from kube32_sim.apis.core.quota_validation import to_nanos
 from kube32_sim.apis.core.volume.sources import SOURCES, get_sources, validate_sources
 from kube32_sim.apis.default_classes import BETA_STORAGE_CLASS_ANNOTATION
 from kube32_sim.apis.validation import (
@@ -40,7 +39,7 @@ def validate_access_modes(spec: JsonObject, path: str) -> list[FieldError]:
 
 
 def validate_positive_quantity(value: Any, path: str) -> list[FieldError]:
-    return [invalid_value(path, str(value), _NOT_POSITIVE_MSG)] if to_nanos(value) <= 0 else []
+    return [invalid_value(path, str(value), _NOT_POSITIVE_MSG)] if parse_nanos(value) <= 0 else []
 
 
 def validate_class_name(name: Any, path: str) -> list[FieldError]:
@@ -199,7 +198,7 @@ def _validate_size_decrease(new: JsonObject, old: JsonObject) -> list[FieldError
 
 
 def _parse_size_in_nanos(size: Any) -> int:
-    return 0 if size is None else to_nanos(size)
+    return 0 if size is None else parse_nanos(size)
 
 
 def _validate_attributes_class_update(spec: JsonObject, old: JsonObject) -> list[FieldError]:
@@ -243,7 +242,7 @@ def _validate_claim_resource(name: str, path: str) -> list[FieldError]:
 
 
 def _validate_amount(value: str, path: str) -> list[FieldError]:
-    amount = to_nanos(value) // NANO
+    amount = parse_nanos(value) // NANO
     return [invalid_value(path, amount, "must be a valid resource quantity")] if amount < 0 else []
 
 
@@ -263,7 +262,7 @@ def get_claim_warnings(spec: JsonObject, path: str = "spec") -> list[str]:
     resources = spec.get("resources") or {}
     for field in ("requests", "limits"):
         value = (resources.get(field) or {}).get("storage")
-        if value is not None and to_nanos(value) % 10**9:
+        if value is not None and parse_nanos(value) % 10**9:
             subpath = f"{path}.resources.{field}[storage]"
             warnings.append(f'{subpath}: fractional byte value "{value}" is invalid, must be an integer')
     return warnings

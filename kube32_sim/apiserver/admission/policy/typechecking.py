@@ -14,7 +14,7 @@ from itertools import product
 from kube32_sim.apimachinery import schema
 from kube32_sim.apimachinery.groupkinds import split_api_version
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
-from kube32_sim.apimachinery.schema import OBJECT_META
+from kube32_sim.apimachinery.schema import INT_OR_STRING_DEFINITION, OBJECT_META
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.admissionregistration.expressions import ExpressionCompiler
 from kube32_sim.apis.cel.cost_sizes import build_sized_type
@@ -23,7 +23,6 @@ from kube32_sim.apis.cel.types import DYN, CelType
 
 MAX_TYPES = 10  # stop collecting types once a single rule has matched this many
 MAX_WARNINGS_LENGTH = 500_000  # Each error quotes its line of source, and the policy must remain small enough to store.
-_INT_OR_STRING = "io.k8s.apimachinery.pkg.util.intstr.IntOrString"
 
 
 def collect_type_warnings(policy: JsonObject, table: ResourceTable) -> list[JsonObject]:
@@ -120,7 +119,7 @@ def _convert_root_schema(kind: str, root: JsonObject) -> CelType:
 
 def _expand_definition(key: str, ancestors: tuple[str, ...]) -> JsonObject:
     """Return a built-in definition without references. A recursive reference to one of `ancestors` has no fields."""
-    if key == _INT_OR_STRING:
+    if key == INT_OR_STRING_DEFINITION:
         return {"x-kubernetes-int-or-string": True}
     if key in ancestors:
         return {"type": "object"}

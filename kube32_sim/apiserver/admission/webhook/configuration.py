@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apis.admissionregistration import ADMISSION_GROUP, DRY_RUN_SIDE_EFFECTS, REVIEW_VERSIONS
 from kube32_sim.apiserver.admission.matching import (
     EXEMPT_RESOURCES,
     EquivalentResourceMapper,
@@ -23,8 +24,6 @@ from kube32_sim.storage.objects import Event
 if TYPE_CHECKING:  # CEL is slow to import, and few webhooks have matchConditions
     from kube32_sim.apiserver.admission.policy.evaluation import MatchConditions
 
-REVIEW_VERSIONS = ("v1", "v1beta1")  # supported AdmissionReview versions
-DRY_RUN_SIDE_EFFECTS = ("None", "NoneOnDryRun")  # sideEffects values that allow calls during a dry run
 DEFAULT_TIMEOUT = 10
 
 
@@ -87,9 +86,8 @@ def _compile_webhook(configuration_name: str, webhook: JsonObject) -> Webhook:
     )
 
 
-_GROUP = "admissionregistration.k8s.io"
-MUTATING: GroupResource = (_GROUP, "mutatingwebhookconfigurations")
-VALIDATING: GroupResource = (_GROUP, "validatingwebhookconfigurations")
+MUTATING: GroupResource = (ADMISSION_GROUP, "mutatingwebhookconfigurations")
+VALIDATING: GroupResource = (ADMISSION_GROUP, "validatingwebhookconfigurations")
 
 
 class WebhookConfigurations:

@@ -17,22 +17,19 @@ from typing import Any
 import orjson
 
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.schema import OBJECT_META, get_definition
+from kube32_sim.apimachinery.schema import EMBEDDED, INT_OR_STRING, OBJECT_META, PRESERVE_UNKNOWN_FIELDS, get_definition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.endpoints.openapi.schemas import REF_PREFIX, OpenAPIVersion, build_custom_definition_key
 
 LIST_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ListMeta"
 
-_PRESERVE_UNKNOWN_FIELDS = "x-kubernetes-preserve-unknown-fields"
-_EMBEDDED_RESOURCE = "x-kubernetes-embedded-resource"
-_INT_OR_STRING = "x-kubernetes-int-or-string"
 _FALSY_ALLOWED_KEYWORDS = ("additionalProperties", "default", "enum")  # published even if false
 _PUBLISHED_KEYWORDS = frozenset(
     "type title description format pattern required nullable minimum maximum exclusiveMinimum"
     " exclusiveMaximum minLength maxLength minItems maxItems uniqueItems multipleOf minProperties maxProperties"
     f" x-kubernetes-list-type x-kubernetes-list-map-keys x-kubernetes-map-type x-kubernetes-validations"
-    f" {_PRESERVE_UNKNOWN_FIELDS}"
-    f" {_EMBEDDED_RESOURCE} {_INT_OR_STRING}".split()
+    f" {PRESERVE_UNKNOWN_FIELDS}"
+    f" {EMBEDDED} {INT_OR_STRING}".split()
 )
 _COMBINATORS = ("allOf", "anyOf", "oneOf")
 _V3_ONLY_KEYWORDS = frozenset((*_COMBINATORS, "not", "nullable", "default"))
@@ -128,7 +125,7 @@ def _build_object_schema(published: PublishedVersion, openapi_version: OpenAPIVe
     # kubectl treats a property list as exhaustive, so omit it if unknown fields are allowed.
     bare = {"type": "object", **gvk_extension}
     if schema is None or (
-        openapi_version == 2 and (published.preserve_unknown_fields or schema.get(_PRESERVE_UNKNOWN_FIELDS))
+        openapi_version == 2 and (published.preserve_unknown_fields or schema.get(PRESERVE_UNKNOWN_FIELDS))
     ):
         return bare
     try:
@@ -206,7 +203,7 @@ def _to_structural(schema: Any, depth: int) -> JsonObject:
             result[name] = _to_structural(value, depth + 1)
         elif name in _FALSY_ALLOWED_KEYWORDS or (name in _PUBLISHED_KEYWORDS and value is not False):
             result[name] = value
-    if result.get(_INT_OR_STRING):
+    if result.get(INT_OR_STRING):
         _unfold_int_or_string(result)
     return result
 
@@ -226,7 +223,7 @@ def _to_v2(schema: JsonObject) -> JsonObject:
     dropped = set(_V3_ONLY_KEYWORDS)
     if schema.get("nullable"):
         dropped |= {"type", "items", "properties"}
-    if schema.get(_PRESERVE_UNKNOWN_FIELDS):
+    if schema.get(PRESERVE_UNKNOWN_FIELDS):
         dropped |= {"items", "properties"}
         if schema.get("type") == "object":
             dropped.add("type")
@@ -267,7 +264,7 @@ def _add_embedded_resource_fields(schema: JsonObject, openapi_version: OpenAPIVe
     for name in ("items", "additionalProperties"):
         if isinstance(schema.get(name), dict):
             _add_embedded_resource_fields(schema[name], openapi_version)
-    if not schema.get(_EMBEDDED_RESOURCE) or (openapi_version == 2 and schema.get(_PRESERVE_UNKNOWN_FIELDS)):
+    if not schema.get(EMBEDDED) or (openapi_version == 2 and schema.get(PRESERVE_UNKNOWN_FIELDS)):
         return
     _add_object_fields(schema, openapi_version)
     schema["required"] = list(dict.fromkeys((*schema.get("required", ()), "kind", "apiVersion")))

@@ -14,7 +14,7 @@ import orjson
 
 from kube32_sim.apimachinery import leniency
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
-from kube32_sim.apimachinery.serializer.negotiation import JSON
+from kube32_sim.apimachinery.serializer.negotiation import JSON, RESPONSE_MEDIA_TYPES
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.content_cache import ContentCache
 from kube32_sim.apimachinery.util.offload import run_on_event_loop
@@ -28,7 +28,6 @@ from kube32_sim.apiserver.endpoints.openapi.custom import (
 )
 from kube32_sim.apiserver.endpoints.openapi.operations import (
     RESOURCE_LIST,
-    RESPONSE_MEDIA_TYPES,
     OperationBuilder,
     convert_group_to_camel_case,
     format_tag,

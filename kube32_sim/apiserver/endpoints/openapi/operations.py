@@ -14,7 +14,7 @@ from typing import NamedTuple
 from kube32_sim.apimachinery.paths import build_path
 from kube32_sim.apimachinery.resources import ResourceType, Subresource
 from kube32_sim.apimachinery.schema import find_definition_key
-from kube32_sim.apimachinery.serializer.negotiation import JSON, PROTOBUF, STREAM, YAML
+from kube32_sim.apimachinery.serializer.negotiation import JSON, PROTOBUF, RESPONSE_MEDIA_TYPES, STREAM, YAML
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.endpoints.openapi.schemas import (
     REF_PREFIX,
@@ -208,7 +208,6 @@ DELETE_OPTIONS = "io.k8s.apimachinery.pkg.apis.meta.v1.DeleteOptions"
 WATCH_EVENT = "io.k8s.apimachinery.pkg.apis.meta.v1.WatchEvent"
 RESOURCE_LIST = "io.k8s.apimachinery.pkg.apis.meta.v1.APIResourceList"
 
-RESPONSE_MEDIA_TYPES = (JSON, YAML, PROTOBUF)
 _CUSTOM_MEDIA_TYPES = (JSON, YAML)
 _PATCHES = ("application/json-patch+json", "application/merge-patch+json")
 _STRATEGIC_PATCH = "application/strategic-merge-patch+json"

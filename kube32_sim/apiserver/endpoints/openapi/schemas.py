@@ -11,7 +11,12 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Literal
 
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.schema import get_all_definitions, get_json_type
+from kube32_sim.apimachinery.schema import (
+    INT_OR_STRING_DEFINITION,
+    REF_PREFIX_LENGTH,
+    get_all_definitions,
+    get_json_type,
+)
 from kube32_sim.apimachinery.serializer.decode.types import GoStruct, GoType, get_struct
 from kube32_sim.apimachinery.types import JsonObject
 
@@ -175,9 +180,7 @@ OpenAPIVersion = Literal[2, 3]
 
 REF_PREFIX: dict[OpenAPIVersion, str] = {2: "#/definitions/", 3: "#/components/schemas/"}
 QUANTITY = "io.k8s.apimachinery.pkg.api.resource.Quantity"
-INT_OR_STRING = "io.k8s.apimachinery.pkg.util.intstr.IntOrString"
 
-_DEFS_PREFIX_LENGTH = len("#/$defs/")
 
 _QUANTITY: JsonObject = {
     "description": (
@@ -197,8 +200,8 @@ _INT_OR_STRING: JsonObject = {
 _OVERRIDES: dict[tuple[str, OpenAPIVersion], JsonObject] = {
     (QUANTITY, 2): {**_QUANTITY, "type": "string"},
     (QUANTITY, 3): {**_QUANTITY, "oneOf": [{"type": "string"}, {"type": "number"}]},
-    (INT_OR_STRING, 2): {**_INT_OR_STRING, "type": "string"},
-    (INT_OR_STRING, 3): {**_INT_OR_STRING, "oneOf": [{"type": "integer"}, {"type": "string"}]},
+    (INT_OR_STRING_DEFINITION, 2): {**_INT_OR_STRING, "type": "string"},
+    (INT_OR_STRING_DEFINITION, 3): {**_INT_OR_STRING, "oneOf": [{"type": "integer"}, {"type": "string"}]},
 }
 """Overrides for types with custom marshaling, which the schema package describes incompletely."""
 _NESTED_SCHEMA_KEYWORDS = ("items", "additionalProperties")
@@ -250,7 +253,7 @@ class _SchemaConverter:
             elif key == "type":
                 converted[key] = get_json_type(schema)
             elif key == "$ref":
-                converted[key] = self._build_reference(value[_DEFS_PREFIX_LENGTH:])
+                converted[key] = self._build_reference(value[REF_PREFIX_LENGTH:])
             else:
                 converted[key] = value
         return converted

@@ -11,6 +11,7 @@ import orjson
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.group_resources import BLOBS
+from kube32_sim.apimachinery.leniency import LAST_APPLIED
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
@@ -19,7 +20,6 @@ from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.offload import run_on_event_loop
 from kube32_sim.apis.kube32 import WASM_BASE64, WASM_SHA256, WASM_SIZE, is_sha256
 from kube32_sim.apiserver.admission.plugins.board_annotations import ANNOTATION_PATHS, decode_module
-from kube32_sim.apiserver.registry.field_manager import LAST_APPLIED
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.options import format_flag_name

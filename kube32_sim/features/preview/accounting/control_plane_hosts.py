@@ -6,9 +6,9 @@ from collections import defaultdict
 from collections.abc import Collection
 
 from kube32_sim.apimachinery.group_resources import NODES, PODS
+from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.features.preview.cluster_copy.admission import get_component
-from kube32_sim.features.preview.cluster_copy.new_nodes import CONTROL_PLANE_LABEL
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_mirror_pod
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 

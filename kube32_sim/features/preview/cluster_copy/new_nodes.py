@@ -19,6 +19,7 @@ from kube32_sim.apimachinery.group_resources import (
 )
 from kube32_sim.apimachinery.meta import get_annotations, get_controller_of, get_labels, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_mirror_pod, is_tied_to_node
@@ -29,7 +30,6 @@ from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS, is_custom
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 
 _STORAGE_CAPACITIES = SCHEDULING_KINDS["CSIStorageCapacity"]
-CONTROL_PLANE_LABEL = "node-role.kubernetes.io/control-plane"
 REMOVAL_TAINTS = ("ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupt", "node.cloudprovider.kubernetes.io/shutdown")
 """The prefixes of the taints that mark a node as about to be removed."""
 # These taints describe the health or the life cycle of one machine, not the kind of node.

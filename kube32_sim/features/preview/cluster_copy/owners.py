@@ -16,6 +16,7 @@ from kube32_controllers.kube32.daemonset import compute_revision_hash
 from kube32_controllers.kube32.deployment import compute_pod_template_hash
 from kube32_controllers.kube32.workload_controller import has_hash
 from kube32_controllers.upstream.deployment.replica_sets import HASH_LABEL, compute_current_hash, strip_hash_label
+from kube32_controllers.upstream.statefulset.identity import REVISION_LABEL
 
 from kube32_sim.apimachinery.meta import get_controller_of, get_labels, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
@@ -23,7 +24,6 @@ from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.features.preview.cluster_copy.injection import Sample
 from kube32_sim.features.preview.source.state import get_object_key
 
-REVISION_LABEL = "controller-revision-hash"
 # This takes the place of the template hash for pods that come from an earlier, unknown version of their template.
 OUTDATED = "outdated"
 

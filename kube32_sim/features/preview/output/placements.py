@@ -15,7 +15,6 @@ from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_nam
 from kube32_sim.features.preview.output.warnings import MAX_NAMES, format_warnings
 from kube32_sim.features.preview.results import NodeResult, Placement, Prediction, WorkloadOutcome
 
-OUTPUTS = ("table", "wide", "json", "yaml")
 NONE = "<none>"
 # The table omits a message with this prefix, because it only repeats the pod and the node.
 ASSIGNED_PREFIX = "Successfully assigned "
@@ -24,7 +23,7 @@ Row = Sequence[str]
 
 
 def render(prediction: Prediction, profile: str, output: str) -> str:
-    """Render a preview in one of the `OUTPUTS` formats, with a trailing newline."""
+    """Render a preview as `table`, `wide`, `json` or `yaml`, with a trailing newline."""
     if output in ("json", "yaml"):
         return render_document(build_document(prediction, profile), output)
     placements = prediction.placements

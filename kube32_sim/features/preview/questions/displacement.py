@@ -6,13 +6,14 @@ from collections import Counter
 from collections.abc import Collection, Sequence
 from itertools import islice
 
+from kube32_controllers.upstream.statefulset.identity import REVISION_LABEL
+
 from kube32_sim.apimachinery.group_resources import JOBS, PODS
 from kube32_sim.apimachinery.meta import get_conditions, get_controller_of, get_labels
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.accounting.audit import Audit
 from kube32_sim.features.preview.accounting.census import Census, Fate, take_census
 from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload, without_node
-from kube32_sim.features.preview.cluster_copy.owners import REVISION_LABEL
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.apply.containers import check_replacements

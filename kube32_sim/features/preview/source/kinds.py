@@ -14,6 +14,7 @@ from kube32_sim.apimachinery.group_resources import (
     RUNTIME_CLASSES,
 )
 from kube32_sim.apis import sim
+from kube32_sim.apis.admissionregistration import ADMISSION_GROUP
 from kube32_sim.client import (
     API_SERVICES,
     AUTOSCALERS,
@@ -25,8 +26,6 @@ from kube32_sim.client import (
     Resource,
 )
 from kube32_sim.scheduler.kubernetes.model import RELATED_KINDS
-
-_ADMISSION = "admissionregistration.k8s.io"
 
 SCHEDULING_KINDS = {
     **{kind: group_resource for group_resource, kind in RELATED_KINDS.items()},
@@ -41,12 +40,12 @@ SCHEDULING_KINDS = {
 """The workloads, and the kinds that the scheduler or built-in admission reads. All have the version v1."""
 
 DYNAMIC_ADMISSION_KINDS = {
-    "MutatingWebhookConfiguration": Resource(_ADMISSION, "v1", "mutatingwebhookconfigurations"),
-    "ValidatingWebhookConfiguration": Resource(_ADMISSION, "v1", "validatingwebhookconfigurations"),
-    "MutatingAdmissionPolicy": Resource(_ADMISSION, "v1", "mutatingadmissionpolicies"),
-    "MutatingAdmissionPolicyBinding": Resource(_ADMISSION, "v1", "mutatingadmissionpolicybindings"),
-    "ValidatingAdmissionPolicy": Resource(_ADMISSION, "v1", "validatingadmissionpolicies"),
-    "ValidatingAdmissionPolicyBinding": Resource(_ADMISSION, "v1", "validatingadmissionpolicybindings"),
+    "MutatingWebhookConfiguration": Resource(ADMISSION_GROUP, "v1", "mutatingwebhookconfigurations"),
+    "ValidatingWebhookConfiguration": Resource(ADMISSION_GROUP, "v1", "validatingwebhookconfigurations"),
+    "MutatingAdmissionPolicy": Resource(ADMISSION_GROUP, "v1", "mutatingadmissionpolicies"),
+    "MutatingAdmissionPolicyBinding": Resource(ADMISSION_GROUP, "v1", "mutatingadmissionpolicybindings"),
+    "ValidatingAdmissionPolicy": Resource(ADMISSION_GROUP, "v1", "validatingadmissionpolicies"),
+    "ValidatingAdmissionPolicyBinding": Resource(ADMISSION_GROUP, "v1", "validatingadmissionpolicybindings"),
 }
 BETA_KINDS = ("MutatingAdmissionPolicy", "MutatingAdmissionPolicyBinding")
 """The kinds that Kubernetes 1.34 and 1.35 serve only as v1beta1, with the same fields as v1."""

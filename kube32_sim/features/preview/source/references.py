@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.meta import get_nested, list_or_empty
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.source.kinds import WORKLOAD_KINDS
 
@@ -50,22 +50,22 @@ def iter_references(spec: JsonObject) -> Iterator[Reference]:
     for reference in named:
         if reference.name and isinstance(reference.name, str) and reference[:2] != ("ServiceAccount", "default"):
             yield reference
-    for claim in _list(spec.get("resourceClaims")):
+    for claim in list_or_empty(spec.get("resourceClaims")):
         for kind, field in (
             ("ResourceClaim", "resourceClaimName"),
             ("ResourceClaimTemplate", "resourceClaimTemplateName"),
         ):
             if isinstance(name := get_nested(claim, field), str):
                 yield Reference(kind, name, "resource.k8s.io/v1")
-    for volume in _list(spec.get("volumes")):
+    for volume in list_or_empty(spec.get("volumes")):
         yield from _iter_sources(volume)
         yield from _iter_sources(get_nested(volume, "csi"))
-        for source in _list(get_nested(volume, "projected.sources")):
+        for source in list_or_empty(get_nested(volume, "projected.sources")):
             yield from _iter_sources(source)
-    for container in (*_list(spec.get("initContainers")), *_list(spec.get("containers"))):
-        for source in _list(get_nested(container, "envFrom")):
+    for container in (*list_or_empty(spec.get("initContainers")), *list_or_empty(spec.get("containers"))):
+        for source in list_or_empty(get_nested(container, "envFrom")):
             yield from _iter_sources(source)
-        for variable in _list(get_nested(container, "env")):
+        for variable in list_or_empty(get_nested(container, "env")):
             yield from _iter_sources(get_nested(variable, "valueFrom"))
 
 
@@ -74,9 +74,5 @@ def _iter_sources(parent: Any) -> Iterator[Reference]:
         source = get_nested(parent, field)
         name = get_nested(source, "name") or get_nested(source, "secretName") or get_nested(source, "claimName")
         if isinstance(name, str) and not source.get("optional"):
-            keys = [get_nested(item, "key") for item in (source, *_list(source.get("items")))]
+            keys = [get_nested(item, "key") for item in (source, *list_or_empty(source.get("items")))]
             yield Reference(kind, name, keys=tuple(key for key in keys if isinstance(key, str)))
-
-
-def _list(value: Any) -> list[Any]:
-    return value if isinstance(value, list) else []

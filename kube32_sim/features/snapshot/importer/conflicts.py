@@ -28,11 +28,11 @@ from kube32_sim.apimachinery.group_resources import (
     STORAGE_CLASSES,
 )
 from kube32_sim.apimachinery.types import GroupResource
+from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
 from kube32_sim.apis.default_classes import LOCAL_PROVISIONER, STANDARD_CLASS
 from kube32_sim.apis.kube32 import is_sha256
 from kube32_sim.apiserver.bootstrap import KUBE32_NAMESPACE, SYSTEM_CONFIG_MAPS, SYSTEM_NAMESPACES
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject
-from kube32_sim.kubelet.node.objects import LEASE_NAMESPACE
 from kube32_sim.storage.objects import StoredObject
 
 

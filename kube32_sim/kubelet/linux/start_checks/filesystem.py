@@ -12,10 +12,11 @@ from typing import Literal, NamedTuple
 
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod import PROJECTED_VOLUME_TYPES
 from kube32_sim.apis.core.pod.token_volume import TOKEN_MOUNT_PATH, TOKEN_VOLUME_PREFIX
 from kube32_sim.kubelet.linux.start_checks.host_paths import NODE_PATHS
 from kube32_sim.kubelet.linux.start_checks.paths import clean_path, is_within, list_parents
-from kube32_sim.kubelet.runtime.interface import PROJECTED_VOLUME_TYPES, find_volume, iter_containers
+from kube32_sim.kubelet.runtime.interface import find_volume, iter_containers
 from kube32_sim.kubelet.runtime.mounted_sources import SourceVersions, get_source_key, iter_projection_sources
 from kube32_sim.kubelet.runtime.pod_data import decode_keys, expand_references
 from kube32_sim.kubelet.runtime.stock_images import StockImage

@@ -19,6 +19,7 @@ from kube32_sim.kubelet.runtime.scripts.inputs import Projection, ShellInputs
 from kube32_sim.kubelet.runtime.scripts.state import TERMINATION_LOG, LazyVolume, ShellState
 from kube32_sim.kubelet.runtime.stock_images import (
     DEFAULT_PATH,
+    NOBODY,
     SHELL_NAMES,
     STOCK_IMAGES,
     StockImage,
@@ -32,7 +33,6 @@ _STAND_IN_IMAGE = Image(shell="bash", toolset="gnu", has_old_bash=False)
 _ROOT_CAPABILITIES = User().capabilities
 # The root of a `Volume` is always a directory, so a host path that is a file is stored in it under this name.
 _HOST_FILE = "file"
-_NOBODY = 65534
 _SHARED_MEMORY_BYTES = 64 << 20  # the size of /dev/shm in containerd and CRI-O
 
 
@@ -217,7 +217,7 @@ def _find_user(
     gid: int | str | None = get_security_setting(pod, spec, "runAsGroup")
     if gid is None:
         # A container runtime takes the group from the user's entry in /etc/passwd, and uses 0 if there is no entry.
-        groups_by_name = {"": 0, "root": 0, "nobody": _NOBODY}
+        groups_by_name = {"": 0, "root": 0, "nobody": NOBODY}
         name = image.find_name("user", uid)
         gid = f"the group of {uid} in {reference}" if name is None else groups_by_name[name]
     context = pod["spec"].get("securityContext") or {}

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.kubelet.runtime.interface import PROJECTED_VOLUME_TYPES, get_security_setting, iter_containers
+from kube32_sim.apis.core.pod import PROJECTED_VOLUME_TYPES
+from kube32_sim.kubelet.runtime.interface import get_security_setting, iter_containers
 from kube32_sim.kubelet.runtime.mounted_sources import DataResource, SourceVersions
 from kube32_sim.kubelet.runtime.pod_data import PodData, decode_keys
 from kube32_sim.kubelet.runtime.scripts.inputs import ProjectedFile, Projection

@@ -11,14 +11,10 @@ from typing import NamedTuple
 
 from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod import PREFERRED, REQUIRED
 from kube32_sim.kestrel.models import NODE, ZONE, Labels, Term
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
-from kube32_sim.scheduler.kestrel.translation.unsupported import (
-    PREFERRED,
-    REQUIRED,
-    FieldProblem,
-    build_unsupported_problem,
-)
+from kube32_sim.scheduler.kestrel.translation.unsupported import FieldProblem, build_unsupported_problem
 
 TOPOLOGY_KEYS = {HOSTNAME_LABEL: NODE, ZONE_LABEL: ZONE}
 NAMESPACE = ""  # key of the namespace pseudo-label; real label keys are never empty

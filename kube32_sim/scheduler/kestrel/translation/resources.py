@@ -6,10 +6,9 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.quantity import parse_nanos
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests, get_container_requests_or_limits
-
-Nanos = dict[str, int]  # billionths of a unit by resource, so sums are exact and rounded only once
+from kube32_sim.apis.core.pod.requests import Amounts, compute_effective_pod_requests, get_container_requests_or_limits
 
 # Memory is in bytes to avoid rounding. Kestrel normally uses MiB, but its results do not depend on the unit.
 RESOURCES = ("cpu", "memory")
@@ -19,7 +18,7 @@ NANOS_PER_UNIT = {"cpu": quantity.NANO // 1000, "memory": quantity.NANO}
 def get_node_allocatable(node: JsonObject) -> tuple[int, ...]:
     """Return the allocatable (millicores, bytes), falling back to capacity. May raise `QuantityError`."""
     quantities = get_node_quantities(node)
-    return _round_up({name: _to_nanos(quantities[name]) for name in RESOURCES if name in quantities})
+    return _round_up({name: parse_nanos(quantities[name]) for name in RESOURCES if name in quantities})
 
 
 def get_pod_limit(node: JsonObject) -> int | None:
@@ -55,7 +54,7 @@ def compute_effective_requests(pod: JsonObject) -> tuple[int, ...]:
         totals += [_sum_requests(spec, lambda container: _get_actuated_requests(container, statuses, infeasible))]
     peak = {name: max(0, *(total.get(name, 0) for total in totals)) for name in RESOURCES}
     overhead = spec.get("overhead") or {}
-    return _round_up({name: peak[name] + _to_nanos(overhead.get(name, "0")) for name in RESOURCES})
+    return _round_up({name: peak[name] + parse_nanos(overhead.get(name, "0")) for name in RESOURCES})
 
 
 def iter_requests(spec: JsonObject) -> Iterator[tuple[str, str, Any]]:
@@ -79,12 +78,12 @@ def find_quantity_error(amount: Any) -> str:
     return ""
 
 
-def _sum_requests(spec: JsonObject, get_requests: Callable[[JsonObject], Mapping[str, Any]]) -> Nanos:
+def _sum_requests(spec: JsonObject, get_requests: Callable[[JsonObject], Mapping[str, Any]]) -> Amounts:
     """Return the containers' effective requests, without the overhead and the pod-level resources."""
 
-    def compute_nanos(container: JsonObject) -> Nanos:
+    def compute_nanos(container: JsonObject) -> Amounts:
         requests = get_requests(container)
-        return {name: _to_nanos(requests[name]) for name in RESOURCES if name in requests}
+        return {name: parse_nanos(requests[name]) for name in RESOURCES if name in requests}
 
     containers = {"containers": spec.get("containers"), "initContainers": spec.get("initContainers")}
     return compute_effective_pod_requests(containers, compute_nanos, defaults={})
@@ -112,10 +111,6 @@ def _is_resize_infeasible(status: JsonObject) -> bool:
     return any(entry.get("type") == "PodResizePending" and entry.get("reason") == "Infeasible" for entry in conditions)
 
 
-def _to_nanos(amount: Any) -> int:
-    return quantity.parse(str(amount)).nanos
-
-
-def _round_up(amounts: Nanos) -> tuple[int, ...]:
+def _round_up(amounts: Amounts) -> tuple[int, ...]:
     """Convert to (millicores, bytes), rounding up."""
     return tuple(-(-amounts.get(name, 0) // NANOS_PER_UNIT[name]) for name in RESOURCES)

@@ -9,11 +9,9 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod import PREFERRED, REQUIRED
 from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES
 from kube32_sim.scheduler.kestrel.translation.resources import RESOURCES, iter_requests
-
-REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
-PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
 
 
 class FieldProblem(NamedTuple):

@@ -8,7 +8,6 @@ import pytest
 import yaml
 
 from kube32_sim.features.preview.output import placements as printer
-from kube32_sim.features.preview.output.placements import OUTPUTS
 from kube32_sim.features.preview.results import CandidatePod, NodeResult, Placement, Prediction, Victim
 
 SCORED = ("memory", "esp32.io/gpio")
@@ -174,7 +173,7 @@ def hostile_placement() -> Placement:
     return Placement(pod, HOSTILE, 1, HOSTILE, (HOSTILE, "n"), victims, node_results)
 
 
-@pytest.mark.parametrize("output", OUTPUTS)
+@pytest.mark.parametrize("output", ["table", "wide", "json", "yaml"])
 def test_output_contains_no_control_characters(output: str) -> None:
     text = render([hostile_placement(), unplaced("web", HOSTILE)], "kestrel", output)
     assert text.replace("\n", "").isprintable()

@@ -6,12 +6,12 @@ import json
 import pytest
 
 from kube32_sim import Cluster
+from kube32_sim.apimachinery.leniency import LAST_APPLIED
 from kube32_sim.cli import main
 from kube32_sim.client import DEPLOYMENTS, JOBS, Resource
 from kube32_sim.cluster.preview import PreviewControlPlane
 from kube32_sim.features.preview.cluster_copy import running as simulator
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
-from kube32_sim.features.preview.questions.apply.manifests import LAST_APPLIED
 from kube32_sim.features.preview.questions.apply.prediction import predict
 from kube32_sim.features.preview.source.state import ClusterState
 from tests.integration.features.preview.helpers import (

@@ -7,7 +7,8 @@ import json
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apiserver.registry.field_manager import LAST_APPLIED, MAX_ANNOTATION_BYTES, preserve_timestamps
+from kube32_sim.apimachinery.leniency import LAST_APPLIED
+from kube32_sim.apiserver.registry.field_manager import MAX_ANNOTATION_BYTES, preserve_timestamps
 from tests.unit.apimachinery.managedfields.helpers import (
     T0,
     T1,

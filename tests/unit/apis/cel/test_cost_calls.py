@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from kube32_sim.apimachinery.util.integers import MAX_UINT64
 from kube32_sim.apis.cel.cost_calls import CallCost, Operand, estimate_call_cost
-from kube32_sim.apis.cel.cost_sizes import MAX_UINT64, ONE, UNKNOWN, Range, build_fixed_range
+from kube32_sim.apis.cel.cost_sizes import ONE, UNKNOWN, Range, build_fixed_range
 from kube32_sim.apis.cel.tree import CheckedType, Constant
 from tests.unit.apis.cel.cost_helpers import estimate_expression
 

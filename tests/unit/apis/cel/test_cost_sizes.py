@@ -6,7 +6,8 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apis.cel.cost_sizes import MAX_UINT64, Range, SizedType, build_sized_type
+from kube32_sim.apimachinery.util.integers import MAX_UINT64
+from kube32_sim.apis.cel.cost_sizes import Range, SizedType, build_sized_type
 from kube32_sim.apis.cel.types import escape_property_name
 
 _MAX_REQUEST_BYTES = 3 * 1024 * 1024

@@ -10,8 +10,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kube32_sim.apis.admissionregistration import REVIEW_VERSIONS
 from kube32_sim.apiserver.admission.webhook import review
-from kube32_sim.apiserver.admission.webhook.configuration import REVIEW_VERSIONS, compile_webhooks
+from kube32_sim.apiserver.admission.webhook.configuration import compile_webhooks
 
 JSON = st.recursive(
     st.none() | st.booleans() | st.integers(-5, 700) | st.text(max_size=4),

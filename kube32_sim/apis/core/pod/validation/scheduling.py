@@ -20,6 +20,7 @@ from kube32_sim.apimachinery.validation.names import (
     validate_label_value,
     validate_qualified_name,
 )
+from kube32_sim.apis.core.pod import PREFERRED, REQUIRED
 from kube32_sim.apis.validation import (
     INVALID_OPERATOR_MSG,
     record_unique,
@@ -31,8 +32,6 @@ from kube32_sim.apis.validation import (
 )
 
 TAINT_EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
-REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
-PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
 _NO_SELECTOR_MSG = "must not be specified when labelSelector is not set"
 _DUPLICATE_KEY_MSG = "exists in both matchLabelKeys and labelSelector"
 

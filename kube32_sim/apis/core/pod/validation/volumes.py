@@ -14,7 +14,7 @@ from kube32_sim.apis.core.pod.validation.containers import PULL_POLICIES
 from kube32_sim.apis.core.pod.validation.env import validate_field_reference, validate_resource_reference
 from kube32_sim.apis.core.pod.validation.mounts import validate_file_path
 from kube32_sim.apis.core.pod.validation.volume_sources import SOURCE_VALIDATORS, validate_portal_length
-from kube32_sim.apis.core.volume.sources import validate_driver_name
+from kube32_sim.apis.core.volume.sources import PATH_OVERRIDES, validate_driver_name
 from kube32_sim.apis.core.volume.validation import validate_claim
 from kube32_sim.apis.validation import validate_enum, validate_format, validate_required
 
@@ -70,7 +70,7 @@ def validate_volume_source(volume: JsonObject, pod_name: str, path: str, *, is_p
     name = volume.get("name", "")
     check = _VALIDATORS.get(first)
     if check is not None:
-        errors += check(volume[first] or {}, f"{path}.{_VALIDATION_PATHS.get(first, first)}")
+        errors += check(volume[first] or {}, f"{path}.{PATH_OVERRIDES.get(first, first)}")
     for kind in kinds:
         if kind != first:
             reason = "may not specify more than 1 volume type"
@@ -88,7 +88,6 @@ def validate_volume_source(volume: JsonObject, pod_name: str, path: str, *, is_p
     return errors
 
 
-_VALIDATION_PATHS = {"gcePersistentDisk": "persistentDisk"}
 _FORBIDDEN_PATHS = {"cephfs": "cephFS", "downwardAPI": "downwarAPI"}
 """Volume sources whose names upstream spells differently in error paths, including its typo."""
 

@@ -12,6 +12,7 @@ from kube32_sim.apimachinery.quantity import NANO, parse
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import validate_dns1123_label
 from kube32_sim.apis.core.node_labels import DEPRECATED_NODE_LABELS, get_selector_term_warnings
+from kube32_sim.apis.core.pod import PREFERRED, REQUIRED
 from kube32_sim.apis.core.pod.state import iter_all_containers
 from kube32_sim.apis.core.pod.validation.annotations import (
     APP_ARMOR,
@@ -19,7 +20,6 @@ from kube32_sim.apis.core.pod.validation.annotations import (
     SECCOMP_POD,
     iter_app_armor_profiles,
 )
-from kube32_sim.apis.core.pod.validation.scheduling import PREFERRED, REQUIRED
 from kube32_sim.apis.core.volume.validation import DEPRECATED_VOLUMES, get_claim_warnings
 from kube32_sim.apis.ip_validation import get_ip_warnings
 

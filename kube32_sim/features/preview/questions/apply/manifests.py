@@ -10,16 +10,17 @@ from itertools import chain
 from typing import Any
 
 import orjson
+from kube32_controllers.common.util.source import to_resource
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import API_SERVICES
+from kube32_sim.apimachinery.leniency import LAST_APPLIED
 from kube32_sim.apimachinery.meta import get_annotations, get_nested, get_object_key
 from kube32_sim.apimachinery.patch.strategic import DIRECTIVE, ORDER_PREFIX, PatchMeta, lookup_patch_meta
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import field_validation
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
-from kube32_sim.client import Resource
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.admission import translate_project_selector
 from kube32_sim.features.preview.cluster_copy.change_log import Workload
@@ -30,7 +31,6 @@ from kube32_sim.features.preview.source.decoding import decode_strictly, describ
 from kube32_sim.features.preview.source.kinds import CRD_KIND, WORKLOAD_KINDS, get_kind_key, is_custom_group
 from kube32_sim.storage.objects import StoredObject
 
-LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 HELM_HOOK = "helm.sh/hook"
 ARGO_HOOK = "argocd.argoproj.io/hook"
 _HELM_RELEASE = "meta.helm.sh/release-name"
@@ -134,7 +134,7 @@ class Applier:
             with suppress(ApiError):  # Applying the manifest then reports the conflict.
                 options = {"propagationPolicy": "Background"}
                 await self._client.delete(
-                    _to_resource(resource_type), manifest.namespace, manifest.name, options=options
+                    to_resource(resource_type), manifest.namespace, manifest.name, options=options
                 )
             await self._cluster.settle()
 
@@ -174,7 +174,7 @@ class Applier:
                 return
             raise PreviewError(f"{manifest.display_name}: {describe_unknown_kind(manifest)}")
         obj = self._decode(manifest, resource_type)
-        resource = _to_resource(resource_type)
+        resource = to_resource(resource_type)
         if self.find_existing(manifest) is None:
             if manifest.kind == "Node":
                 obj = assume_ready(obj)
@@ -247,10 +247,6 @@ class Applier:
             )
             if is_own and without_conversion_webhook(crd) is not crd:
                 self._cluster.warnings.add("ConversionNotCalled", name)
-
-
-def _to_resource(resource_type: ResourceType) -> Resource:
-    return Resource(resource_type.group, resource_type.version, resource_type.plural)
 
 
 def _has_any_key(value: Any, keys: frozenset[str]) -> bool:

@@ -10,13 +10,14 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from itertools import islice
 
+from kube32_controllers.upstream.statefulset.identity import REVISION_LABEL
+
 from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.meta import get_labels, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.accounting.audit import Audit
 from kube32_sim.features.preview.accounting.census import take_census
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods
-from kube32_sim.features.preview.cluster_copy.owners import REVISION_LABEL
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.explain.node_changes import (
     propose_node_additions,

@@ -10,13 +10,14 @@ from typing import Any
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod import REQUIRED
 from kube32_sim.apis.core.pod.requests import DEFAULT_MEMORY, get_container_requests_or_limits
 from kube32_sim.features.preview.cluster_copy.new_nodes import NodeTemplate
 from kube32_sim.features.preview.scheduling.dry_run import DryRunScheduler
 from kube32_sim.kestrel.filters import find_untolerated_taint
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kestrel.translation.resources import NANOS_PER_UNIT
-from kube32_sim.scheduler.kestrel.translation.unsupported import REQUIRED, find_pinned_node
+from kube32_sim.scheduler.kestrel.translation.unsupported import find_pinned_node
 
 BYTE_RESOURCES = frozenset(("memory", "ephemeral-storage", "esp32.io/psram", "esp.io/psram"))
 CHANGE_KINDS = (
