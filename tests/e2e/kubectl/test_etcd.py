@@ -39,7 +39,8 @@ def test_cluster_survives_etcd_outage_and_server_restart(own_etcd: Etcd, tmp_pat
         result = kubectl.run("create", "configmap", "x")
         assert result.returncode == 1
         assert f"etcd at 127.0.0.1:{own_etcd.port} cannot be reached" in result.stderr
-        assert "web" in kubectl("get", "deployments"), "reads are served from the cache"
+        assert "ServiceUnavailable" in kubectl.run("get", "deployments").stderr, "a consistent read needs etcd"
+        assert "web" in kubectl("get", "--raw=/apis/apps/v1/deployments?resourceVersion=0"), "the cache still serves"
         until(lambda: http.request("GET", "/readyz")[0] == 503, "the server is not ready")
 
         own_etcd.start()
