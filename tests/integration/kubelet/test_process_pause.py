@@ -26,7 +26,7 @@ async def test_pause_expires_only_the_lease_of_a_failed_node(
             lambda event: is_node_ready(event.stored.get_object()) or not_ready.add(event.stored.name), [("", "nodes")]
         )
         # As with etcd or a webhook, the controller's check runs before the kubelet's writes complete.
-        monkeypatch.setattr(NodeStatusManager, "renew_nowait", lambda self: False)
+        monkeypatch.setattr(NodeStatusManager, "renew_nowait", lambda self, now: False)
         monkeypatch.setattr(NodeStatusManager, "report_nowait", lambda self: False)
         monkeypatch.setattr(NodeStatusManager, "latency", 2.0)
         cluster.clock.jump_forward(cluster.clock.now() + cluster.options.node_timeouts[0] + overrun)
