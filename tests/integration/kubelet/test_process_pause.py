@@ -27,7 +27,7 @@ async def test_pause_expires_only_the_lease_of_a_failed_node(
         )
         # As with etcd or a webhook, the controller's check runs before the kubelet's writes complete.
         monkeypatch.setattr(NodeStatusManager, "renew_nowait", lambda self, now: False)
-        monkeypatch.setattr(NodeStatusManager, "report_nowait", lambda self: False)
+        monkeypatch.setattr(NodeStatusManager, "report_nowait", lambda self, now: False)
         monkeypatch.setattr(NodeStatusManager, "latency", 2.0)
         cluster.clock.jump_forward(cluster.clock.now() + cluster.options.node_timeouts[0] + overrun)
         await cluster.advance(cluster.options.lease_check_interval)
