@@ -20,6 +20,7 @@ from typing import Any
 
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.util import memoize
+from kube32_sim.apimachinery.util.content_cache import ENTRY_BYTES, ContentCache
 from kube32_sim.kestrel.ranking import Ranking
 from kube32_sim.storage.objects import DecodeCache
 
@@ -88,6 +89,9 @@ def _clear_bounded_caches() -> None:
             obj.cache_clear()
         elif type(obj) is memoize._ResultCache:
             obj.clear()
+        elif type(obj) is ContentCache:  # test_shared_caches.py checks its size limit.
+            obj._free_bytes += sum(ENTRY_BYTES + len(result) for result in obj._results.values())
+            obj._results.clear()
         elif type(obj) is DecodeCache:
             for stored in tuple(obj._sizes):
                 obj.discard(stored)

@@ -16,8 +16,6 @@ from pathlib import Path
 import pytest
 
 from kube32_sim.apimachinery.util.event_loops import create_event_loop
-from kube32_sim.apis.apiextensions.validation import schemas
-from kube32_sim.apiserver.registry import field_manager
 from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.churn import ChurnRound
@@ -82,9 +80,6 @@ async def take_idle_census(cluster: Cluster) -> Census:
     cluster.store.compact(cluster.store.revision)
     cluster.journal.clear()
     cluster.runtime.faultless_specs.clear()  # This cache has a size limit, which test_start_checks.py checks.
-    # So do the caches that remember CRDs for later clusters, and test_shared_caches.py checks that.
-    schemas._VALID_SCHEMAS._results.clear()
-    field_manager._WELL_TYPED_CRDS._results.clear()
     await cluster.store.persist_time(cluster.clock.now())
     return census()
 
