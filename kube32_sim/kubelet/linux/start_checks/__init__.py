@@ -8,5 +8,5 @@
 4. `mounts` and `process` do what runc does, on the model of the container's files in `filesystem`.
 
 The container lifecycle checks the image (`linux/images.py`) and its user just before each start.
-docs/reference/pod-start.md lists all rules.
+docs/reference/pod-start.md summarizes the rules.
 """
