@@ -108,15 +108,14 @@ def render_compatibility() -> str:
     return f"""\
 # API compatibility
 
-This page is generated from the code and the test suite. For behavior that differs, see
-[Differences from Kubernetes](differences.md).
+This page shows which clients, resources and requests work with the simulator. It is generated from the code and the
+test suite. For behavior that differs, see [Differences from Kubernetes](differences.md).
 
 ## Comparison with a real API server
 
-Each test case is a sequence of steps: HTTP requests, watches or kubectl 1.{RELEASE} commands. The expected results were
-recorded from a Kubernetes 1.36 API server that ran without controllers. The tests replay the steps against
-`serve --profile kubernetes --controllers none`. For a request, they compare the status code, content type, warnings
-and body. For a command, they compare the exit code and output. These cases are not the CNCF conformance suite.
+We recorded how a real Kubernetes 1.36 API server, without controllers, answers a set of HTTP requests and kubectl
+1.{RELEASE} commands. Our tests replay these steps against `serve --profile kubernetes --controllers none`, and compare
+the answers. The cases are our own, not the CNCF conformance suite.
 
 {describe_score()} The exceptions are:
 
@@ -128,8 +127,8 @@ The JavaScript client is tested on Node.js {programs.NODE.version}.
 
 ## Real projects
 
-These results were measured by hand for version 0.3.0, and the tests do not repeat them. Each suite ran with its files
-unchanged, under [`--kube32-cluster`](../how-to/kind.md) and the `kubernetes` profile.
+We ran the unchanged test suites of four projects on version 0.3.0, with [`--kube32-cluster`](../how-to/kind.md) and the
+`kubernetes` profile. These were one-time runs, which CI does not repeat.
 
 | Suite | Passed | What was added |
 | --- | --- | --- |
@@ -138,21 +137,22 @@ unchanged, under [`--kube32-cluster`](../how-to/kind.md) and the `kubernetes` pr
 | lightkube, end-to-end | 22 of 22 | An answer to `exec`, and a pod in `kube-system` |
 | kr8s 0.20.15 | 272 of 295 | The same, and a plugin that keeps pytest-kind from creating a cluster |
 
-Of kr8s's other tests, ten expect kind's username or client certificate, nine forward ports and were not run, and one
-expects no Metrics API. Two get their expected error inside an `ExceptionGroup`, and one is an expected failure.
+Most of the remaining kr8s tests need port forwarding (nine tests) or kind's credentials (ten tests). The tests of
+credentials pass with `--kube32-kind`, which also makes the extra plugin and pod unnecessary.
 
-With `--kube32-kind`, kr8s needs neither that plugin nor the pod, and its tests of kind's credentials pass too.
+We tuned [fault exploration](../how-to/explore.md) on seven projects: Airflow, ClusterSecret, Dagster, kr8s,
+KubeSpawner, luigi and the Python client. With one test and up to 40 faults per project, it made 13 reports. Nine were
+distinct bugs, two were duplicates, one was a false alarm, and one could not be reproduced.
 
-We [explored](../how-to/explore.md) up to 40 faults of one test each for Airflow, ClusterSecret, Dagster, kr8s,
-KubeSpawner, luigi and the Python client's leader election. Of 13 reports, nine were distinct defects, all within the
-first 18 runs. Two repeated one of those, one was no defect, and one could not be reproduced. Exploration was adjusted
-for these projects. Calrissian and prefect-kubernetes were tried only afterward, and all three of their reports were
-defects. We judged each report from the project's source; no maintainer has confirmed one.
+We then tried exploration on two new projects, Calrissian and prefect-kubernetes, where all three reports were bugs. In
+both trials, we judged the reports by reading the projects' source. No maintainer has confirmed them.
 
 ## Served resources
 
-All generally available resources are served. Parentheses list subresources, and the verbs if a resource lacks some.
-The table shows the default profile. Under `--profile kubernetes`, Endpoints and EndpointSlices are writable, and
+The simulator serves all generally available Kubernetes resources. In the table, parentheses show a resource's
+subresources. If a resource supports only some verbs, those are shown too.
+
+The table describes the default profile. Under `--profile kubernetes`, Endpoints and EndpointSlices are writable, and
 `kube32.io/v1` is not served.
 
 {served_table()}
@@ -165,15 +165,13 @@ These resources hold plain data and need no controller: {format_resources(DATA)}
 
 ## Stored-only resources
 
-The default profile stores the resources in the following table but does not implement them. When you create an object
-that the active profile does not implement, the response has a warning that names the limitation. The server omits this
-warning under `--controllers none`, and for a ReplicaSet that is owned by a controller.
+Under the default profile, you can create the following resources, but no controller acts on them. For example, a
+StatefulSet gets no pods. The server warns you when you create such an object.
 
 {description_table(implemented_in, ["Resource", "Implemented by"])}
 Ingresses route no traffic, but the default profile does [publish an address](profiles.md#api-rules) in their status.
 
-The next table lists resources that have little or no effect in either profile. The server does not warn about these
-limitations, although the default profile does [warn](profiles.md#warnings) that real kube32 would reject the write.
+The following resources have little or no effect in either profile, and the server does not warn you about that:
 
 {description_table(STORED_ONLY, ["Resource", "Limitation"])}
 ## Unsupported requests
