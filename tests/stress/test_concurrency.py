@@ -15,6 +15,7 @@ import aiohttp
 import pytest
 
 from tests.support.concurrent_clients import GROUPS, NAMESPACES, NODES, SHARED_PODS, Watcher, Writer, pods_path
+from tests.support.objects import pod
 from tests.support.servers import Server
 from tests.support.waiting import WAIT_TIMEOUT, WORKLOAD_TIMEOUT, eventually, observe_for
 from tests.support.watch_oracle import Selection, WatchOracle
@@ -136,18 +137,13 @@ def check(watchers: list[Watcher], oracle: WatchOracle, start_revision: int) -> 
         assert len(watcher.seen) == len(expected), f"{watcher} saw {len(watcher.seen)} events of {len(expected)}"
 
 
-def pod(name: str, revision: int, group: str) -> dict[str, Any]:
-    metadata = {"namespace": "n", "name": name, "labels": {"group": group}, "resourceVersion": str(revision)}
-    return {"metadata": metadata, "spec": {}}
-
-
 def sample_oracle() -> WatchOracle:
     oracle = WatchOracle()
-    oracle.record_write(pod("a", 3, "red"))
-    oracle.record_write(pod("a", 2, "blue"))
-    oracle.record_delete(pod("a", 6, "blue"))
-    oracle.record_write(pod("a", 4, "blue"))
-    oracle.record_write(pod("a", 4, "blue"))
+    oracle.record_write(pod("a", namespace="n", resourceVersion="3", labels={"group": "red"}))
+    oracle.record_write(pod("a", namespace="n", resourceVersion="2", labels={"group": "blue"}))
+    oracle.record_delete(pod("a", namespace="n", resourceVersion="6", labels={"group": "blue"}))
+    oracle.record_write(pod("a", namespace="n", resourceVersion="4", labels={"group": "blue"}))
+    oracle.record_write(pod("a", namespace="n", resourceVersion="4", labels={"group": "blue"}))
     return oracle
 
 

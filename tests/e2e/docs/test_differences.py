@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from kube32_sim.apis.sim import annotations as sim_annotations
@@ -33,13 +32,14 @@ UNSATISFIABLE_SPEC = {
 }
 
 
-def pod(name: str, spec: Mapping[str, object]) -> dict[str, object]:
-    return objects.with_kind("Pod", objects.pod(name, labels={"app": name}, spec=dict(spec)))
-
-
 def test_pods_run_without_volumes_images_or_probes(http: Http, namespace: str, kubectl: Kubectl) -> None:
     pods = f"/api/v1/namespaces/{namespace}/pods"
-    http.post(pods, pod("unsatisfiable", UNSATISFIABLE_SPEC))
+    http.post(
+        pods,
+        objects.with_kind(
+            "Pod", objects.pod("unsatisfiable", labels={"app": "unsatisfiable"}, spec=UNSATISFIABLE_SPEC)
+        ),
+    )
     kubectl("wait", "--for=condition=Ready", "pod/unsatisfiable")
     for subresource in ("proxy", "portforward"):
         assert http.request("GET", f"{pods}/unsatisfiable/{subresource}")[0] == 501
@@ -60,7 +60,7 @@ def test_deployment_creates_no_replica_sets(kubectl: Kubectl) -> None:
 
 async def test_node_failure_evicts_pod_but_manual_no_execute_taint_does_not(virtual_cluster: Cluster) -> None:
     client, clock = virtual_cluster.client, virtual_cluster.clock
-    created = await client.create(PODS, "default", pod("it", {"containers": [{"name": "c", "image": "i"}]}))
+    created = await client.create(PODS, "default", objects.with_kind("Pod", objects.pod("it", labels={"app": "it"})))
     node = created["spec"]["nodeName"]
     taint = {"spec": {"taints": [{"key": "manual", "effect": "NoExecute"}]}}
     await client.patch(NODES, "", node, taint)

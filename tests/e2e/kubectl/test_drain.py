@@ -45,14 +45,10 @@ def kubectl(server: Server, tmp_path_factory: pytest.TempPathFactory) -> Iterato
     kubectl("delete", "namespace", kubectl.namespace)
 
 
-def pod_spec(**fields: Any) -> dict[str, Any]:
-    return {"containers": [{"name": "c", "image": "i"}], **fields}
-
-
 def workload(kind: str, **spec: Any) -> dict[str, Any]:
     """Build a Deployment or DaemonSet whose name and `app` label are its lowercase kind."""
     name = kind.lower()
-    template = {"metadata": {"labels": {"app": name}}, "spec": pod_spec()}
+    template = objects.pod_template(name)
     full_spec = {"selector": {"matchLabels": {"app": name}}, "template": template, **spec}
     return {"apiVersion": "apps/v1", "kind": kind, "metadata": {"name": name}, "spec": full_spec}
 
@@ -73,10 +69,10 @@ def test_drain_requires_flags_for_bare_daemonset_and_local_storage_pods(kubectl:
     create(
         kubectl,
         workload("DaemonSet"),
-        objects.named_pod("bare", **pod_spec(nodeName="esp32-node-01")),
-        objects.named_pod("scratch", **pod_spec(nodeName="esp32-node-01", volumes=[scratch])),
-        objects.named_pod("done", **pod_spec(nodeName="esp32-node-01", restartPolicy="Never")),
-        objects.named_pod("elsewhere", **pod_spec(nodeName="esp32-node-02")),
+        objects.named_pod("bare", nodeName="esp32-node-01"),
+        objects.named_pod("scratch", nodeName="esp32-node-01", volumes=[scratch]),
+        objects.named_pod("done", nodeName="esp32-node-01", restartPolicy="Never"),
+        objects.named_pod("elsewhere", nodeName="esp32-node-02"),
     )
     kubectl("annotate", "pod", "done", "sim.kube32.io/run-seconds=0")
     kubectl("rollout", "status", "daemonset/daemonset")

@@ -24,10 +24,6 @@ def claim(name="files", **spec):
     return claim_manifest(name, storageClassName="manual", **spec)
 
 
-def consumer():
-    return objects.pod_manifest(volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": "files"}}])
-
-
 async def test_claim_binds_to_smallest_matching_volume(sim):
     others = [volume("big", "3Gi"), volume("small", "1Mi"), volume("block", volumeMode="Block")]
     others += [volume("class", storageClassName="x"), volume("access", accessModes=["ReadOnlyMany"])]
@@ -66,7 +62,9 @@ async def test_delayed_claim_binds_for_its_pod_and_is_lost_with_its_volume(sim):
     await sim.create(VOLUMES, volume("disk", storageClassName="standard"))
     await sim.create(CLAIMS, claim_manifest("files"))
     assert await sim.phases(CLAIMS) == {"files": "Pending"}
-    await sim.create(PODS, consumer())
+    await sim.create(
+        PODS, objects.pod_manifest(volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": "files"}}])
+    )
     assert await sim.phases(VOLUMES) == {"disk": "Bound"}
     await sim.client.patch(VOLUMES, "", "disk", {"metadata": {"finalizers": None}})
     await sim.delete(VOLUMES, "disk")
@@ -128,7 +126,9 @@ async def test_delayed_claim_binds_to_an_accessible_volume_under_the_kube32_sche
         )
         await sim.create(CLAIMS, claim_manifest("files"))
         assert await sim.phases(CLAIMS) == {"files": "Pending"}
-        await sim.create(PODS, consumer())
+        await sim.create(
+            PODS, objects.pod_manifest(volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": "files"}}])
+        )
         assert await sim.phases(CLAIMS) == {"files": "Bound"}
         assert (await sim.phases(VOLUMES))["disk"] == ("Bound" if operator == "Exists" else "Available")
 

@@ -23,28 +23,25 @@ from kube32_sim.kubelet.state.rejection import Rejection
 from kube32_sim.options import LINUX
 from tests.integration.features.preview.helpers import create_placer, simulate_pods
 from tests.support import objects
+from tests.support.objects import pod
 
 MACHINE = load_machine_types()[LINUX]
 MI = 1024 * 1024
 
 
-def pod_spec(requests: dict[str, str] | None = None, **spec: Any) -> JsonObject:
+def nginx_spec(requests: dict[str, str] | None = None, **spec: Any) -> JsonObject:
     return {"containers": [{"name": "web", "image": "nginx:1.29", "resources": {"requests": requests or {}}}], **spec}
 
 
 def linux_deployment(replicas: int) -> JsonObject:
     """Build a Deployment that is typical of a Helm chart."""
-    spec = pod_spec({"cpu": "100m", "memory": "100Mi"}, nodeSelector={"kubernetes.io/os": "linux"})
+    spec = nginx_spec({"cpu": "100m", "memory": "100Mi"}, nodeSelector={"kubernetes.io/os": "linux"})
     labels = {"app.kubernetes.io/name": "web"}
     template = {"metadata": {"labels": labels}, "spec": spec}
     return {
         "metadata": {"name": "web", "labels": labels},
         "spec": {"replicas": replicas, "selector": {"matchLabels": labels}, "template": template},
     }
-
-
-def pod(name: str, spec: JsonObject) -> JsonObject:
-    return objects.pod(name, namespace="default", spec=spec)
 
 
 async def pod_placements(cluster: Cluster) -> list[tuple[str, str]]:
@@ -73,7 +70,7 @@ def test_linux_node_has_no_board_resources_or_labels() -> None:
 
 async def test_kubelet_holds_a_running_pod_only_as_the_stored_bytes() -> None:
     async with Cluster(nodes=1, board=LINUX, clock="virtual") as cluster:
-        await cluster.client.create(PODS, "default", pod("web", pod_spec()))
+        await cluster.client.create(PODS, "default", pod("web", spec=nginx_spec()))
         await cluster.settle()
         (stored,) = cluster.store.list(("", "pods"))
         (cached,) = (obj for obj in gc.get_objects() if type(obj) is CachedPod and obj._reload == stored.get_object)
@@ -93,7 +90,7 @@ async def test_pod_on_hand_written_node_gets_an_address_from_the_linux_range(run
     metadata = {"annotations": {"sim.kube32.io/runs-as": runs_as}, "labels": {"kubernetes.io/os": "linux"}}
     async with Cluster(profile="kubernetes", clock="virtual") as cluster:
         await cluster.client.create(NODES, "", objects.node("big", metadata=metadata))
-        await cluster.client.create(PODS, "default", pod("web", pod_spec({"memory": "100Ki"}, nodeName="big")))
+        await cluster.client.create(PODS, "default", pod("web", spec=nginx_spec({"memory": "100Ki"}, nodeName="big")))
         await cluster.advance("5s")
         address = ipaddress.ip_address((await cluster.client.get(PODS, "default", "web"))["status"]["podIP"])
     assert address in ipaddress.ip_network("100.64.0.0/10")
@@ -106,7 +103,7 @@ async def test_hand_written_board_with_empty_runs_as_offers_its_capacity() -> No
     node = objects.node("own", metadata={"annotations": {"sim.kube32.io/runs-as": "{}"}})
     async with Cluster(profile="kubernetes", clock="virtual") as cluster:
         await cluster.client.create(NODES, "", node)
-        await cluster.client.create(PODS, "default", pod("web", pod_spec(nodeName="own")))
+        await cluster.client.create(PODS, "default", pod("web", spec=nginx_spec(nodeName="own")))
         await cluster.advance("5s")
         assert await pod_placements(cluster) == [("own", "Running")]
 
@@ -123,7 +120,9 @@ def test_linux_pod_cidrs_use_separate_range() -> None:
     "resource", ["esp32.io/gpio", "esp32.io/gpio-5", "esp32.io/i2c-0", "esp32.io/rmt-tx", "hardware.kube32.io/wifi"]
 )
 def test_linux_node_rejects_board_resources(resource: str) -> None:
-    rejection = select_platform(MACHINE).create_ledger().check(pod("p", pod_spec({resource: "1"})))
+    rejection = (
+        select_platform(MACHINE).create_ledger().check(pod("p", namespace="default", spec=nginx_spec({resource: "1"})))
+    )
     assert isinstance(rejection, Rejection)
     assert rejection.reason == f"OutOf{resource}"
     assert rejection.message.endswith("requested: 1, used: 0, capacity: 0")
@@ -158,7 +157,7 @@ async def test_pods_spread_by_memory_until_nodes_are_full() -> None:
     async with Cluster(nodes=2, board=LINUX, clock="virtual", controllers="*") as cluster:
         assert [node["metadata"]["name"] for node in (await cluster.client.list(NODES)).items] == ["linux-0", "linux-1"]
         for number in range(5):
-            await cluster.client.create(PODS, "default", pod(f"p{number}", pod_spec({"memory": "7Gi"})))
+            await cluster.client.create(PODS, "default", pod(f"p{number}", spec=nginx_spec({"memory": "7Gi"})))
             await cluster.advance("5s")
         assert await pod_placements(cluster) == [
             ("", "Pending"),
@@ -169,7 +168,7 @@ async def test_pods_spread_by_memory_until_nodes_are_full() -> None:
 
 async def test_pod_without_memory_request_counts_16_kib() -> None:
     async with Cluster(nodes=1, board=LINUX, clock="virtual") as cluster:
-        await cluster.client.create(PODS, "default", pod("p", pod_spec()))
+        await cluster.client.create(PODS, "default", pod("p", spec=nginx_spec()))
         await cluster.advance("5s")
         assert await pod_placements(cluster) == [("linux-0", "Running")]
         assert await memory_left(cluster) == MACHINE.compute_allocatable()["memory"] - 16 * 1024
@@ -179,14 +178,14 @@ async def test_small_pods_prefer_linux_nodes() -> None:
     """A node without pins gets the full GPIO score."""
     async with Cluster(nodes="linux=1,esp32-s3=1", clock="virtual") as cluster:
         for name, requests in (("pins", {"esp32.io/gpio": "2"}), ("small", {"memory": "16Ki"})):
-            await cluster.client.create(PODS, "default", pod(name, pod_spec(requests)))
+            await cluster.client.create(PODS, "default", pod(name, spec=nginx_spec(requests)))
             await cluster.advance("5s")
         assert await pod_placements(cluster) == [("esp32-s3-0", "Running"), ("linux-0", "Running")]
 
 
 async def test_linux_node_rejection_is_reported_in_pod_status() -> None:
     async with Cluster(nodes=1, board=LINUX, clock="virtual") as cluster:
-        await cluster.client.create(PODS, "default", pod("p", pod_spec({"memory": "16Gi"}, nodeName="linux-0")))
+        await cluster.client.create(PODS, "default", pod("p", spec=nginx_spec({"memory": "16Gi"}, nodeName="linux-0")))
         await cluster.advance("5s")
         status = (await cluster.client.get(PODS, "default", "p"))["status"]
         assert (status["phase"], status["reason"]) == ("Failed", "OutOfmemory")
@@ -207,24 +206,29 @@ def board(name: str = "esp32-node-01") -> JsonObject:
 
 
 async def test_preview_places_pods_on_matching_node_type() -> None:
-    pods = pod("web", linux_deployment(1)["spec"]["template"]["spec"]), pod("led", pod_spec({"esp32.io/gpio": "1"}))
+    pods = (
+        pod("web", namespace="default", spec=linux_deployment(1)["spec"]["template"]["spec"]),
+        pod("led", namespace="default", spec=nginx_spec({"esp32.io/gpio": "1"})),
+    )
     state = ClusterState([board(), machine(15 << 30)], [])
     assert await simulate_pods(state, *pods) == [("linux-0", ""), ("esp32-node-01", "")]
 
 
 def test_preview_counts_a_running_pod_once_on_a_simulated_linux_node() -> None:
-    running = pod("a", pod_spec({"memory": "10Gi"}, nodeName="linux-0")) | {"status": {"phase": "Running"}}
+    running = pod("a", namespace="default", spec=nginx_spec({"memory": "10Gi"}, nodeName="linux-0")) | {
+        "status": {"phase": "Running"}
+    }
     running["metadata"] |= {"uid": "a", "resourceVersion": "1"}
     state = ClusterState([machine(15 << 30)], [running])
     candidates = [
-        CandidatePod(pod("b", pod_spec({"memory": "5Gi"}))),
-        CandidatePod(pod("c", pod_spec({"memory": "1Gi"}))),
+        CandidatePod(pod("b", namespace="default", spec=nginx_spec({"memory": "5Gi"}))),
+        CandidatePod(pod("c", namespace="default", spec=nginx_spec({"memory": "1Gi"}))),
     ]
     for profile in ("kube32", "kestrel"):
         assert list(map(create_placer(profile, state, candidates), candidates)) == ["linux-0", ""], profile
 
 
 async def test_preview_warns_about_kubelet_rejection() -> None:
-    spec = pod_spec({"hardware.kube32.io/wifi": "1"})
-    ((_, note),) = await simulate_pods(ClusterState([machine(15 << 30)], []), pod("p", spec))
+    spec = nginx_spec({"hardware.kube32.io/wifi": "1"})
+    ((_, note),) = await simulate_pods(ClusterState([machine(15 << 30)], []), pod("p", namespace="default", spec=spec))
     assert note.startswith("linux-0 rejects the pod: OutOfhardware.kube32.io/wifi")

@@ -26,8 +26,8 @@ def make_job(**spec):
     }
 
 
-def job_pod(job, phase="Running", *, index=None, tracked=True, **options):
-    pod = make_pod(job, "Job", phase=phase, nodeName="a", **options)
+def job_pod(job, phase="Running", *, index=None, tracked=True, node="a", **options):
+    pod = make_pod(job, "Job", phase=phase, nodeName=node, **options)
     if tracked:
         pod["metadata"]["finalizers"] = [TRACKING_FINALIZER]
     if index is not None:

@@ -20,6 +20,7 @@ from kube32_sim.client.runtime.controller import Create, Delete, Update
 from tests.support.scheduling_objects import node
 from tests.support.scheduling_objects import pod as lone_pod
 from tests.support.workload_objects import NOW, make_deployment, make_node, make_pod, reconcile_daemonset
+from tests.unit.controllers.job_helpers import job_pod
 
 
 def causes(result, kind):
@@ -83,12 +84,6 @@ def job(**spec):
     return obj
 
 
-def job_pod(owner, **options):
-    obj = make_pod(owner, "Job", **options)
-    obj["metadata"]["finalizers"] = ["batch.kubernetes.io/job-tracking"]
-    return obj
-
-
 def test_job_pod_creation_is_attributed_to_missing_pod():
     owner = job()
     first, second = causes(reconcile_job(owner, [], NOW), Create)
@@ -107,7 +102,7 @@ def test_job_pod_creation_is_attributed_to_missing_pod():
 )
 def test_job_pod_deletions_have_specific_causes(spec, phases, reason):
     owner = job(**spec)
-    result = reconcile_job(owner, [job_pod(owner, phase=phase, ready=phase == "Running") for phase in phases], NOW)
+    result = reconcile_job(owner, [job_pod(owner, phase, node="", ready=phase == "Running") for phase in phases], NOW)
     assert reasons(result, Delete) == [reason]
 
 

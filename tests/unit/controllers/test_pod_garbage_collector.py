@@ -7,15 +7,13 @@ from kube32_sim import Cluster
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS
 from kube32_sim.client.runtime.controller import Delete, Patch
 from tests.support import objects
-from tests.support.workload_objects import NOW, FakeLister, make_deployment, make_node, make_pod
+from tests.support.workload_objects import NOW, FakeLister, deployment_pod, make_deployment, make_node
 
-
-def pod(**options):
-    return make_pod(make_deployment(), "Deployment", **options)
+OWNER = make_deployment()
 
 
 def test_orphaned_pods_are_failed_and_deleted_after_40_seconds():
-    bound = pod(ready=True, nodeName="gone")
+    bound = deployment_pod(OWNER, ready=True, nodeName="gone")
     lister, collector = FakeLister({PODS: [bound]}), PodGarbageCollector()
     (key,) = collector.map_to_keys(PODS, bound, lister)
     result = collector.reconcile(key, lister, NOW)
@@ -31,7 +29,7 @@ def test_orphaned_pods_are_failed_and_deleted_after_40_seconds():
 
 
 def test_recreated_node_resets_quarantine():
-    bound, node = pod(ready=True, nodeName="a"), make_node("a")
+    bound, node = deployment_pod(OWNER, ready=True, nodeName="a"), make_node("a")
     objects = {PODS: [bound]}
     lister, collector = FakeLister(objects), PodGarbageCollector()
     (key,) = collector.map_to_keys(NODES, node, lister)
@@ -43,7 +41,7 @@ def test_recreated_node_resets_quarantine():
 
 
 def test_pod_held_by_finalizers_is_not_deleted_again():
-    held = pod(ready=True, nodeName="gone", deleting=True)
+    held = deployment_pod(OWNER, ready=True, nodeName="gone", deleting=True)
     held["metadata"]["deletionGracePeriodSeconds"] = 0
     collector, lister = PodGarbageCollector(), FakeLister({PODS: [held]})
     collector.reconcile("node/gone", lister, NOW)
@@ -51,7 +49,7 @@ def test_pod_held_by_finalizers_is_not_deleted_again():
 
 
 def test_failure_patch_has_uid_precondition():
-    bound = pod(ready=True, nodeName="gone")
+    bound = deployment_pod(OWNER, ready=True, nodeName="gone")
     collector, lister = PodGarbageCollector(), FakeLister({PODS: [bound]})
     collector.reconcile("node/gone", lister, NOW)
     fail, _ = collector.reconcile("node/gone", lister, NOW + 40).actions
@@ -59,7 +57,7 @@ def test_failure_patch_has_uid_precondition():
 
 
 def test_finished_orphaned_pods_are_only_deleted():
-    done = pod(phase="Succeeded", nodeName="gone")
+    done = deployment_pod(OWNER, phase="Succeeded", nodeName="gone")
     collector, lister = PodGarbageCollector(), FakeLister({PODS: [done]})
     collector.reconcile("node/gone", lister, NOW)
     assert [type(action) for action in collector.reconcile("node/gone", lister, NOW + 40).actions] == [Delete]
@@ -67,37 +65,42 @@ def test_finished_orphaned_pods_are_only_deleted():
 
 def test_missing_node_is_forgotten_after_its_last_pod():
     """Pods bound to that node later get the full 40 seconds."""
-    objects = {PODS: [pod(phase="Succeeded", nodeName="gone")]}
+    objects = {PODS: [deployment_pod(OWNER, phase="Succeeded", nodeName="gone")]}
     lister, collector = FakeLister(objects), PodGarbageCollector()
     collector.reconcile("node/gone", lister, NOW)
     done = objects[PODS].pop()
     assert list(collector.map_to_keys(PODS, done, lister)) == ["node/gone"]
     collector.reconcile("node/gone", lister, NOW + 40)
     assert list(collector.map_to_keys(PODS, done, lister)) == []
-    objects[PODS].append(pod(ready=True, nodeName="gone"))
+    objects[PODS].append(deployment_pod(OWNER, ready=True, nodeName="gone"))
     assert collector.reconcile("node/gone", lister, NOW + 100).requeue_at == NOW + 140
 
 
 def test_clock_set_back_does_not_extend_quarantine():
-    lister, collector = FakeLister({PODS: [pod(ready=True, nodeName="gone")]}), PodGarbageCollector()
+    lister, collector = FakeLister({PODS: [deployment_pod(OWNER, ready=True, nodeName="gone")]}), PodGarbageCollector()
     collector.reconcile("node/gone", lister, NOW)
     assert collector.reconcile("node/gone", lister, NOW - 3600).requeue_at == NOW - 3600 + 40
 
 
 def test_a_terminating_pod_without_a_node_is_removed():
-    terminating = pod(deleting=True)
+    terminating = deployment_pod(OWNER, deleting=True)
     lister, collector = FakeLister({PODS: [terminating]}), PodGarbageCollector()
     (key,) = collector.map_to_keys(PODS, terminating, lister)
     fail, delete = collector.reconcile(key, lister, NOW).actions
     assert fail.patch["status"]["phase"] == "Failed"
     assert delete.grace_period_seconds == 0
-    assert plan_unscheduled_pod_cleanup(pod()).actions == ()
-    assert plan_unscheduled_pod_cleanup(pod(deleting=True, nodeName="a")).actions == ()
+    assert plan_unscheduled_pod_cleanup(deployment_pod(OWNER)).actions == ()
+    assert plan_unscheduled_pod_cleanup(deployment_pod(OWNER, deleting=True, nodeName="a")).actions == ()
 
 
 def test_evicted_then_oldest_finished_pods_above_threshold_are_deleted():
-    pods = [pod(phase="Succeeded", age=age, name=f"age-{age}") for age in (10, 40, 30, 20)] + [pod(name="running")]
-    pods += [pod(phase="Succeeded", age=50, deleting=True), pod(phase="Failed", age=1, name="evicted")]
+    pods = [deployment_pod(OWNER, phase="Succeeded", age=age, name=f"age-{age}") for age in (10, 40, 30, 20)] + [
+        deployment_pod(OWNER, name="running")
+    ]
+    pods += [
+        deployment_pod(OWNER, phase="Succeeded", age=50, deleting=True),
+        deployment_pod(OWNER, phase="Failed", age=1, name="evicted"),
+    ]
     pods[-1]["status"]["reason"] = "Evicted"
     lister, collector = FakeLister({PODS: pods}), PodGarbageCollector(terminated_threshold=2)
     for item in pods:
@@ -107,7 +110,7 @@ def test_evicted_then_oldest_finished_pods_above_threshold_are_deleted():
 
 
 def test_finished_pod_collection_is_enqueued_only_above_threshold():
-    pods = [pod(phase="Succeeded", nodeName="a") for _ in range(3)]
+    pods = [deployment_pod(OWNER, phase="Succeeded", nodeName="a") for _ in range(3)]
     objects = {PODS: pods, NODES: [make_node("a")]}
     lister, collector = FakeLister(objects), PodGarbageCollector(terminated_threshold=2)
     keys = [list(collector.map_to_keys(PODS, item, lister)) for item in pods]

@@ -15,6 +15,7 @@ from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import PODS, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
+from tests.support import objects
 
 QUOTAS = Resource("", "v1", "resourcequotas")
 CLAIMS = Resource("", "v1", "persistentvolumeclaims")
@@ -66,12 +67,9 @@ async def test_dry_run_checks_quota_without_consuming_it(quota_cluster: Cluster)
     assert resource_type is not None
     request = WriteRequest(resource_type, "default", "", dry_run=True)
 
-    def body(name: str) -> JsonObject:
-        return {"metadata": {"name": name}, "spec": {"containers": [container()]}}
-
-    await quota_cluster.registry.create(request, body("p"))
-    await quota_cluster.client.create(PODS, "default", body("p"))
-    assert "exceeded quota" in await forbidden_message(quota_cluster.registry.create(request, body("other")))
+    await quota_cluster.registry.create(request, objects.pod("p"))
+    await quota_cluster.client.create(PODS, "default", objects.pod("p"))
+    assert "exceeded quota" in await forbidden_message(quota_cluster.registry.create(request, objects.pod("other")))
 
 
 async def test_quota_requires_requests_and_limits(quota_cluster: Cluster) -> None:

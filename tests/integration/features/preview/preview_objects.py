@@ -21,7 +21,3 @@ def workload(kind, name="web", namespace="default", pod=None, **spec):
     group, selector = ("batch/v1", {}) if kind == "Job" else ("apps/v1", {"selector": {"matchLabels": {"app": "web"}}})
     pod = {"restartPolicy": "Never"} | (pod or {}) if kind == "Job" else pod or {}
     return manifest(group, kind, name, namespace, spec={**selector, "template": template(**pod), **spec})
-
-
-def pod(name="web", namespace="default", **spec):
-    return manifest("v1", "Pod", name, namespace, spec={"containers": [CONTAINER], **spec})

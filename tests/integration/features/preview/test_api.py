@@ -21,6 +21,7 @@ from kube32_sim.features.preview.source.reading import read_cluster
 from tests.integration.features.preview.helpers import PREVIEWS, preview, simulate, to_manifests
 from tests.integration.features.preview.random_cluster import ONLY_SCHEDULER, RandomCluster, unschedulable_message
 from tests.support import objects
+from tests.support.objects import pod
 from tests.support.rbac import binding, rule
 from tests.support.seeds import seeds
 from tests.support.stores import check_consistency
@@ -28,14 +29,11 @@ from tests.support.wire import RawResponse, connected
 
 PATH = "/apis/sim.kube32.io/v1alpha1/schedulingpreviews"
 ROLES = "rbac.authorization.k8s.io"
-
-
-def pod(name: str = "web", memory: str = "20Ki", **spec: Any) -> JsonObject:
-    return objects.pod(name, requests={"memory": memory}, spec=spec)
+SMALL = {"memory": "20Ki"}
 
 
 def deployment(replicas: int, memory: str = "20Ki") -> JsonObject:
-    template = {"metadata": {"labels": {"app": "web"}}, "spec": pod(memory=memory)["spec"]}
+    template = {"metadata": {"labels": {"app": "web"}}, "spec": pod("web", requests={"memory": memory})["spec"]}
     return objects.with_kind("Deployment", objects.deployment("web", replicas, template=template))
 
 
@@ -103,7 +101,7 @@ async def test_kestrel_profile_matches_cli(seed: int) -> None:
         generator = RandomCluster(cluster, seed)
         await generator.populate()
         await cluster.advance(2)  # A preview lets pending pods go first.
-        pods = [pod(f"new-{number}", f"{10 + number}Ki") for number in range(4)]
+        pods = [pod(f"new-{number}", requests={"memory": f"{10 + number}Ki"}) for number in range(4)]
         before = fingerprint(cluster)
         for _ in range(2):
             result = await preview(cluster, profile="kestrel", pods=pods)
@@ -115,7 +113,7 @@ async def test_kestrel_server_previews_with_both_profiles() -> None:
     async with Cluster(replace(ONLY_SCHEDULER, scheduler_profile="kestrel")) as cluster:
         await add_node(cluster, "a")
         for profile in ("kube32", "kestrel"):
-            pods = [pod("one", "60Ki"), pod("two", "60Ki")]
+            pods = [pod("one", requests={"memory": "60Ki"}), pod("two", requests={"memory": "60Ki"})]
             result = await preview(cluster, profile=profile, pods=pods)
             assert result == await cli_preview(cluster, pods, profile)
             assert profile == "kestrel" or nodes_by_pod(result) == {"one": "a", "two": None}
@@ -137,7 +135,7 @@ async def test_translation_cache_tracks_cluster_changes(seed: int) -> None:
             elif existing:
                 await cluster.client.delete(PODS, "default", generator.rng.choice(existing)["metadata"]["name"])
             await cluster.advance(2)  # A preview lets pending pods go first.
-            pods = [pod("x", f"{10 + number}Ki"), pod("y", "12Ki")]
+            pods = [pod("x", requests={"memory": f"{10 + number}Ki"}), pod("y", requests={"memory": "12Ki"})]
             result = await preview(cluster, profile="kestrel", pods=pods)
             async with cluster.copy() as copy:  # It has no cache.
                 assert result == await preview(copy, profile="kestrel", pods=pods)
@@ -153,7 +151,7 @@ async def test_translation_cache_is_dropped_above_size_limit(cluster: Cluster, m
         monkeypatch.setattr(resource, "MAX_CACHED_OBJECTS", limit)
         created.clear()
         for _ in range(2):
-            tolerating = pod(tolerations=[{"operator": "Exists"}])
+            tolerating = pod("web", requests=SMALL, spec={"tolerations": [{"operator": "Exists"}]})
             assert nodes_by_pod(await preview(cluster, profile="kestrel", pods=[tolerating])) == {"web": "a"}
         assert len(created) == expected
 
@@ -161,12 +159,14 @@ async def test_translation_cache_is_dropped_above_size_limit(cluster: Cluster, m
 async def test_preview_works_without_scheduler() -> None:
     async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", clock="virtual")) as cluster:
         await add_node(cluster, "a")
-        result = await preview(cluster, pods=[pod("x", "60Ki"), pod("y", "60Ki")])
+        result = await preview(
+            cluster, pods=[pod("x", requests={"memory": "60Ki"}), pod("y", requests={"memory": "60Ki"})]
+        )
         assert nodes_by_pod(result) == {"x": "a", "y": None}
 
 
 async def test_workload_pods_are_placed_after_standalone_pods(cluster: Cluster) -> None:
-    result = await preview(cluster, objects=[deployment(3)], pods=[pod("first", "90Ki")])
+    result = await preview(cluster, objects=[deployment(3)], pods=[pod("first", requests={"memory": "90Ki"})])
     assert nodes_by_pod(result) == {"first": "a", "web-0": "b", "web-1": "b", "web-2": "b"}
     assert {item.get("owner") for item in result["placements"]} == {None, "Deployment/web"}
 
@@ -195,17 +195,21 @@ async def test_hypothetical_node_applies_to_one_request_only(cluster: Cluster) -
     extra_node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "paper"}}
     extra_node["status"] = {"capacity": resources, "allocatable": resources, "conditions": [ready]}
     before = fingerprint(cluster)
-    assert nodes_by_pod(await preview(cluster, objects=[extra_node], pods=[pod("x", "300Ki")])) == {"x": "paper"}
-    assert nodes_by_pod(await preview(cluster, pods=[pod("x", "300Ki")])) == {"x": None}
+    assert nodes_by_pod(
+        await preview(cluster, objects=[extra_node], pods=[pod("x", requests={"memory": "300Ki"})])
+    ) == {"x": "paper"}
+    assert nodes_by_pod(await preview(cluster, pods=[pod("x", requests={"memory": "300Ki"})])) == {"x": None}
     assert fingerprint(cluster) == before
 
 
 async def test_limit_returns_only_best_nodes(cluster: Cluster) -> None:
     await add_node(cluster, "c", "10Ki")
-    result = await preview(cluster, pods=[pod(), pod("large", "200Ki")], limit=1)
+    result = await preview(
+        cluster, pods=[pod("web", requests=SMALL), pod("large", requests={"memory": "200Ki"})], limit=1
+    )
     assert [[item["name"] for item in placement["nodes"]] for placement in result["placements"]] == [["a"], ["a"]]
     assert [placement["nodesOmitted"] for placement in result["placements"]] == [2, 2]
-    unlimited = await preview(cluster, pods=[pod()], limit=3)
+    unlimited = await preview(cluster, pods=[pod("web", requests=SMALL)], limit=3)
     assert [item["name"] for item in unlimited["placements"][0]["nodes"]] == ["a", "b", "c"]
     assert "nodesOmitted" not in unlimited["placements"][0]
 
@@ -213,7 +217,7 @@ async def test_limit_returns_only_best_nodes(cluster: Cluster) -> None:
 async def test_response_contains_metadata_spec_and_status(cluster: Cluster) -> None:
     request = {
         "metadata": {"name": "mine"},
-        "spec": {"pods": [{"metadata": {"generateName": "w-"}, "spec": pod()["spec"]}]},
+        "spec": {"pods": [{"metadata": {"generateName": "w-"}, "spec": pod("web", requests=SMALL)["spec"]}]},
     }
     result = await cluster.client.create(PREVIEWS, "", request)
     assert (result["apiVersion"], result["kind"]) == ("sim.kube32.io/v1alpha1", "SchedulingPreview")
@@ -234,11 +238,11 @@ async def test_response_contains_metadata_spec_and_status(cluster: Cluster) -> N
 
 
 async def test_preview_with_pending_pod_causes_no_writes(cluster: Cluster) -> None:
-    await cluster.client.create(PODS, "default", pod("hopeless", "900Ki"))
+    await cluster.client.create(PODS, "default", pod("hopeless", requests={"memory": "900Ki"}))
     await cluster.advance("5s")
     revision = cluster.store.revision
     for _ in range(3):
-        result = await preview(cluster, pods=[pod("x"), pod("y")])
+        result = await preview(cluster, pods=[pod("x", requests=SMALL), pod("y", requests=SMALL)])
     assert nodes_by_pod(result) == {"x": "a", "y": "b"}
     assert cluster.store.revision == revision
 
@@ -254,14 +258,34 @@ async def preview_errors(cluster: Cluster, **spec: Any) -> dict[str, str]:
 
 INVALID_SPECS: list[tuple[JsonObject, str, str]] = [
     ({}, "spec.pods", "Required value"),
-    ({"profile": "fast", "pods": [pod()]}, "spec.profile", 'supported values: "kestrel", "kube32"'),
-    ({"limit": -1, "pods": [pod()]}, "spec.limit", "greater than or equal to 0"),
-    ({"pods": [{"spec": pod()["spec"]}]}, "spec.pods[0].metadata.name", "name or generateName is required"),
-    ({"pods": [pod(), {**pod(), "kind": "Node"}]}, "spec.pods[1].kind", "Unsupported value"),
+    (
+        {"profile": "fast", "pods": [pod("web", requests=SMALL)]},
+        "spec.profile",
+        'supported values: "kestrel", "kube32"',
+    ),
+    ({"limit": -1, "pods": [pod("web", requests=SMALL)]}, "spec.limit", "greater than or equal to 0"),
+    (
+        {"pods": [{"spec": pod("web", requests=SMALL)["spec"]}]},
+        "spec.pods[0].metadata.name",
+        "name or generateName is required",
+    ),
+    (
+        {"pods": [pod("web", requests=SMALL), {**pod("web", requests=SMALL), "kind": "Node"}]},
+        "spec.pods[1].kind",
+        "Unsupported value",
+    ),
     ({"pods": [{"metadata": {"name": "x"}}]}, "spec.pods[0].spec.containers", "Required value"),
-    ({"pods": [pod("No Name")]}, "spec.pods[0].metadata.name", "RFC 1123"),
-    ({"pods": [pod(), pod()]}, "spec.pods[1]", "duplicate of the object in spec.pods[0]"),
-    ({"pods": [pod(priorityClassName="none")]}, "spec.pods[0]", "no PriorityClass with name none was found"),
+    ({"pods": [pod("No Name", requests=SMALL)]}, "spec.pods[0].metadata.name", "RFC 1123"),
+    (
+        {"pods": [pod("web", requests=SMALL), pod("web", requests=SMALL)]},
+        "spec.pods[1]",
+        "duplicate of the object in spec.pods[0]",
+    ),
+    (
+        {"pods": [pod("web", requests=SMALL, spec={"priorityClassName": "none"})]},
+        "spec.pods[0]",
+        "no PriorityClass with name none was found",
+    ),
     ({"objects": [{"kind": "Pod"}]}, "spec.objects[0].apiVersion", "not set"),
     ({"objects": [{"apiVersion": "v1", "kind": "Pod"}]}, "spec.objects[0].metadata.name", "not set"),
     (
@@ -277,11 +301,19 @@ INVALID_SPECS: list[tuple[JsonObject, str, str]] = [
     ({"objects": [deployment(2_000_000_000)]}, "spec.objects[0]", "a preview is limited to 5000"),
     ({"objects": [deployment(1) | {"spec": {}}]}, "spec.objects[0].spec.selector", "Required value"),
     (
-        {"profile": "kestrel", "pods": [pod(topologySpreadConstraints=[])], "objects": [deployment(-1)]},
+        {
+            "profile": "kestrel",
+            "pods": [pod("web", requests=SMALL, spec={"topologySpreadConstraints": []})],
+            "objects": [deployment(-1)],
+        },
         "spec.objects[0].spec.replicas",
         "greater than or equal to 0",
     ),
-    ({"profile": "kestrel", "pods": [pod(hostNetwork=True, nodeName="a")]}, "spec.pods[0].spec.nodeName", "Kestrel"),
+    (
+        {"profile": "kestrel", "pods": [pod("web", requests=SMALL, spec={"hostNetwork": True, "nodeName": "a"})]},
+        "spec.pods[0].spec.nodeName",
+        "Kestrel",
+    ),
 ]
 
 
@@ -298,7 +330,7 @@ async def test_invalid_spec_is_rejected_with_field_path(
 
 async def test_names_that_mimic_error_syntax_are_rejected(cluster: Cluster) -> None:
     for name in ("a (Pod b): spec.x: y", "a\nspec.pods[7]: b", "\x1b[2J"):
-        assert await preview_errors(cluster, pods=[pod(name)])
+        assert await preview_errors(cluster, pods=[pod(name, requests=SMALL)])
 
 
 async def test_node_result_limit_caps_pod_count(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -313,7 +345,7 @@ async def test_node_result_limit_caps_pod_count(cluster: Cluster, monkeypatch: p
 async def test_fuzzed_request_causes_no_server_error(cluster: Cluster) -> None:
     rng = random.Random(8)
     odd_values = [None, 0, -1, 2**40, 1.5, True, "", "x", [], {}, [None], {"a": None}, [[]], "\ud800"]
-    good = {"spec": {"profile": "kube32", "limit": 1, "pods": [pod()], "objects": [deployment(2)]}}
+    good = {"spec": {"profile": "kube32", "limit": 1, "pods": [pod("web", requests=SMALL)], "objects": [deployment(2)]}}
     async with connected(cluster.port) as wire:
         for _ in range(400):
             obj = orjson.loads(orjson.dumps(good))
@@ -362,4 +394,6 @@ async def test_preview_requires_create_and_list_permissions(tmp_path: Path) -> N
 
 async def post_preview(cluster: Cluster, token: str) -> RawResponse:
     async with connected(cluster.port) as wire:
-        return await wire("POST", PATH, {"spec": {"pods": [pod()]}}, Authorization=f"Bearer {token}")
+        return await wire(
+            "POST", PATH, {"spec": {"pods": [pod("web", requests=SMALL)]}}, Authorization=f"Bearer {token}"
+        )

@@ -27,9 +27,9 @@ def make_node(name: str = "linux-0", labels: dict[str, str] | None = None, **res
     return {"apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": labels or {}}, "status": status}
 
 
-def make_pod(name: str, memory: str, node: str = "") -> dict[str, Any]:
+def running_pod(name: str, memory: str, node: str) -> dict[str, Any]:
     body = objects.pod(name, namespace="default", requests={"memory": memory}, spec={"nodeName": node})
-    return objects.with_kind("Pod", body) | {"status": {"phase": "Running" if node else "Pending"}}
+    return objects.with_kind("Pod", body) | {"status": {"phase": "Running"}}
 
 
 def write(path: Path, *objects: Any) -> str:
@@ -37,7 +37,7 @@ def write(path: Path, *objects: Any) -> str:
     return str(path)
 
 
-RUNNING_POD = make_pod("resident", "10Gi", "linux-0")
+RUNNING_POD = running_pod("resident", "10Gi", "linux-0")
 
 
 @pytest.mark.parametrize(
@@ -83,9 +83,9 @@ def test_preview_of_a_file_subtracts_running_pods(
     expected: str,
 ) -> None:
     nodes = write(
-        tmp_path / "nodes.yaml", make_node(), RUNNING_POD, make_node("other"), make_pod("peer", "10Gi", "other")
+        tmp_path / "nodes.yaml", make_node(), RUNNING_POD, make_node("other"), running_pod("peer", "10Gi", "other")
     )
-    manifest = write(tmp_path / "pod.yaml", make_pod(name, memory))
+    manifest = write(tmp_path / "pod.yaml", objects.sized_pod(name, memory))
     code = main.run(["preview", "-f", manifest, "--nodes", nodes, "--profile", profile, *options])
     out = capsys.readouterr().out
     assert expected in out
@@ -109,7 +109,10 @@ async def test_live_scheduler_and_previews_subtract_running_pods(tmp_path: Path,
         await cluster.advance(12)
         node = await client.get(NODES, "", "linux-0")
         assert node["status"]["allocatable"]["memory"] == "15Gi"
-        for pod, expected in ((make_pod("large", "6Gi"), None), (make_pod("small", "5Gi"), "linux-0")):
+        for pod, expected in (
+            (objects.sized_pod("large", "6Gi"), None),
+            (objects.sized_pod("small", "5Gi"), "linux-0"),
+        ):
             for previewed in ("kube32", "kestrel"):
                 preview = await client.create(PREVIEWS, "", {"spec": {"objects": [pod], "profile": previewed}})
                 assert preview["status"]["placements"][0]["node"] == expected
@@ -135,7 +138,7 @@ async def test_external_board_does_not_subtract_pods_twice_after_import(tmp_path
     board = make_node("board", memory="300Ki")
     board["status"]["allocatable"]["memory"] = "180Ki"
     async with Cluster(nodes=0, clock="virtual") as cluster:
-        await load_files(cluster, write(tmp_path / "state.yaml", board, make_pod("resident", "100Ki", "board")))
+        await load_files(cluster, write(tmp_path / "state.yaml", board, running_pod("resident", "100Ki", "board")))
         await cluster.advance(12)
         node = await cluster.client.patch(NODES, "", "board", {"metadata": {"annotations": None}})
         assert node["status"]["allocatable"]["memory"] == "180Ki"
@@ -163,9 +166,9 @@ SIDECAR = {"name": "sidecar", "image": "i", "resources": {"requests": {"memory":
 def test_preview_counts_sidecars_pod_level_resources_and_overhead(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], spec: dict[str, Any], used_gib: int, profile: str
 ) -> None:
-    resident = make_pod("resident", "1Gi", "linux-0")
+    resident = running_pod("resident", "1Gi", "linux-0")
     resident["spec"] |= spec
     nodes = write(tmp_path / "nodes.yaml", make_node(), resident)
-    manifest = write(tmp_path / "pod.yaml", make_pod("new", "1Gi"))
+    manifest = write(tmp_path / "pod.yaml", objects.sized_pod("new", "1Gi"))
     assert main.run(["preview", "-f", manifest, "--nodes", nodes, "--how-many", "--profile", profile]) == 0
     assert f"pod/new    {15 - used_gib}\n" in capsys.readouterr().out

@@ -21,10 +21,6 @@ def node(name: str = "n1", **fields: Any) -> JsonObject:
     return objects.manifest("Node", name, **fields)
 
 
-def pod(**fields: Any) -> JsonObject:
-    return objects.pod_manifest(nodeName="n1") | fields
-
-
 def write_state(directory: Path, *objects: JsonObject) -> str:
     path = directory / "nodes.yaml"
     path.write_text(yaml.safe_dump_all(objects))
@@ -32,7 +28,9 @@ def write_state(directory: Path, *objects: JsonObject) -> str:
 
 
 def test_namespace_is_defaulted_and_quantities_are_normalized(tmp_path: Path) -> None:
-    state = read_file(write_state(tmp_path, node(status={"allocatable": {"cpu": 2}}), pod()))
+    state = read_file(
+        write_state(tmp_path, node(status={"allocatable": {"cpu": 2}}), objects.pod_manifest(nodeName="n1"))
+    )
     assert state.nodes[0]["status"]["allocatable"] == {"cpu": "2"}
     assert state.pods[0]["metadata"]["namespace"] == "default"
     assert format_warnings(state.warnings) == []
@@ -75,7 +73,7 @@ def test_unknown_fields_produce_warnings(tmp_path: Path) -> None:
 
 def test_file_without_nodes_is_rejected(tmp_path: Path) -> None:
     with pytest.raises(PreviewError, match="the file contains no Node"):
-        read_file(write_state(tmp_path, pod()))
+        read_file(write_state(tmp_path, objects.pod_manifest(nodeName="n1")))
 
 
 async def test_nodes_and_pods_are_read_at_same_revision(monkeypatch: pytest.MonkeyPatch) -> None:

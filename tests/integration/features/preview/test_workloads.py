@@ -3,9 +3,9 @@
 import pytest
 
 from tests.integration.features.preview.helpers import machine, nodes_of, requesting
-from tests.integration.features.preview.preview_objects import CONTAINER, manifest, pod, template, workload
+from tests.integration.features.preview.preview_objects import CONTAINER, manifest, template, workload
 from tests.support import objects
-from tests.support.objects import named_pod
+from tests.support.objects import named_pod, pod_spec
 
 
 @pytest.fixture
@@ -31,7 +31,7 @@ def limit_range(**limit):
 @pytest.mark.parametrize(
     ("source", "expected"),
     [
-        (pod("a-"), ["a-0"]),
+        (manifest("v1", "Pod", "a-", spec=pod_spec()), ["a-0"]),
         (workload("Deployment", replicas=3), ["web-0", "web-1", "web-2"]),
         (workload("ReplicaSet", replicas=2), ["web-0", "web-1"]),
         (workload("StatefulSet", replicas=2, ordinals={"start": 5}), ["web-5", "web-6"]),
@@ -52,8 +52,8 @@ def test_generated_names_skip_names_in_use(run):
     manifests = [
         workload("Deployment", replicas=3),
         workload("StatefulSet", ordinals={"start": 1}),
-        pod("x-"),
-        pod("x-"),
+        manifest("v1", "Pod", "x-", spec=pod_spec()),
+        manifest("v1", "Pod", "x-", spec=pod_spec()),
     ]
     existing = [named_pod(name, nodeName="a") for name in ("web-2", "x-0")]
     assert sorted(names_of(run(*manifests, existing=existing)[1])) == ["web-0", "web-1", "web-3", "web-4", "x-1", "x-2"]
@@ -94,11 +94,17 @@ def test_kind_without_a_kube32_controller_fails(run):
 @pytest.mark.parametrize(
     ("invalid", "message"),
     [
-        (pod("a", containers=[]), "(Pod a): spec.containers: Required value"),
-        (pod("a", nodeSelecter={}), '(Pod a): unknown field "spec.nodeSelecter"'),
-        (pod("a", nodeSelector={"a": 1}), "(Pod a): json: cannot unmarshal number"),
-        (pod("a", overhead={"cpu": "much"}), "(Pod a): spec.overhead.cpu: quantities must match"),
-        (pod("a", priorityClassName="none"), "no PriorityClass with name none was found"),
+        (manifest("v1", "Pod", "a", spec=pod_spec(containers=[])), "(Pod a): spec.containers: Required value"),
+        (manifest("v1", "Pod", "a", spec=pod_spec(nodeSelecter={})), '(Pod a): unknown field "spec.nodeSelecter"'),
+        (manifest("v1", "Pod", "a", spec=pod_spec(nodeSelector={"a": 1})), "(Pod a): json: cannot unmarshal number"),
+        (
+            manifest("v1", "Pod", "a", spec=pod_spec(overhead={"cpu": "much"})),
+            "(Pod a): spec.overhead.cpu: quantities must match",
+        ),
+        (
+            manifest("v1", "Pod", "a", spec=pod_spec(priorityClassName="none")),
+            "no PriorityClass with name none was found",
+        ),
         (workload("Deployment", replicas=-1), "(Deployment web): spec.replicas: Invalid value: -1"),
         (workload("Deployment", replicas=2_000_000_000), "a preview is limited to 50000"),
         (manifest("apps/v1", "Deployment", spec=[]), "(Deployment web): json: cannot unmarshal array"),
@@ -115,13 +121,16 @@ def test_rejected_manifest_gets_the_api_server_error(run, invalid, message):
 
 
 def test_other_manifests_are_applied_after_a_rejection(run):
-    code, status, _ = run(manifest("v1", "Service", spec={}), pod("a"))
+    code, status, _ = run(manifest("v1", "Service", spec={}), manifest("v1", "Pod", "a", spec=pod_spec()))
     assert (code, nodes_of(status)) == (1, ["a"])
     assert "spec.ports: Required value" in status["warnings"][0]
 
 
 def test_duplicate_workload_is_rejected(run):
-    assert "duplicate of the object in" in run(pod("a"), pod("a"))[2]
+    assert (
+        "duplicate of the object in"
+        in run(manifest("v1", "Pod", "a", spec=pod_spec()), manifest("v1", "Pod", "a", spec=pod_spec()))[2]
+    )
 
 
 def test_limit_range_applies_to_the_pods_of_a_workload(run):
@@ -145,7 +154,7 @@ def test_changed_priority_class_value_is_rejected(run):
 
 
 def test_missing_namespace_is_rejected_only_if_namespaces_are_known(run):
-    elsewhere = pod("a")
+    elsewhere = manifest("v1", "Pod", "a", spec=pod_spec())
     elsewhere.obj["metadata"]["namespace"] = "mine"
     code, _, err = run(elsewhere)
     assert (code, 'Namespace "mine" was not found' in err) == (0, True)
@@ -156,7 +165,7 @@ def test_missing_namespace_is_rejected_only_if_namespaces_are_known(run):
 
 
 def test_exported_pod_can_be_previewed(run):
-    exported = pod("a", ephemeralContainers=[CONTAINER])
+    exported = manifest("v1", "Pod", "a", spec=pod_spec(ephemeralContainers=[CONTAINER]))
     exported.obj["metadata"] |= {"resourceVersion": "7", "uid": "x", "deletionTimestamp": "2026-01-01T00:00:00Z"}
     exported.obj["status"] = {"phase": "Running"}
     assert nodes_of(run(exported)[1]) == ["a"]

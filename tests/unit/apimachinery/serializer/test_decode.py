@@ -21,6 +21,7 @@ from kube32_sim.apimachinery.serializer.decode import (
 )
 from kube32_sim.apimachinery.serializer.decode.diagnose import DiagnosticDecoder
 from kube32_sim.apimachinery.serializer.decode.types import GoType
+from tests.support.objects import pod_manifest
 from tests.support.properties import scale_examples
 
 CORE = "io.k8s.api.core.v1."
@@ -34,12 +35,9 @@ def zero_value(schema_key: str) -> dict[str, Any]:
     return decode_value({}, schema_key)[0]
 
 
-def pod(**container: Any) -> dict[str, Any]:
-    return {"spec": {"containers": [{"name": "a", **container}]}}
-
-
 def decoded_container(**container: Any) -> Any:
-    return decode_value(pod(**container), POD)[0]["spec"]["containers"][0]
+    body = pod_manifest(containers=[{"name": "a", **container}])
+    return decode_value(body, POD)[0]["spec"]["containers"][0]
 
 
 @pytest.mark.parametrize(
@@ -65,20 +63,24 @@ def decoded_container(**container: Any) -> Any:
             {"spec": {"containers": {"name": "x"}}},
             "object into Go struct field PodSpec.spec.containers of type []v1.Container",
         ),
-        (POD, pod(image=1.5), "number into Go struct field Container.spec.containers.image of type string"),
         (
             POD,
-            pod(imagePullPolicy=1),
+            pod_manifest({"image": 1.5}),
+            "number into Go struct field Container.spec.containers.image of type string",
+        ),
+        (
+            POD,
+            pod_manifest({"imagePullPolicy": 1}),
             "number into Go struct field Container.spec.containers.imagePullPolicy of type v1.PullPolicy",
         ),
         (
             POD,
-            pod(resources={"limits": []}),
+            pod_manifest({"resources": {"limits": []}}),
             "array into Go struct field ResourceRequirements.spec.containers.resources.limits of type v1.ResourceList",
         ),
         (
             POD,
-            pod(livenessProbe={"httpGet": {"port": 1.5}}),
+            pod_manifest({"livenessProbe": {"httpGet": {"port": 1.5}}}),
             "number 1.5 into Go struct field HTTPGetAction.spec.containers.livenessProbe.httpGet.port of type int32",
         ),
         (
@@ -106,7 +108,7 @@ def test_first_type_error_is_reported_unless_a_quantity_is_invalid() -> None:
     with pytest.raises(DecodeError, match=r"ConfigMap\.data"):
         decode_value(two_errors, CONFIG_MAP)
     with pytest.raises(DecodeError, match="quantities must match"):
-        decode_value({"metadata": {"name": 7}, **pod(resources={"limits": {"cpu": "12Zb"}})}, POD)
+        decode_value(pod_manifest({"resources": {"limits": {"cpu": "12Zb"}}}) | {"metadata": {"name": 7}}, POD)
 
 
 @pytest.mark.parametrize("value", [True, [1], {"a": 1}, "", "12Zb"])
@@ -137,10 +139,10 @@ def test_quantities_are_canonicalized(given: dict[str, Any], written: dict[str, 
 
 
 def test_exact_numbers_preserve_quantity_text() -> None:
-    value = pod(resources={"limits": {"cpu": scalars.ExactNumber("1e3")}})
+    value = pod_manifest({"resources": {"limits": {"cpu": scalars.ExactNumber("1e3")}}})
     assert decode_value(value, POD)[0]["spec"]["containers"][0]["resources"] == {"limits": {"cpu": "1e3"}}
     with pytest.raises(InexactNumberError):
-        decode_value(pod(resources={"limits": {"cpu": 1000.0}}), POD, exact=True)
+        decode_value(pod_manifest({"resources": {"limits": {"cpu": 1000.0}}}), POD, exact=True)
 
 
 def test_unknown_fields_are_dropped_and_reported_in_input_order() -> None:
@@ -301,7 +303,7 @@ def test_strategic_merge_errors_use_converter_messages() -> None:
     assert message({"data": "x"}) == "cannot restore map from string"
     assert message({"metadata": 1}) == "cannot restore struct from int64"
     assert message({"spec": {"containers": "x"}}, POD) == "cannot restore slice from string"
-    assert message(pod(resources={"limits": {"cpu": "x"}}), POD).startswith("quantities must match")
+    assert message(pod_manifest({"resources": {"limits": {"cpu": "x"}}}), POD).startswith("quantities must match")
 
 
 SCALARS: st.SearchStrategy[Any] = (

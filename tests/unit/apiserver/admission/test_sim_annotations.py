@@ -14,7 +14,7 @@ from kube32_sim.cluster.wiring import build_admission_config
 from kube32_sim.fault_kinds import NODE_FAULT_SYNTAX, NODE_FAULTS
 from kube32_sim.options import ServeOptions
 from tests.support import admission
-from tests.support.objects import job
+from tests.support.objects import job, pod
 from tests.support.strategies import NOW, TABLE
 from tests.unit.apiserver.admission.helpers import FakeLookup
 
@@ -39,10 +39,6 @@ def warnings_for(
     resource_type = TABLE.get_by_group_resource(group_resource)
     context = WriteContext(resource_type, "ns" if resource_type.namespaced else "", "p", NOW, FakeLookup({}))
     return admission.collect_warnings("create" if old is None else "update", obj, old, context, config)
-
-
-def pod(**annotations: str) -> JsonObject:
-    return {"metadata": annotated(**annotations), "spec": {"containers": []}}
 
 
 @pytest.mark.parametrize(
@@ -82,19 +78,19 @@ def test_unknown_or_misplaced_annotation_is_reported() -> None:
 
 
 def test_invalid_annotation_warns_only_when_new_or_changed() -> None:
-    bad = pod(run_seconds="soon", exit_code="3")
+    bad = pod(**annotated(run_seconds="soon", exit_code="3"))
     (text,) = warnings_for(PODS, bad)
     assert "run-seconds is not a number of seconds or \"forever\": 'soon'" in text
     assert warnings_for(PODS, bad, old=bad) == []
-    assert warnings_for(PODS, bad, old=pod(run_seconds="later")) == [text]
-    assert warnings_for(PODS, pod(run_seconds="1")) == []
+    assert warnings_for(PODS, bad, old=pod(**annotated(run_seconds="later"))) == [text]
+    assert warnings_for(PODS, pod(**annotated(run_seconds="1"))) == []
     assert len(warnings_for(NODES, {"metadata": annotated(fault="broken")}, {"metadata": {"name": "n"}})) == 1
 
 
 @pytest.mark.parametrize("group_resource", POD_TEMPLATE_PATHS, ids="/".join)
 def test_pod_template_annotations_are_validated(group_resource: tuple[str, str]) -> None:
     path = POD_TEMPLATE_PATHS[group_resource]
-    obj: JsonObject = pod(log_text="x")
+    obj: JsonObject = pod(**annotated(log_text="x"))
     for key in reversed(path):
         obj = {key: obj}
     (text,) = warnings_for(group_resource, {"metadata": {"name": "w"}, **obj})
@@ -110,7 +106,8 @@ POD_WARNING = (
 
 
 def batch_pod(policy: str = "Never", container: JsonObject | None = None, **annotations: str) -> JsonObject:
-    return {**pod(**annotations), "spec": {"restartPolicy": policy, "containers": [{"name": "c", **(container or {})}]}}
+    spec = {"restartPolicy": policy, "containers": [{"name": "c", **(container or {})}]}
+    return pod(spec=spec, **annotated(**annotations))
 
 
 @pytest.mark.parametrize("policy", ["Never", "OnFailure"])
@@ -131,7 +128,7 @@ def test_run_seconds_warning_is_omitted_for_bounded_or_long_running_pods() -> No
         batch_pod(run_seconds="forever"),
         batch_pod("OnFailure", {"stdinOnce": True}),
         batch_pod("Always"),
-        pod(),
+        pod("p", spec={"containers": []}),
     ):
         assert warnings_for(PODS, obj) == warnings_for(JOBS, job("j", obj)) == []
     timed = batch_pod()
@@ -154,7 +151,7 @@ def test_run_seconds_warning_is_omitted_for_owned_objects(owner: str) -> None:
 
 
 def test_warnings_are_disabled_without_controllers() -> None:
-    assert warnings_for(PODS, pod(run_seconds="soon"), config=AdmissionConfig()) == []
+    assert warnings_for(PODS, pod(**annotated(run_seconds="soon")), config=AdmissionConfig()) == []
     assert not build_admission_config(ServeOptions(controllers="none")).annotation_warnings
     assert all(
         build_admission_config(ServeOptions(profile="kubernetes", controllers=controller)).annotation_warnings

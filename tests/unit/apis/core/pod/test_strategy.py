@@ -2,20 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.defaults import get_default_pull_policy, set_pod_template_defaults
 from kube32_sim.apis.core.pod.resources import compute_qos_class
 from kube32_sim.apis.core.pod.strategy import PodStrategy
-from tests.support import objects
+from tests.support.objects import pod_manifest
 from tests.support.strategies import NOW, run_create, run_update
-
-
-def pod(container: JsonObject | None = None, **spec: Any) -> JsonObject:
-    return objects.pod_manifest({"image": "nginx:1.25", **(container or {})}, **spec)
 
 
 def container_of(body: JsonObject) -> JsonObject:
@@ -24,7 +18,8 @@ def container_of(body: JsonObject) -> JsonObject:
 
 
 def test_create_applies_defaults_and_resets_status() -> None:
-    created, errors, warnings = run_create({**pod(), "status": {"phase": "Running", "podIP": "1.2.3.4"}})
+    body = pod_manifest({"image": "nginx:1.25"})
+    created, errors, warnings = run_create({**body, "status": {"phase": "Running", "podIP": "1.2.3.4"}})
     assert not errors
     assert not warnings
     assert created["metadata"]["generation"] == 1
@@ -68,7 +63,7 @@ def test_default_pull_policy_depends_on_image_tag(image: str, policy: str) -> No
 
 def test_probes_and_lifecycle_hooks_get_defaults() -> None:
     created = container_of(
-        pod(
+        pod_manifest(
             {
                 "livenessProbe": {"httpGet": {"port": 80}, "periodSeconds": 3},
                 "lifecycle": {"postStart": {"httpGet": {"port": "http", "path": "x"}}},
@@ -89,17 +84,17 @@ def test_probes_and_lifecycle_hooks_get_defaults() -> None:
 
 def test_requests_are_taken_from_limits() -> None:
     created = container_of(
-        pod({"resources": {"limits": {"cpu": "1", "esp32.io/gpio": "2"}, "requests": {"cpu": "500m"}}})
+        pod_manifest({"resources": {"limits": {"cpu": "1", "esp32.io/gpio": "2"}, "requests": {"cpu": "500m"}}})
     )
     assert created["resources"]["requests"] == {"cpu": "500m", "esp32.io/gpio": "2"}
 
 
 def test_host_network_defaults_host_port() -> None:
     ports = {"ports": [{"containerPort": 80}]}
-    assert container_of(pod(ports, hostNetwork=True))["ports"] == [
+    assert container_of(pod_manifest(ports, hostNetwork=True))["ports"] == [
         {"containerPort": 80, "hostPort": 80, "protocol": "TCP"}
     ]
-    assert container_of(pod(ports))["ports"] == [{"containerPort": 80, "protocol": "TCP"}]
+    assert container_of(pod_manifest(ports))["ports"] == [{"containerPort": 80, "protocol": "TCP"}]
 
 
 def test_volumes_get_defaults() -> None:
@@ -111,7 +106,7 @@ def test_volumes_get_defaults() -> None:
         "e": {"downwardAPI": {"items": [{"path": "l", "fieldRef": {"fieldPath": "metadata.labels"}}]}},
     }
     volumes = [{"name": name, **source} for name, source in sources.items()]
-    created = run_create(pod(volumes=volumes, serviceAccount="sa"))[0]["spec"]
+    created = run_create(pod_manifest(volumes=volumes, serviceAccount="sa"))[0]["spec"]
     assert created["serviceAccountName"] == created["serviceAccount"] == "sa"
     assert created["volumes"][0] == {"name": "a", "emptyDir": {}}
     assert created["volumes"][1]["configMap"]["defaultMode"] == 420
@@ -131,37 +126,37 @@ def test_templates_skip_pod_only_defaults() -> None:
 
 
 def test_defaults_are_idempotent() -> None:
-    created = run_create(pod({"ports": [{"containerPort": 1}]}, volumes=[{"name": "v"}]))[0]
+    created = run_create(pod_manifest({"ports": [{"containerPort": 1}]}, volumes=[{"name": "v"}]))[0]
     before = repr(created)
     PodStrategy().set_defaults(created)
     assert repr(created) == before
 
 
 def test_gated_pod_gets_scheduling_gated_condition() -> None:
-    created = run_create(pod(schedulingGates=[{"name": "g"}]))[0]
+    created = run_create(pod_manifest(schedulingGates=[{"name": "g"}]))[0]
     condition = created["status"]["conditions"][0]
     assert (condition["type"], condition["status"], condition["reason"]) == ("PodScheduled", "False", "SchedulingGated")
     assert condition["lastTransitionTime"] == NOW
 
 
 def test_only_spec_changes_increment_generation() -> None:
-    old = run_create(pod())[0]
-    labelled = pod()
+    old = run_create(pod_manifest())[0]
+    labelled = pod_manifest()
     labelled["metadata"]["labels"] = {"a": "b"}
     assert run_update(old, labelled)[0]["metadata"]["generation"] == 1
-    assert run_update(old, pod(activeDeadlineSeconds=5))[0]["metadata"]["generation"] == 2
+    assert run_update(old, pod_manifest(activeDeadlineSeconds=5))[0]["metadata"]["generation"] == 2
 
 
 def test_update_preserves_status() -> None:
-    old = run_create(pod())[0]
+    old = run_create(pod_manifest())[0]
     old["status"]["phase"] = "Running"
-    new, _ = run_update(old, {**pod(), "status": {"phase": "Failed"}})
+    new, _ = run_update(old, {**pod_manifest(), "status": {"phase": "Failed"}})
     assert new["status"]["phase"] == "Running"
 
 
 def test_status_update_preserves_spec() -> None:
-    old = run_create(pod())[0]
-    body = pod(nodeName="other")
+    old = run_create(pod_manifest())[0]
+    body = pod_manifest(nodeName="other")
     body["metadata"]["labels"] = {"via": "status"}
     new, errors = run_update(old, {**body, "status": {"phase": "Running", "podIP": "10.0.0.9"}}, "status")
     assert not errors
@@ -177,12 +172,12 @@ def test_status_update_preserves_spec() -> None:
 
 def test_grace_period_depends_on_request_binding_and_phase() -> None:
     strategy = PodStrategy()
-    created = run_create(pod(nodeName="n"))[0]
+    created = run_create(pod_manifest(nodeName="n"))[0]
     assert strategy.get_grace_period(created, None) == 30
     assert strategy.get_grace_period(created, 5) == 5
     assert strategy.get_grace_period(created, -1) == 1
     assert strategy.get_grace_period({**created, "status": {"phase": "Succeeded"}}, None) == 0
-    assert strategy.get_grace_period(run_create(pod())[0], 5) == 0
+    assert strategy.get_grace_period(run_create(pod_manifest())[0], 5) == 0
 
 
 @pytest.mark.parametrize(
