@@ -40,7 +40,7 @@ def from_secret(key: str, **fields: Any) -> list[JsonObject]:
     return [{"name": "VALUE", "valueFrom": {"secretKeyRef": {"name": "app", "key": key, **fields}}}]
 
 
-def build_pod(
+def unnamed_pod(
     *mounts: JsonObject, spec: JsonObject | None = None, metadata: JsonObject | None = None, **fields: Any
 ) -> JsonObject:
     """Return a pod whose container has `fields` and `mounts`. Unnamed volumes are v0, v1 and so on."""

@@ -20,7 +20,10 @@ def container(requests=None, limits=None):
     return {"name": "main", "resources": {"requests": requests or {}, "limits": limits or {}}}
 
 
-def pod(name, requests=None, *, phase="Pending", node_name="", status=None, created="2026-01-01T00:00:00Z", **spec):
+def defaulted_pod(
+    name, requests=None, *, phase="Pending", node_name="", status=None, created="2026-01-01T00:00:00Z", **spec
+):
+    """Build a stored pod with the fields that the API server fills in and the scheduler reads."""
     if node_name:
         spec["nodeName"] = node_name
     spec.setdefault("containers", [container(requests)])

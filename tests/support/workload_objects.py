@@ -22,7 +22,7 @@ def template(image="app:1", **spec):
     }
 
 
-def make_pod(owner, kind, *, ready=False, phase=None, age=100.0, name=None, labels=None, deleting=False, **spec):
+def owned_pod(owner, kind, *, ready=False, phase=None, age=100.0, name=None, labels=None, deleting=False, **spec):
     """Build a pod of `owner` that was created, and became ready if `ready`, `age` seconds ago."""
     name = name or f"{owner['metadata']['name']}-{next(_numbers):05d}"
     api_version = "batch/v1" if kind == "Job" else "apps/v1"
@@ -69,7 +69,7 @@ def make_deployment(replicas=3, *, image="app:1", **spec):
 
 
 def deployment_pod(deployment, image="app:1", **options):
-    return make_pod(
+    return owned_pod(
         deployment, "Deployment", labels={"pod-template-hash": compute_template_hash(template(image))}, **options
     )
 

@@ -17,7 +17,8 @@ from tests.support.servers import ADMIN_TOKEN, admin_token_file, killable_server
 from tests.support.waiting import until
 
 
-def pod(name: str, revision: int = 1, *, on: str = "", message: str = "") -> JsonObject:
+def watched_pod(name: str, revision: int = 1, *, on: str = "", message: str = "") -> JsonObject:
+    """Build a pod as a watch delivers it: running on the node `on`, or pending because of `message`."""
     conditions = [{"type": "PodScheduled", "status": "False", "message": message}] if message else []
     spec = {"nodeName": on, "containers": [{"name": "c"}]}
     status = {"phase": "Running" if on else "Pending", "conditions": conditions}
@@ -41,7 +42,7 @@ def test_server_data_is_not_rendered_as_html(browser: Browser, fake: FakeApi) ->
     event = {"metadata": {"uid": "e", "resourceVersion": "1"}, "involvedObject": {"kind": XSS, "name": XSS}}
     fake.objects = {
         "nodes": [bad],
-        "pods": [pod(XSS, on=XSS), pod(f"{XSS}2", message=XSS)],
+        "pods": [watched_pod(XSS, on=XSS), watched_pod(f"{XSS}2", message=XSS)],
         "events": [{**event, "type": "Warning", "reason": XSS, "message": XSS, "lastTimestamp": XSS}],
     }
     open_page(browser, fake.url)
@@ -54,7 +55,7 @@ def test_server_data_is_not_rendered_as_html(browser: Browser, fake: FakeApi) ->
     browser.type("#manifest", "kind: Pod")
     browser.click("#preview-form button")
     browser.wait("document.querySelector('#placements table')")
-    fake.send("pods", "MODIFIED", pod(f"{XSS}2", 2, message=XSS + "again"))
+    fake.send("pods", "MODIFIED", watched_pod(f"{XSS}2", 2, message=XSS + "again"))
     browser.wait("document.querySelector('#waiting').textContent.includes('again')")
     assert browser.run("return window.hurt ?? 0") == 0
     assert browser.run("return document.querySelectorAll('main img, main script').length") == 0

@@ -14,7 +14,7 @@ from kube32_sim.client.runtime.controller import Create, Emit, Patch, Update
 from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
 from tests.support import objects
 from tests.support.control_plane import control_plane
-from tests.support.scheduling_objects import node, pod
+from tests.support.scheduling_objects import defaulted_pod, node
 
 NODE_RESOURCES = {"memory": "100Ki", "esp32.io/gpio": "10"}
 NOW = "2026-01-01T00:00:10Z"
@@ -33,7 +33,7 @@ def scheduler_with(*nodes):
 
 
 def test_create_binds_pod_and_emits_scheduled_event():
-    obj = pod("p", {"memory": "10Ki"})
+    obj = defaulted_pod("p", {"memory": "10Ki"})
     events = scheduler_with(node("a", allocatable=NODE_RESOURCES)).bind_on_create(obj, NOW)
     assert obj["spec"]["nodeName"] == "a"
     assert obj["status"] == {
@@ -47,7 +47,7 @@ def test_create_binds_pod_and_emits_scheduled_event():
 
 
 def test_create_marks_oversized_pod_unschedulable():
-    obj = pod("p", {"memory": "1Mi"})
+    obj = defaulted_pod("p", {"memory": "1Mi"})
     (event,) = scheduler_with(node("a", allocatable=NODE_RESOURCES)).bind_on_create(obj, NOW)
     assert "nodeName" not in obj["spec"]
     assert condition(obj) == {
@@ -62,7 +62,7 @@ def test_create_marks_oversized_pod_unschedulable():
 
 
 def test_bound_pod_skips_scheduling():
-    obj = pod("p", nodeName="elsewhere")
+    obj = defaulted_pod("p", nodeName="elsewhere")
     before = {**obj["spec"]}, {**obj["status"]}
     assert scheduler_with(node("a", allocatable=NODE_RESOURCES)).bind_on_create(obj, NOW) == []
     assert (obj["spec"], obj["status"]) == before
@@ -78,7 +78,7 @@ def test_condition_keeps_transition_time_until_status_changes():
 
 
 def test_unschedulable_condition_is_written_only_when_changed():
-    obj = pod("p", status={"conditions": [build_unschedulable_condition("old", "2026-01-01T00:00:00Z")]})
+    obj = defaulted_pod("p", status={"conditions": [build_unschedulable_condition("old", "2026-01-01T00:00:00Z")]})
     update, event = build_unschedulable_actions(obj, "new", NOW)
     assert isinstance(update, Update)
     assert update.subresource == "status"
@@ -91,7 +91,7 @@ def test_unschedulable_condition_is_written_only_when_changed():
 
 
 def test_binding_uses_binding_subresource():
-    (bind,) = build_bind_actions(pod("p"), "a")
+    (bind,) = build_bind_actions(defaulted_pod("p"), "a")
     assert isinstance(bind, Create)
     assert (bind.resource, bind.namespace, bind.name, bind.subresource) == (PODS, "default", "p", "binding")
     assert bind.obj["target"] == {"apiVersion": "v1", "kind": "Node", "name": "a"}
@@ -100,7 +100,7 @@ def test_binding_uses_binding_subresource():
 
 
 def test_binding_of_an_evicted_pod_clears_reason_and_message_first():
-    obj = pod("p", status={"reason": "Evicted", "message": "why"})
+    obj = defaulted_pod("p", status={"reason": "Evicted", "message": "why"})
     patch, bind = build_bind_actions(obj, "a")
     assert patch == Patch(PODS, "default", "p", {"status": {"reason": None, "message": None}}, "status")
     assert isinstance(bind, Create)
@@ -119,7 +119,10 @@ def sweep_keys(scheduler):
 
 def test_sweep_returns_pods_with_changed_outcome_in_creation_order():
     scheduler = scheduler_with(node("a", allocatable=NODE_RESOURCES))
-    pods = [pod("z", {"memory": "1Mi"}, created="2026-01-01T00:00:00Z"), pod("a", {"memory": "1Mi"}, created=NOW)]
+    pods = [
+        defaulted_pod("z", {"memory": "1Mi"}, created="2026-01-01T00:00:00Z"),
+        defaulted_pod("a", {"memory": "1Mi"}, created=NOW),
+    ]
     for revision, obj in enumerate(reversed(pods), 10):
         obj["status"]["conditions"] = [build_unschedulable_condition(TOO_BIG, NOW)]
         scheduler.cache.put_pod(obj, revision)
@@ -132,7 +135,7 @@ def test_sweep_returns_pods_with_changed_outcome_in_creation_order():
     assert sweep_keys(scheduler) == ["default/z", "default/a"]
     scheduler.cache.put_node(node("a", allocatable={"memory": "2Mi"}), 22)
     assert sweep_keys(scheduler) == ["default/z", "default/a"]
-    smaller = pod("a", {"memory": "1Ki"}, created=NOW)
+    smaller = defaulted_pod("a", {"memory": "1Ki"}, created=NOW)
     smaller["metadata"]["generation"] = 2
     scheduler.cache.put_node(node("a", allocatable=NODE_RESOURCES), 23)
     assert sweep_keys(scheduler) == []
@@ -144,14 +147,16 @@ def test_sweep_limits_failures_per_pass_and_resumes(monkeypatch):
     monkeypatch.setattr("kube32_controllers.common.scheduler.MAX_FAILURES_PER_PASS", 4)
     scheduler = scheduler_with(node("a", allocatable=NODE_RESOURCES))
     for number in range(10):
-        scheduler.cache.put_pod(pod(f"p{number}", {"memory": "1Mi"}), 10 + number)
+        scheduler.cache.put_pod(defaulted_pod(f"p{number}", {"memory": "1Mi"}), 10 + number)
     reported = []
     for _ in range(3):
         keys = sweep_keys(scheduler)
         reported += keys
         for key in keys:
             name = key.partition("/")[2]
-            obj = pod(name, {"memory": "1Mi"}, status={"conditions": [build_unschedulable_condition(TOO_BIG, NOW)]})
+            obj = defaulted_pod(
+                name, {"memory": "1Mi"}, status={"conditions": [build_unschedulable_condition(TOO_BIG, NOW)]}
+            )
             scheduler.cache.put_pod(obj, 100 + len(reported))
             scheduler._attempt_counts[f"uid-{name}", 1] = 1
     assert reported == [f"default/p{number}" for number in range(10)]
@@ -230,7 +235,7 @@ async def test_unstored_binding_reserves_no_resources():
     async with control_plane() as plane:
         await add_node(plane, "a")
         free = plane.scheduler.cache.table.nodes["a"].free
-        obj = pod("p", {"memory": "10Ki"})
+        obj = defaulted_pod("p", {"memory": "10Ki"})
         plane.scheduler.bind_on_create(obj, NOW)
         assert plane.scheduler.cache.table.nodes["a"].free == free
 

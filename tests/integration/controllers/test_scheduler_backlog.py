@@ -10,7 +10,7 @@ from kube32_controllers.common.scheduler import BATCH_SIZE, MAX_FAILURES_PER_PAS
 from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.client import EVENTS, NODES, PODS
 from tests.support.control_plane import control_plane
-from tests.support.scheduling_objects import container, node, pod
+from tests.support.scheduling_objects import container, defaulted_pod, node
 
 
 class WorkCounter:
@@ -50,7 +50,7 @@ async def create_pending_pods(plane, count, *, distinct=False, message=""):
     status = {"conditions": [build_unschedulable_condition(message, "2026-01-01T00:00:00Z", 1)]} if message else {}
     for number in range(count):
         base = container({"memory": f"{1000 + (number if distinct else 0)}Ki"})
-        obj = pod(f"p{number}", containers=[{**base, "image": "i"}], status=status)
+        obj = defaulted_pod(f"p{number}", containers=[{**base, "image": "i"}], status=status)
         await plane.store.create(("", "pods"), f"default/p{number}", obj)
 
 

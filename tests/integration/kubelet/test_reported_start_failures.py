@@ -13,12 +13,12 @@ from tests.support.pod_starts import (
     CONFIG,
     SECRET,
     STARTS,
-    build_pod,
     describe_start,
     from_secret,
     host_path,
     mount,
     start_all,
+    unnamed_pod,
 )
 
 LIMIT_FILE = {"path": "cpu", "resourceFieldRef": {"containerName": "other", "resource": "limits.cpu"}}
@@ -28,49 +28,52 @@ NO_MOUNT = "ContainerCreating FailedMount: *"
 ASSUMES = "Running NotSimulated: *"
 REPORTS = {
     # The first two were reported for Docker and CRI-O, which show the same errors as CreateContainerError.
-    "shift/domain_exporter#63": (build_pod(mount("/", CONFIG)), 'StartError:128 *at "/"*'),
+    "shift/domain_exporter#63": (unnamed_pod(mount("/", CONFIG)), 'StartError:128 *at "/"*'),
     "openshift-qe/v3-testfiles#1143": (
-        build_pod(mount("/etc", {"downwardAPI": {"items": [LABELS_FILE]}})),
+        unnamed_pod(mount("/etc", {"downwardAPI": {"items": [LABELS_FILE]}})),
         "StartError:128 */etc/hosts*read-only file system",
     ),
     "runatlantis/helm-charts#459": (
-        build_pod(mount("/etc/ssl/certs/ca-certificates.crt", SECRET, subPath="ca-certificates.crt")),
+        unnamed_pod(mount("/etc/ssl/certs/ca-certificates.crt", SECRET, subPath="ca-certificates.crt")),
         f"{ASSUMES}lacks the subPath*",
     ),
-    "bitnami/charts#6997": (build_pod(mount("/init", {"configMap": {"name": "postinit"}})), f"{NO_MOUNT}not found"),
+    "bitnami/charts#6997": (unnamed_pod(mount("/init", {"configMap": {"name": "postinit"}})), f"{NO_MOUNT}not found"),
     "netbox-community/netbox-chart#231": (
-        build_pod(mount("/keys", {"secret": {"secretName": "netbox"}})),
+        unnamed_pod(mount("/keys", {"secret": {"secretName": "netbox"}})),
         f"{NO_MOUNT}not found",
     ),
-    "shieldworks/aegis#293": (build_pod(env=from_secret("VALUE")), "CreateContainerConfigError *find key VALUE*"),
+    "shieldworks/aegis#293": (unnamed_pod(env=from_secret("VALUE")), "CreateContainerConfigError *find key VALUE*"),
     "kubernetes/kubernetes#88166": (
-        build_pod(mount("/info", {"downwardAPI": {"items": [LIMIT_FILE]}})),
+        unnamed_pod(mount("/info", {"downwardAPI": {"items": [LIMIT_FILE]}})),
         f"{NO_MOUNT}container other not found",
     ),
-    "kubernetes/kubernetes#64083": (build_pod(resources={"limits": {"memory": "2"}}), NO_SANDBOX),
-    "kubernetes/kubernetes#89906": (build_pod(envFrom=[{"secretRef": {"name": "app"}}]), "StartError:128 *nul byte*"),
-    "kubernetes/kubernetes#65835": (build_pod(mount("/run/secrets", SECRET)), f"{ASSUMES}/var/run is not a link*"),
-    "kubernetes/kubernetes#91410": (build_pod(metadata={"name": "a" * 220}), f"{NO_SANDBOX}file name too long"),
-    "dims/docker-flexvol#6": (build_pod(mount("/data", {"flexVolume": {"driver": "a/b"}})), f"{ASSUMES}flexVolume*"),
+    "kubernetes/kubernetes#64083": (unnamed_pod(resources={"limits": {"memory": "2"}}), NO_SANDBOX),
+    "kubernetes/kubernetes#89906": (unnamed_pod(envFrom=[{"secretRef": {"name": "app"}}]), "StartError:128 *nul byte*"),
+    "kubernetes/kubernetes#65835": (unnamed_pod(mount("/run/secrets", SECRET)), f"{ASSUMES}/var/run is not a link*"),
+    "kubernetes/kubernetes#91410": (unnamed_pod(metadata={"name": "a" * 220}), f"{NO_SANDBOX}file name too long"),
+    "dims/docker-flexvol#6": (unnamed_pod(mount("/data", {"flexVolume": {"driver": "a/b"}})), f"{ASSUMES}flexVolume*"),
     "kubernetes-sigs/kind#3704": (
-        build_pod(securityContext={"appArmorProfile": {"type": "Localhost", "localhostProfile": "enroot"}}),
+        unnamed_pod(securityContext={"appArmorProfile": {"type": "Localhost", "localhostProfile": "enroot"}}),
         f"{ASSUMES}AppArmor profile enroot*",
     ),
     "siderolabs/talos#8641": (
-        build_pod(securityContext={"appArmorProfile": {"type": "RuntimeDefault"}}),
+        unnamed_pod(securityContext={"appArmorProfile": {"type": "RuntimeDefault"}}),
         f"{ASSUMES}AppArmor*",
     ),
-    "kubevirt/kubevirt#8612": (build_pod(spec={"securityContext": {"runAsGroup": 2000}}), f"{NO_SANDBOX}without user"),
+    "kubevirt/kubevirt#8612": (
+        unnamed_pod(spec={"securityContext": {"runAsGroup": 2000}}),
+        f"{NO_SANDBOX}without user",
+    ),
     "devantler-tech/platform#2344": (
-        build_pod(spec={"securityContext": {"runAsGroup": 1000}}, securityContext={"runAsUser": 1000}),
+        unnamed_pod(spec={"securityContext": {"runAsGroup": 1000}}, securityContext={"runAsUser": 1000}),
         f"{NO_SANDBOX}without user",
     ),
     "opea-project/GenAIInfra#1040": (
-        build_pod(mount("/tools", host_path("/mnt/tools", "Directory"))),
+        unnamed_pod(mount("/tools", host_path("/mnt/tools", "Directory"))),
         f"{ASSUMES}/mnt/tools*",
     ),
     "Addyvan/valheim-k8s#13": (
-        build_pod(mount("/game", host_path("/data/valheim", "Directory"))),
+        unnamed_pod(mount("/game", host_path("/data/valheim", "Directory"))),
         f"{ASSUMES}/data/valheim*",
     ),
 }

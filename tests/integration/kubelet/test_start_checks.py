@@ -22,11 +22,11 @@ from tests.support.pod_starts import (
     SCRIPTS,
     SECRET,
     STARTS,
-    build_pod,
     from_secret,
     host_path,
     mount,
     start_all,
+    unnamed_pod,
 )
 from tests.support.scripts import script
 
@@ -51,7 +51,7 @@ class Case(NamedTuple):
 
 
 def with_volume(source: JsonObject) -> JsonObject:
-    return build_pod(mount("/data", source))
+    return unnamed_pod(mount("/data", source))
 
 
 def with_medium(medium: str) -> JsonObject:
@@ -63,7 +63,7 @@ def with_items(paths: list[str]) -> JsonObject:
 
 
 def with_context(context: JsonObject) -> JsonObject:
-    return build_pod(spec={"securityContext": context})
+    return unnamed_pod(spec={"securityContext": context})
 
 
 def with_sysctl(setting: str) -> JsonObject:
@@ -72,15 +72,15 @@ def with_sysctl(setting: str) -> JsonObject:
 
 
 def with_memory(limit: str, **spec: Any) -> JsonObject:
-    return build_pod(resources={"limits": {"memory": limit}}, spec=spec)
+    return unnamed_pod(resources={"limits": {"memory": limit}}, spec=spec)
 
 
 def with_bandwidth(value: str) -> JsonObject:
-    return build_pod(metadata={"annotations": {"kubernetes.io/egress-bandwidth": value}})
+    return unnamed_pod(metadata={"annotations": {"kubernetes.io/egress-bandwidth": value}})
 
 
 def with_variables(**values: str) -> JsonObject:
-    return build_pod(env=[{"name": name, "value": value} for name, value in values.items()])
+    return unnamed_pod(env=[{"name": name, "value": value} for name, value in values.items()])
 
 
 def with_copies(count: int) -> JsonObject:
@@ -88,15 +88,15 @@ def with_copies(count: int) -> JsonObject:
 
 
 def with_directory_at(path: str, **fields: Any) -> JsonObject:
-    return build_pod(mount(path, EMPTY), **fields)
+    return unnamed_pod(mount(path, EMPTY), **fields)
 
 
 def with_file_at(path: str, **fields: Any) -> JsonObject:
-    return build_pod(mount(path, CONFIG, subPath="app.conf"), **fields)
+    return unnamed_pod(mount(path, CONFIG, subPath="app.conf"), **fields)
 
 
 def with_program(name: str, source: JsonObject = SCRIPTS, **fields: Any) -> JsonObject:
-    return build_pod(mount("/app", source), command=[f"/app/{name}"], **fields)
+    return unnamed_pod(mount("/app", source), command=[f"/app/{name}"], **fields)
 
 
 def with_mode(mode: int, **context: Any) -> JsonObject:
@@ -104,7 +104,7 @@ def with_mode(mode: int, **context: Any) -> JsonObject:
 
 
 def with_search_path(path: str, **fields: Any) -> JsonObject:
-    return build_pod(env=[{"name": "PATH", "value": path}], **fields)
+    return unnamed_pod(env=[{"name": "PATH", "value": path}], **fields)
 
 
 def prepared_by(text: str) -> JsonObject:
@@ -114,12 +114,12 @@ def prepared_by(text: str) -> JsonObject:
 
 
 def with_nested_mount(text: str) -> JsonObject:
-    return build_pod(mount("/data", EMPTY, readOnly=True), mount("/data/cache", EMPTY), spec=prepared_by(text))
+    return unnamed_pod(mount("/data", EMPTY, readOnly=True), mount("/data/cache", EMPTY), spec=prepared_by(text))
 
 
 def with_env_file(text: str, *, optional: bool) -> JsonObject:
     source = {"fileKeyRef": {"volumeName": "v0", "path": "env", "key": "A", "optional": optional}}
-    return build_pod(mount("/data", EMPTY), env=[{"name": "A", "valueFrom": source}], spec=prepared_by(text))
+    return unnamed_pod(mount("/data", EMPTY), env=[{"name": "A", "valueFrom": source}], spec=prepared_by(text))
 
 
 def limit_of(name: str) -> JsonObject:
@@ -131,7 +131,7 @@ LOCAL_PROFILE = {"type": "Localhost", "localhostProfile": "audit"}
 CASES = {
     # Admission
     "OS label": Case(
-        lambda os: build_pod(metadata={"labels": {"kubernetes.io/os": os}}), "windows", "linux", "PodOSSelector*"
+        lambda os: unnamed_pod(metadata={"labels": {"kubernetes.io/os": os}}), "windows", "linux", "PodOSSelector*"
     ),
     # Volumes
     "unknown medium": Case(with_medium, "memory", "Memory", f'{NO_MOUNT}unknown storage medium "memory"'),
@@ -161,7 +161,7 @@ CASES = {
     "NFS": Case(with_volume, {"nfs": {"server": "a", "path": "/"}}, EMPTY, f"{ASSUMES}nfs volume*"),
     "removed plugin": Case(with_volume, {"cephfs": {"monitors": ["a"]}}, EMPTY, f"{NO_MOUNT}no volume plugin matched"),
     "gitRepo, unless it is unused": Case(
-        lambda name: build_pod(
+        lambda name: unnamed_pod(
             mount("/data", EMPTY, name=name),
             spec={"volumes": [{"name": "git", "gitRepo": {"repository": "a"}}, {"name": "other", **EMPTY}]},
         ),
@@ -182,12 +182,12 @@ CASES = {
     ),
     # Sandbox
     "FQDN": Case(
-        lambda size: build_pod(spec={"hostname": "a" * size, "subdomain": "b", "setHostnameAsFQDN": True}),
+        lambda size: unnamed_pod(spec={"hostname": "a" * size, "subdomain": "b", "setHostnameAsFQDN": True}),
         37,
         36,
         f"{NO_SANDBOX}65 characters requested)",
     ),
-    "log directory": Case(lambda size: build_pod(metadata={"name": "a" * size}), 211, 210, f"{NO_SANDBOX}too long"),
+    "log directory": Case(lambda size: unnamed_pod(metadata={"name": "a" * size}), 211, 210, f"{NO_SANDBOX}too long"),
     "malformed bandwidth": Case(with_bandwidth, "10Mbps", "10M", f"{NO_SANDBOX}10Mbps*"),
     "low bandwidth": Case(with_bandwidth, "999", "1k", f"{NO_SANDBOX}unreasonably small*"),
     "high bandwidth": Case(with_bandwidth, "2P", "1P", f"{NO_SANDBOX}unreasonably large*"),
@@ -199,13 +199,13 @@ CASES = {
     ),
     "pod's memory": Case(with_memory, "1Mi", "0", f"{NO_SANDBOX}memory limit too low?)"),
     "pod-level memory": Case(
-        lambda limit: build_pod(spec={"resources": {"limits": {"memory": limit}}}), "64", "64Mi", NO_SANDBOX
+        lambda limit: unnamed_pod(spec={"resources": {"limits": {"memory": limit}}}), "64", "64Mi", NO_SANDBOX
     ),
     "memory of a module": Case(
-        lambda image: build_pod(image=image, resources={"limits": {"memory": "64Ki"}}), "a", "wasm://a", NO_SANDBOX
+        lambda image: unnamed_pod(image=image, resources={"limits": {"memory": "64Ki"}}), "a", "wasm://a", NO_SANDBOX
     ),
     "CPU quota": Case(
-        lambda cpu: build_pod(resources={"requests": {"cpu": "1m"}, "limits": {"cpu": cpu}}),
+        lambda cpu: unnamed_pod(resources={"requests": {"cpu": "1m"}, "limits": {"cpu": cpu}}),
         "500M",
         "500",
         f"{NO_SANDBOX}cpu.max*",
@@ -216,57 +216,57 @@ CASES = {
         with_sysctl, "ip_local_reserved_ports=65536", "ip_local_reserved_ports=1-5,65535", NO_SANDBOX
     ),
     "runtime handler": Case(
-        lambda name: build_pod(spec={"runtimeClassName": name}), "runsc", "runc", f"{ASSUMES}runsc*"
+        lambda name: unnamed_pod(spec={"runtimeClassName": name}), "runsc", "runc", f"{ASSUMES}runsc*"
     ),
-    "user namespace": Case(lambda value: build_pod(spec={"hostUsers": value}), False, True, f"{ASSUMES}hostUsers*"),
+    "user namespace": Case(lambda value: unnamed_pod(spec={"hostUsers": value}), False, True, f"{ASSUMES}hostUsers*"),
     "pod's unmapped group": Case(
-        lambda value: build_pod(spec={"hostUsers": value, "securityContext": {"fsGroup": 65536}}),
+        lambda value: unnamed_pod(spec={"hostUsers": value, "securityContext": {"fsGroup": 65536}}),
         False,
         True,
         f"{NO_SANDBOX}setgroups*",
     ),
     "name servers": Case(
-        lambda count: build_pod(spec={"dnsConfig": {"nameservers": [f"192.0.2.{n}" for n in range(count)]}}),
+        lambda count: unnamed_pod(spec={"dnsConfig": {"nameservers": [f"192.0.2.{n}" for n in range(count)]}}),
         3,
         2,
         "Running DNSConfigForming: Nameserver *: 10.96.0.10 192.0.2.0 192.0.2.1",
     ),
     "search paths": Case(
-        lambda count: build_pod(spec={"dnsConfig": {"searches": [f"a{n}" for n in range(count)]}}),
+        lambda count: unnamed_pod(spec={"dnsConfig": {"searches": [f"a{n}" for n in range(count)]}}),
         30,
         29,
         "Running DNSConfigForming: Search Line * a28",
     ),
     # Image and configuration
     "pull secret": Case(
-        lambda name: build_pod(spec={"imagePullSecrets": [{"name": name}]}),
+        lambda name: unnamed_pod(spec={"imagePullSecrets": [{"name": name}]}),
         "other",
         "app",
         "Running FailedToRetrieveImagePullSecret: *(other)*",
     ),
-    "preloaded image": Case(lambda policy: build_pod(imagePullPolicy=policy), "Never", "Always", f"{ASSUMES}main:1*"),
+    "preloaded image": Case(lambda policy: unnamed_pod(imagePullPolicy=policy), "Never", "Always", f"{ASSUMES}main:1*"),
     "image that usually runs as root": Case(
-        lambda user: build_pod(image="nginx:1.27", securityContext={"runAsNonRoot": True, "runAsUser": user}),
+        lambda user: unnamed_pod(image="nginx:1.27", securityContext={"runAsNonRoot": True, "runAsUser": user}),
         None,
         101,
         f"{ASSUMES}nginx:1.27*root*",
     ),
     "variable's container": Case(
-        lambda name: build_pod(env=[{"name": "A", "valueFrom": limit_of(name)}]), "other", "main", NO_CONFIG
+        lambda name: unnamed_pod(env=[{"name": "A", "valueFrom": limit_of(name)}]), "other", "main", NO_CONFIG
     ),
     "missing env file": Case(lambda value: with_env_file("", optional=value), False, True, f"{NO_CONFIG}env file"),
     "unknown env file": Case(lambda value: with_env_file("true", optional=value), False, True, f"{ASSUMES}sets A*"),
     "subPath below a file": Case(
-        lambda path: build_pod(mount("/app", CONFIG, subPath=path)), "app.conf/a", "app.conf", f"{NO_CONFIG}subPath*"
+        lambda path: unnamed_pod(mount("/app", CONFIG, subPath=path)), "app.conf/a", "app.conf", f"{NO_CONFIG}subPath*"
     ),
     "container's SELinux level": Case(
-        lambda level: build_pod(securityContext={"seLinuxOptions": {"level": level}}),
+        lambda level: unnamed_pod(securityContext={"seLinuxOptions": {"level": level}}),
         "0",
         "s0",
         "CreateContainerError *",
     ),
     "seccomp": Case(
-        lambda value: build_pod(securityContext={"seccompProfile": LOCAL_PROFILE, "privileged": value}),
+        lambda value: unnamed_pod(securityContext={"seccompProfile": LOCAL_PROFILE, "privileged": value}),
         False,
         True,
         f"{ASSUMES}seccomp profile audit*",
@@ -285,58 +285,60 @@ CASES = {
     ),
     "doubtful memory": Case(with_memory, "4Mi", "6Mi", f"{ASSUMES}below 6Mi*"),
     "container's unmapped user": Case(
-        lambda value: build_pod(spec={"hostUsers": value}, securityContext={"runAsUser": 65536}),
+        lambda value: unnamed_pod(spec={"hostUsers": value}, securityContext={"runAsUser": 65536}),
         False,
         True,
         f"{NO_START}unmapped uid*",
     ),
     # Mounts
     "file in a ConfigMap": Case(
-        lambda outer: build_pod(mount("/a/b", SECRET, subPath="password"), mount("/a", outer)),
+        lambda outer: unnamed_pod(mount("/a/b", SECRET, subPath="password"), mount("/a", outer)),
         CONFIG,
         EMPTY,
         WRONG_TYPE,
     ),
     "file on a ConfigMap's key": Case(
-        lambda path: build_pod(mount("/a", CONFIG), mount("/a/app.conf", SECRET, subPath=path)),
+        lambda path: unnamed_pod(mount("/a", CONFIG), mount("/a/app.conf", SECRET, subPath=path)),
         "password",
         "",
         WRONG_TYPE,
     ),
     "mount below a file": Case(
-        lambda path: build_pod(mount("/a", SECRET, subPath="password"), mount(path, EMPTY)), "/a/b", "/ab", WRONG_TYPE
+        lambda path: unnamed_pod(mount("/a", SECRET, subPath="password"), mount(path, EMPTY)), "/a/b", "/ab", WRONG_TYPE
     ),
     "read-only emptyDir": Case(with_nested_mount, "", "mkdir /work/cache", READ_ONLY),
     "read-only emptyDir with a writer": Case(
         with_nested_mount, "true", "cd /work; mkdir cache", f"{ASSUMES}/data/cache*"
     ),
     "read-only host path": Case(
-        lambda path: build_pod(mount("/host", host_path("/"), readOnly=True), mount(path, EMPTY)),
+        lambda path: unnamed_pod(mount("/host", host_path("/"), readOnly=True), mount(path, EMPTY)),
         "/host/data",
         "/host/tmp",
         f"{ASSUMES}mount point /host/data*",
     ),
-    "/etc": Case(lambda source: build_pod(mount("/etc", source)), CONFIG, EMPTY, READ_ONLY),
-    "/dev": Case(lambda source: build_pod(mount("/dev", source)), EMPTY, host_path("/dev"), f"{NO_START}/dev/null*"),
-    "/proc": Case(lambda source: build_pod(mount("/proc", source)), EMPTY, host_path("/proc"), f"{NO_START}type proc"),
+    "/etc": Case(lambda source: unnamed_pod(mount("/etc", source)), CONFIG, EMPTY, READ_ONLY),
+    "/dev": Case(lambda source: unnamed_pod(mount("/dev", source)), EMPTY, host_path("/dev"), f"{NO_START}/dev/null*"),
+    "/proc": Case(
+        lambda source: unnamed_pod(mount("/proc", source)), EMPTY, host_path("/proc"), f"{NO_START}type proc"
+    ),
     "inside /proc": Case(with_file_at, "/proc/version", "/proc/meminfo", f"{NO_START}inside /proc"),
     "inside /sys": Case(with_directory_at, "/sys/fs/data", "/sys/fs/cgroup", f"{ASSUMES}kernel*"),
     "root": Case(with_directory_at, "/", "relative", f"{NO_START}top of rootfs"),
     "long mount path": Case(with_directory_at, "/" + "a" * 256, "/" + "a" * 255, f"{NO_START}too long"),
     "termination log in a ConfigMap": Case(
-        lambda source: build_pod(mount("/a", source), terminationMessagePath="/a/log"), CONFIG, EMPTY, READ_ONLY
+        lambda source: unnamed_pod(mount("/a", source), terminationMessagePath="/a/log"), CONFIG, EMPTY, READ_ONLY
     ),
     "termination log on a directory": Case(
         lambda path: with_directory_at("/a", terminationMessagePath=path), "/a", "/b", WRONG_TYPE
     ),
     "token below a link": Case(
-        lambda image: build_pod(mount("/run/secrets", SECRET), image=image, command=SLEEP),
+        lambda image: unnamed_pod(mount("/run/secrets", SECRET), image=image, command=SLEEP),
         "alpine",
         "busybox",
         READ_ONLY,
     ),
     "token below a likely link": Case(
-        lambda path: build_pod(mount(path, SECRET)), "/run/secrets", "/var/run/secrets", f"{ASSUMES}not a link*"
+        lambda path: unnamed_pod(mount(path, SECRET)), "/run/secrets", "/var/run/secrets", f"{ASSUMES}not a link*"
     ),
     "file on an image's directory": Case(
         lambda path: with_file_at(path, image="debian", command=SLEEP), "/opt", "/opt/a", WRONG_TYPE
@@ -351,46 +353,46 @@ CASES = {
         with_directory_at, "/etc/nginx/nginx.conf", "/etc/nginx/conf.d", f"{ASSUMES}no file*"
     ),
     "host path on a likely file": Case(
-        lambda kind: build_pod(mount("/etc/a.conf", host_path("/srv/a.conf", kind))),
+        lambda kind: unnamed_pod(mount("/etc/a.conf", host_path("/srv/a.conf", kind))),
         "",
         "FileOrCreate",
         f"{ASSUMES}has the file /srv/a.conf*",
     ),
     "misspelled subPath": Case(
-        lambda path: build_pod(mount("/a", SECRET, subPath=path)), "passwd", "password", f"{ASSUMES}subPath passwd*"
+        lambda path: unnamed_pod(mount("/a", SECRET, subPath=path)), "passwd", "password", f"{ASSUMES}subPath passwd*"
     ),
     # Process
-    "relative workingDir": Case(lambda path: build_pod(workingDir=path), "app", "/app", f"{NO_START}absolute path"),
+    "relative workingDir": Case(lambda path: unnamed_pod(workingDir=path), "app", "/app", f"{NO_START}absolute path"),
     "workingDir in a ConfigMap": Case(
-        lambda path: build_pod(mount("/a", CONFIG), workingDir=path), "/a/b", "/a", READ_ONLY
+        lambda path: unnamed_pod(mount("/a", CONFIG), workingDir=path), "/a/b", "/a", READ_ONLY
     ),
     "workingDir on a file": Case(lambda path: with_file_at("/a/app", workingDir=path), "/a/app", "/a", WRONG_TYPE),
     "workingDir in a host path": Case(
-        lambda value: build_pod(mount("/a", host_path("/srv"), readOnly=value), workingDir="/a/b"),
+        lambda value: unnamed_pod(mount("/a", host_path("/srv"), readOnly=value), workingDir="/a/b"),
         True,
         False,
         f"{ASSUMES}workingDir*",
     ),
     "null byte in a variable": Case(
-        lambda key: build_pod(env=from_secret(key)), "null", "password", f"{NO_START}nul byte*"
+        lambda key: unnamed_pod(env=from_secret(key)), "null", "password", f"{NO_START}nul byte*"
     ),
     "null byte, unless the variable is overridden": Case(
-        lambda name: build_pod(env=[*from_secret("null"), {"name": name, "value": "a"}]), "B", "VALUE", NO_START
+        lambda name: unnamed_pod(env=[*from_secret("null"), {"name": name, "value": "a"}]), "B", "VALUE", NO_START
     ),
     "null byte, unless the key is overridden": Case(
-        lambda name: build_pod(envFrom=[{"secretRef": {"name": "app"}}], env=[{"name": "latin"}, {"name": name}]),
+        lambda name: unnamed_pod(envFrom=[{"secretRef": {"name": "app"}}], env=[{"name": "latin"}, {"name": name}]),
         "other",
         "null",
         NO_START,
     ),
-    "invalid UTF-8": Case(lambda key: build_pod(env=from_secret(key)), "latin", "password", f"{ASSUMES}UTF-8*"),
-    "null byte in an argument": Case(lambda word: build_pod(args=[word]), "a\0", "a", f"{NO_EXEC}invalid argument"),
+    "invalid UTF-8": Case(lambda key: unnamed_pod(env=from_secret(key)), "latin", "password", f"{ASSUMES}UTF-8*"),
+    "null byte in an argument": Case(lambda word: unnamed_pod(args=[word]), "a\0", "a", f"{NO_EXEC}invalid argument"),
     "long variable": Case(lambda size: with_variables(A="x" * size), 131_070, 131_069, f"{NO_EXEC}list too long"),
-    "long argument": Case(lambda size: build_pod(args=["é" * size]), 65_536, 65_535, f"{NO_EXEC}list too long"),
+    "long argument": Case(lambda size: unnamed_pod(args=["é" * size]), 65_536, 65_535, f"{NO_EXEC}list too long"),
     "large environment": Case(with_copies, 20, 19, f"{ASSUMES}2 MiB*"),
     "huge environment": Case(with_copies, 63, 0, f"{NO_EXEC}list too long"),
     "hidden shell": Case(
-        lambda path: build_pod(mount(path, CONFIG), command=["sh", "-c", "sleep 600"]),
+        lambda path: unnamed_pod(mount(path, CONFIG), command=["sh", "-c", "sleep 600"]),
         "/bin",
         "/usr/local/bin",
         f"{NO_START}not found in $PATH",
@@ -409,7 +411,7 @@ CASES = {
         f"{NO_START}stat /app/a: no such file or directory",
     ),
     "program outside a stock image": Case(
-        lambda image: build_pod(image=image, command=["/app/a"]), "alpine", "app", f"{NO_START}no such*"
+        lambda image: unnamed_pod(image=image, command=["/app/a"]), "alpine", "app", f"{NO_START}no such*"
     ),
     "missing key": Case(with_program, "other.sh", "run.sh", f"{NO_START}no such file or directory"),
     "directory as program": Case(with_program, ".", "./run.sh", f"{NO_START}is a directory*"),
@@ -439,7 +441,7 @@ CASES = {
         lambda path: with_search_path(path, command=["python"]), "/a:$(PATH)", "/a:/usr/bin", f"{ASSUMES}PATH*"
     ),
     "TCP hook": Case(
-        lambda hook: build_pod(lifecycle={"postStart": hook}),
+        lambda hook: unnamed_pod(lifecycle={"postStart": hook}),
         {"tcpSocket": {"port": 80}},
         {"sleep": {"seconds": 1}},
         "Error:143*",

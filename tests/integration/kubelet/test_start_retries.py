@@ -24,12 +24,12 @@ from tests.support.pod_starts import (
     RUNTIME_CLASSES,
     SCRIPTS,
     STARTS,
-    build_pod,
     create_sources,
     describe_start,
     from_secret,
     host_path,
     mount,
+    unnamed_pod,
 )
 from tests.support.scripts import script
 from tests.support.snapshots import load_objects, save_all
@@ -54,7 +54,7 @@ async def start(pods: PodCluster, pod: JsonObject, name: str = "p") -> str:
 
 
 async def test_failed_start_backs_off_until_its_cause_is_corrected(pods: PodCluster) -> None:
-    await start(pods, build_pod(mount("/app", SCRIPTS), command=["/app/new.sh"]))
+    await start(pods, unnamed_pod(mount("/app", SCRIPTS), command=["/app/new.sh"]))
     await pods.advance(5)
     assert await pods.get_state() == "CrashLoopBackOff"
     assert (await pods.get_container())["lastState"]["terminated"]["startedAt"] == "1970-01-01T00:00:00Z"
@@ -66,14 +66,14 @@ async def test_failed_start_backs_off_until_its_cause_is_corrected(pods: PodClus
 
 @pytest.mark.parametrize("optional", [False, True])
 async def test_equal_pod_is_checked_again_after_its_secret_has_changed(pods: PodCluster, optional: bool) -> None:
-    pod = build_pod(env=from_secret("password", optional=optional))
+    pod = unnamed_pod(env=from_secret("password", optional=optional))
     assert await start(pods, pod, "first") == STARTS
     await pods.client.patch(SECRETS, "default", "app", {"stringData": {"password": "\0"}})
     assert "nul byte" in await start(pods, pod)
 
 
 async def test_equal_pod_is_checked_again_after_its_volume_has_changed(pods: PodCluster) -> None:
-    pod = build_pod(mount("/app", SCRIPTS), command=["/app/run.sh"])
+    pod = unnamed_pod(mount("/app", SCRIPTS), command=["/app/run.sh"])
     assert await start(pods, pod, "first") == STARTS
     await pods.client.patch(CONFIG_MAPS, "default", "app", {"data": {"run.sh": "true"}})
     assert "exec format error" in await start(pods, pod)
@@ -115,7 +115,7 @@ async def test_deleted_secret_stops_only_the_next_attempt(pods: PodCluster, caus
 
 
 async def test_first_restart_fails_if_the_mounted_program_has_been_broken(pods: PodCluster) -> None:
-    await start(pods, build_pod(mount("/app", SCRIPTS), command=["/app/run.sh"]))
+    await start(pods, unnamed_pod(mount("/app", SCRIPTS), command=["/app/run.sh"]))
     await pods.client.patch(CONFIG_MAPS, "default", "app", {"data": {"run.sh": "true"}})
     await pods.advance(601)
     assert "exec format error" in await describe_start(pods)
@@ -124,9 +124,9 @@ async def test_first_restart_fails_if_the_mounted_program_has_been_broken(pods: 
 @pytest.mark.parametrize(
     ("pod", "period"),
     [
-        (build_pod(env=from_secret("missing")), 12.5),
-        (build_pod(resources={"limits": {"memory": "1Mi"}}), 12.5),
-        (build_pod(mount("/a", {"configMap": {"name": "missing"}})), 122),
+        (unnamed_pod(env=from_secret("missing")), 12.5),
+        (unnamed_pod(resources={"limits": {"memory": "1Mi"}}), 12.5),
+        (unnamed_pod(mount("/a", {"configMap": {"name": "missing"}})), 122),
     ],
     ids=["configuration", "sandbox", "mount"],
 )
@@ -143,7 +143,7 @@ async def test_event_of_a_waiting_pod_counts_retries_in_few_writes(
 
 @pytest.mark.parametrize("cause", ["corrected", "deleted", "partitioned"])
 async def test_event_stops_repeating_when_the_retries_end(pods: PodCluster, cause: str) -> None:
-    await start(pods, build_pod(env=from_secret("token")))
+    await start(pods, unnamed_pod(env=from_secret("token")))
     if cause == "corrected":
         await pods.client.patch(SECRETS, "default", "app", {"stringData": {"token": "a"}})
     elif cause == "deleted":
@@ -168,22 +168,23 @@ async def test_running_container_of_a_snapshot_survives_checks_that_it_would_fai
 
 
 async def test_only_a_directory_in_the_path_of_a_program_can_have_a_space(pods: PodCluster) -> None:
-    assert (await start(pods, build_pod(command=["/opt/My App/run"]))).startswith(STARTS)
+    assert (await start(pods, unnamed_pod(command=["/opt/My App/run"]))).startswith(STARTS)
     for index, word in enumerate(["/bin/sh app/run", "/app/run /etc/a", "/app/run now", "python app/main.py"]):
-        assert (await start(pods, build_pod(command=[word]), f"p{index}")).startswith("StartError")
+        assert (await start(pods, unnamed_pod(command=[word]), f"p{index}")).startswith("StartError")
 
 
 async def test_behavior_replaces_the_program_but_not_the_mounts(pods: PodCluster) -> None:
     await pods.set_behavior(script="sleep 600", runs=[{"duration": "forever", "message": "fine"}])
     assert (
-        await start(pods, build_pod(mount("/app", CONFIG), command=["/app/a"], imagePullPolicy="Never"), "a") == STARTS
+        await start(pods, unnamed_pod(mount("/app", CONFIG), command=["/app/a"], imagePullPolicy="Never"), "a")
+        == STARTS
     )
-    assert (await start(pods, build_pod(mount("/etc", CONFIG)))).endswith("read-only file system")
+    assert (await start(pods, unnamed_pod(mount("/etc", CONFIG)))).endswith("read-only file system")
 
 
 async def test_node_has_the_host_paths_that_it_created(pods: PodCluster) -> None:
-    await start(pods, build_pod(mount("/a", host_path("/data/a", "DirectoryOrCreate"))), "first")
-    assert await start(pods, build_pod(mount("/a", host_path("/data", "Directory")))) == STARTS
+    await start(pods, unnamed_pod(mount("/a", host_path("/data/a", "DirectoryOrCreate"))), "first")
+    assert await start(pods, unnamed_pod(mount("/a", host_path("/data", "Directory")))) == STARTS
 
 
 @pytest.mark.parametrize(
@@ -194,7 +195,7 @@ async def test_pod_waits_for_what_was_deleted_after_its_creation(
 ) -> None:
     await pods.client.create(SERVICE_ACCOUNTS, "default", {"metadata": {"name": "app"}})
     spec = {"serviceAccountName": "app", "runtimeClassName": "runc"}
-    assert await start(pods, build_pod(spec=spec), "first") == STARTS
+    assert await start(pods, unnamed_pod(spec=spec), "first") == STARTS
     await pods.create(schedulingGates=[{"name": "wait"}], **spec)
     await pods.client.delete(resource, namespace, name)
     await pods.patch({"schedulingGates": None})
@@ -207,7 +208,7 @@ async def test_node_rejects_a_pod_that_does_not_tolerate_its_no_execute_taint() 
         taints = [{"key": "a", "value": "b", "effect": "NoExecute"}, {"key": "c", "effect": "NoSchedule"}]
         await pods.client.patch(NODES, "", NODE, {"spec": {"taints": taints}})
         for value, outcome in (("b", STARTS), ("other", "TaintToleration")):
-            pod = build_pod(spec={"nodeName": NODE, "tolerations": [{"key": "a", "value": value}]})
+            pod = unnamed_pod(spec={"nodeName": NODE, "tolerations": [{"key": "a", "value": value}]})
             assert await start(pods, pod, value) == outcome
 
 
@@ -228,11 +229,13 @@ async def create_claim(pods: PodCluster, name: str, path: str, mode: str = "File
 
 
 async def test_assumptions_about_a_persistent_volume_are_named(pods: PodCluster) -> None:
-    assert "the path /mnt/ssd" in await start(pods, build_pod(mount("/a", await create_claim(pods, "ssd", "/mnt/ssd"))))
+    assert "the path /mnt/ssd" in await start(
+        pods, unnamed_pod(mount("/a", await create_claim(pods, "ssd", "/mnt/ssd")))
+    )
     source = await create_claim(pods, "mnt", "/mnt")
-    assert await start(pods, build_pod(mount("/a", source, subPath="b", readOnly=True)), "good") == STARTS
+    assert await start(pods, unnamed_pod(mount("/a", source, subPath="b", readOnly=True)), "good") == STARTS
     source["persistentVolumeClaim"]["readOnly"] = True
-    assert "already has the subPath b" in await start(pods, build_pod(mount("/a", source, subPath="b")), "doubtful")
+    assert "already has the subPath b" in await start(pods, unnamed_pod(mount("/a", source, subPath="b")), "doubtful")
 
 
 async def test_device_path_must_be_absolute(pods: PodCluster) -> None:

@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.client import CONFIG_MAPS, PODS, SECRETS
 from tests.support.pod_cluster import PodCluster, running_pod_cluster
-from tests.support.pod_starts import SECRET, build_pod, create_sources, mount
+from tests.support.pod_starts import SECRET, create_sources, mount, unnamed_pod
 from tests.support.scripts import execute
 
 
@@ -17,7 +17,7 @@ async def pods() -> AsyncIterator[PodCluster]:
     async with running_pod_cluster() as cluster:
         await create_sources(cluster)
         optional = mount("/optional", {"configMap": {"name": "later", "optional": True}})
-        pod = build_pod(mount("/secret", SECRET), mount("/fixed", SECRET, subPath="password"), optional)
+        pod = unnamed_pod(mount("/secret", SECRET), mount("/fixed", SECRET, subPath="password"), optional)
         await cluster.create(**pod["spec"])
         yield cluster
 

@@ -19,7 +19,7 @@ from kube32_sim.testing.report import describe_cluster
 from tests.support import objects
 
 
-def build_pod(name: str, **container: Any) -> dict[str, Any]:
+def run_once_pod(name: str, **container: Any) -> dict[str, Any]:
     spec = {"restartPolicy": "Never", "containers": [{"name": "main", "image": "app:1", **container}]}
     return objects.with_kind("Pod", objects.pod(name, labels={"app": "web"}, spec=spec))
 
@@ -50,7 +50,7 @@ def test_every_method_with_arguments_has_an_example() -> None:
 def test_example_runs(example: str) -> None:
     needs_authentication = example.startswith("run_locally")
     with Cluster(profile="kubernetes", clock="virtual", nodes=1, tls_self_signed=needs_authentication) as cluster:
-        cluster.wait_for(cluster.apply(build_pod("web")), "condition=Ready")
+        cluster.wait_for(cluster.apply(run_once_pod("web")), "condition=Ready")
         if example.startswith("wait_for_watch"):
             cluster.cluster.watchers = lambda group_resource=None: 1  # type: ignore[method-assign]
         exec(f"kube32.{example}", {"kube32": cluster})
@@ -84,26 +84,26 @@ def test_invalid_nodes_option_shows_a_form_that_works() -> None:
 
 
 def test_remedy_for_a_command_that_is_not_run_is_a_complete_call(cluster: Kube32) -> None:
-    cluster.wait_for(cluster.create(build_pod("a")), "jsonpath={.status.phase}=Failed")
+    cluster.wait_for(cluster.create(run_once_pod("a")), "jsonpath={.status.phase}=Failed")
     assert 'kube32.set_behavior(image="app:1", exit_code=0' in cluster.logs("a")
     cluster.set_behavior(image="app:*", log="started\n")
-    cluster.wait_for(cluster.create(build_pod("b")), "jsonpath={.status.phase}=Failed")
+    cluster.wait_for(cluster.create(run_once_pod("b")), "jsonpath={.status.phase}=Failed")
     assert 'add exit_code=0 to set_behavior(image="app:*", ...)' in cluster.logs("b")
 
 
 def test_report_explains_runs_once_a_second_pod_has_used_the_first(cluster: Kube32, api: client.CoreV1Api) -> None:
     cluster.set_behavior(image="app:*", runs=[{"exit_code": 1}, {"exit_code": 0}])
-    api.create_namespaced_pod("default", build_pod("a"))
+    api.create_namespaced_pod("default", run_once_pod("a"))
     cluster.delete("pod/a", grace_period=0)
     assert "runs[0]" not in get_report(cluster)
-    api.create_namespaced_pod("default", build_pod("b"))
+    api.create_namespaced_pod("default", run_once_pod("b"))
     assert 'each of 2 pods used only runs[0] of set_behavior(image="app:*", ...)' in get_report(cluster)
 
 
 @pytest.mark.parametrize("container", [{}, {"image": "busybox", "command": ["sleep", "7200"]}])
 def test_report_names_the_clock_speed_that_a_poll_needs(cluster: Kube32, api: client.CoreV1Api, container) -> None:
     cluster.set_behavior(image="app:*", duration="2h")
-    api.create_namespaced_pod("default", build_pod("a", **container))
+    api.create_namespaced_pod("default", run_once_pod("a", **container))
     for _ in range(3):
         api.read_namespaced_pod("a", "default")
         cluster.advance("2s")

@@ -8,7 +8,7 @@ from kube32_controllers.common.job.pods import INDEX_ANNOTATION, TRACKING_FINALI
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.client import JOBS
 from kube32_sim.client.runtime.controller import Delete, Patch
-from tests.support.workload_objects import NOW, make_pod, template
+from tests.support.workload_objects import NOW, owned_pod, template
 
 
 def make_job(**spec):
@@ -27,7 +27,7 @@ def make_job(**spec):
 
 
 def job_pod(job, phase="Running", *, index=None, tracked=True, node="a", **options):
-    pod = make_pod(job, "Job", phase=phase, nodeName=node, **options)
+    pod = owned_pod(job, "Job", phase=phase, nodeName=node, **options)
     if tracked:
         pod["metadata"]["finalizers"] = [TRACKING_FINALIZER]
     if index is not None:

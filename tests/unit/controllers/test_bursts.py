@@ -21,7 +21,7 @@ from tests.support.workload_objects import (
     make_daemonset,
     make_deployment,
     make_node,
-    make_pod,
+    owned_pod,
     reconcile_daemonset,
 )
 from tests.unit.controllers.job_helpers import job_pod, make_job
@@ -126,7 +126,7 @@ def test_daemonset_creates_and_deletes_one_burst_at_a_time():
     daemonset = make_daemonset()
     nodes = [make_node(f"n{number}") for number in range(BURST + 50)]
     assert len(actions_of(reconcile_daemonset(daemonset, [], nodes, NOW), Create)) == BURST
-    pods = [make_pod(daemonset, "DaemonSet", nodeName=node["metadata"]["name"], age=1000.0) for node in nodes]
+    pods = [owned_pod(daemonset, "DaemonSet", nodeName=node["metadata"]["name"], age=1000.0) for node in nodes]
     assert len(actions_of(reconcile_daemonset(make_daemonset(nodeName="other"), pods, nodes, NOW), Delete)) == BURST
     for pod in pods:
         pod["status"]["phase"] = "Failed"

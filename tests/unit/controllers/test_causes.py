@@ -17,9 +17,8 @@ from kube32_sim.apimachinery.util.causes import Cause, ObjectRef, Placement
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Create, Delete, Update
-from tests.support.scheduling_objects import node
-from tests.support.scheduling_objects import pod as lone_pod
-from tests.support.workload_objects import NOW, make_deployment, make_node, make_pod, reconcile_daemonset
+from tests.support.scheduling_objects import defaulted_pod, node
+from tests.support.workload_objects import NOW, make_deployment, make_node, owned_pod, reconcile_daemonset
 from tests.unit.controllers.job_helpers import job_pod
 
 
@@ -57,7 +56,7 @@ def daemon_pod(owner, image, **options):
     from tests.support.workload_objects import template
 
     labels = {"controller-revision-hash": compute_template_hash(template(image))}
-    return make_pod(owner, "DaemonSet", labels=labels, **options)
+    return owned_pod(owner, "DaemonSet", labels=labels, **options)
 
 
 def test_daemon_pod_deletions_have_specific_causes():
@@ -117,25 +116,27 @@ def test_lost_node_causes_report_lease_expiry_and_taint():
 
 
 def test_eviction_cause_references_node():
-    update, _ = build_eviction_actions(lone_pod("p", node_name="n"), "n", "DeletionByTaintManager", NOW)
+    update, _ = build_eviction_actions(defaulted_pod("p", node_name="n"), "n", "DeletionByTaintManager", NOW)
     assert (update.cause.reason, update.cause.trigger) == ("Evicted", ObjectRef("Node", "", "n"))
 
 
 def test_pod_gc_deletions_have_specific_causes():
-    bound = lone_pod("p", node_name="n")
+    bound = defaulted_pod("p", node_name="n")
     (cause,) = causes(plan_orphaned_pod_cleanup([bound], NOW - 50, NOW), Delete)
     assert (cause.reason, cause.trigger.name) == ("NodeGone", "n")
-    terminating = lone_pod("q")
+    terminating = defaulted_pod("q")
     terminating["metadata"] |= {"deletionTimestamp": "2026-01-01T00:00:00Z", "deletionGracePeriodSeconds": 30}
     assert reasons(plan_unscheduled_pod_cleanup(terminating), Delete) == ["NeverBound"]
-    assert reasons(plan_terminated_pod_cleanup([lone_pod("r", phase="Failed")], 0), Delete) == ["TooManyEnded"]
+    assert reasons(plan_terminated_pod_cleanup([defaulted_pod("r", phase="Failed")], 0), Delete) == ["TooManyEnded"]
 
 
 def test_namespace_cleanup_cause_references_namespace():
     metadata = {"name": "shop", "uid": "uid-shop", "resourceVersion": "9", "deletionTimestamp": "2026-01-01T00:00:00Z"}
     namespace = {"metadata": metadata, "spec": {"finalizers": ["kubernetes"]}, "status": {}}
     resource_type = build_builtin_table().get_by_group_resource(("", "pods"))
-    (cause,) = causes(reconcile_namespace(namespace, [RemainingObjects(resource_type, [lone_pod("p")])], NOW), Delete)
+    (cause,) = causes(
+        reconcile_namespace(namespace, [RemainingObjects(resource_type, [defaulted_pod("p")])], NOW), Delete
+    )
     assert (cause.reason, cause.trigger) == ("NamespaceDeleted", ObjectRef("Namespace", "", "shop", "uid-shop", 9))
 
 
@@ -144,12 +145,12 @@ def test_namespace_cleanup_cause_references_namespace():
 
 def test_binding_cause_includes_placement_scores():
     placement = Placement("n0", 73, (71, "n1"))
-    (bind,) = build_bind_actions(lone_pod("p"), "n0", placement)
+    (bind,) = build_bind_actions(defaulted_pod("p"), "n0", placement)
     assert (bind.cause.reason, bind.cause.placement) == ("Scheduled", placement)
 
 
 def test_only_first_scheduling_failure_has_a_cause():
-    pod = lone_pod("p")
+    pod = defaulted_pod("p")
     update, _ = build_unschedulable_actions(pod, "0/1 nodes are available.", "2026-01-01T00:00:00Z")
     assert isinstance(update, Update)
     assert update.cause.placement == Placement("", message="0/1 nodes are available.")

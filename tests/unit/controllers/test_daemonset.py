@@ -12,7 +12,7 @@ from tests.support.workload_objects import (
     FakeLister,
     make_daemonset,
     make_node,
-    make_pod,
+    owned_pod,
     reconcile_daemonset,
     template,
 )
@@ -23,7 +23,7 @@ def daemon_pod(node, image="app:1", *, bound=True, **options):
     spec = {"affinity": build_daemon_pod(make_daemonset(), node, "")["spec"]["affinity"]} | (
         {"nodeName": node} if bound else {}
     )
-    return make_pod(make_daemonset(), "DaemonSet", labels=labels, name=f"web-{node}", **options, **spec)
+    return owned_pod(make_daemonset(), "DaemonSet", labels=labels, name=f"web-{node}", **options, **spec)
 
 
 def nodes(*names):

@@ -17,7 +17,7 @@ from kube32_sim.client.runtime.controller import Emit, Update
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.support.objects import deployment
-from tests.support.workload_objects import NOW, FakeLister, make_deployment, make_pod
+from tests.support.workload_objects import NOW, FakeLister, make_deployment, owned_pod
 
 OWNER = make_deployment(4)
 ZEROS = {"currentHealthy": 0, "desiredHealthy": 0, "expectedPods": 0, "disruptionsAllowed": 0}
@@ -30,7 +30,7 @@ def budget(status=None, **spec):
 
 
 def pods(healthy, unhealthy=0, owner=OWNER, kind="Deployment"):
-    return [make_pod(owner, kind, ready=number < healthy) for number in range(healthy + unhealthy)]
+    return [owned_pod(owner, kind, ready=number < healthy) for number in range(healthy + unhealthy)]
 
 
 def scales(replicas):
@@ -147,7 +147,7 @@ def test_each_controller_scale_is_counted_once():
     ],
 )
 def test_failed_scale_lookup_allows_no_disruptions(known_scales, message):
-    selected = [make_pod(OWNER, "Deployment", ready=True, name="it")]
+    selected = [owned_pod(OWNER, "Deployment", ready=True, name="it")]
     status, events, _ = reconcile(budget({**ZEROS, "disruptionsAllowed": 3}, maxUnavailable=1), selected, known_scales)
     assert status["disruptionsAllowed"] == 0
     assert "observedGeneration" not in status, "evictions must see the status as out of date"
@@ -160,7 +160,7 @@ def test_failed_scale_lookup_allows_no_disruptions(known_scales, message):
 
 
 def test_unmanaged_pods_are_excluded_from_expected_count_and_emit_event():
-    unmanaged = make_pod(OWNER, "Deployment", ready=True)
+    unmanaged = owned_pod(OWNER, "Deployment", ready=True)
     del unmanaged["metadata"]["ownerReferences"]
     status, events, _ = reconcile(budget(maxUnavailable=1), [*pods(4), unmanaged])
     assert counts(status) == (4, 5, 3, 2)
@@ -183,26 +183,26 @@ def expected_pods_or_error(pod, objects):
 
 def test_scale_is_resolved_from_top_level_controller():
     web = make_deployment(4)
-    assert expected_pods_or_error(make_pod(web, "Deployment"), {DEPLOYMENTS: [web]}) == 4
-    assert expected_pods_or_error(make_pod(web, "Deployment"), {DEPLOYMENTS: [make_deployment(0)]}) == 0
+    assert expected_pods_or_error(owned_pod(web, "Deployment"), {DEPLOYMENTS: [web]}) == 4
+    assert expected_pods_or_error(owned_pod(web, "Deployment"), {DEPLOYMENTS: [make_deployment(0)]}) == 0
     copy = {"metadata": {**web["metadata"], "uid": "another"}, "spec": web["spec"]}
     assert (
-        expected_pods_or_error(make_pod(web, "Deployment", name="p"), {DEPLOYMENTS: [copy]})
+        expected_pods_or_error(owned_pod(web, "Deployment", name="p"), {DEPLOYMENTS: [copy]})
         == 'found no controllers for pod "p"'
     )
-    owned = make_pod(web, "ReplicaSet")["metadata"]["ownerReferences"]
+    owned = owned_pod(web, "ReplicaSet")["metadata"]["ownerReferences"]
     replicas = {"metadata": {"name": "rs", "namespace": "default", "uid": "rs"}, "spec": {"replicas": 3}}
-    pod = make_pod(replicas, "ReplicaSet")
+    pod = owned_pod(replicas, "ReplicaSet")
     assert expected_pods_or_error(pod, {REPLICA_SETS: [replicas], DEPLOYMENTS: [web]}) == 3
     owned[0]["kind"] = "Deployment"
     replicas["metadata"]["ownerReferences"] = owned
     assert expected_pods_or_error(pod, {REPLICA_SETS: [replicas], DEPLOYMENTS: [web]}) == 4
     job = {"metadata": {"name": "j", "namespace": "default", "uid": "j"}, "spec": {}}
     assert (
-        expected_pods_or_error(make_pod(job, "Job"), {JOBS: [job]})
+        expected_pods_or_error(owned_pod(job, "Job"), {JOBS: [job]})
         == "jobs.batch does not implement the scale subresource"
     )
-    pod = make_pod(job, "Tale")
+    pod = owned_pod(job, "Tale")
     assert expected_pods_or_error(pod, {}) == 'no matches for kind "Tale" in version "apps/v1"'
 
 

@@ -13,7 +13,7 @@ from kube32_sim.apis.core.taints import UNREACHABLE, compute_tolerated_seconds
 from kube32_sim.client import LEASES, NODES, PODS
 from kube32_sim.client.runtime.controller import Delete, Emit, Patch, ReconcileResult, Update
 from tests.support.control_plane import control_plane
-from tests.support.scheduling_objects import node, pod
+from tests.support.scheduling_objects import defaulted_pod, node
 
 NOW = EPOCH + 100
 NO_SCHEDULE = {"key": UNREACHABLE, "effect": "NoSchedule"}
@@ -99,10 +99,10 @@ def test_zero_eviction_timeout_adds_both_taints_at_once():
 
 def test_pods_are_evicted_as_their_tolerations_expire():
     pods = (
-        pod("now", tolerations=[tolerates(300)], node_name="n", phase="Running"),
-        pod("later", tolerations=[tolerates(400)], node_name="n", phase="Running"),
-        pod("never", tolerations=[tolerates()], node_name="n", phase="Running"),
-        pod("none", node_name="n", phase="Running"),
+        defaulted_pod("now", tolerations=[tolerates(300)], node_name="n", phase="Running"),
+        defaulted_pod("later", tolerations=[tolerates(400)], node_name="n", phase="Running"),
+        defaulted_pod("never", tolerations=[tolerates()], node_name="n", phase="Running"),
+        defaulted_pod("none", node_name="n", phase="Running"),
     )
     obj = unreachable_node(NO_SCHEDULE, no_execute(NOW))
     result = reconcile_node(NodeObservation(obj, NOW, NOW, pods), 15.0, NOW + 300)
@@ -126,7 +126,7 @@ def test_missing_taint_time_added_is_filled_in():
 
 
 def test_eviction_time_keeps_subsecond_precision():
-    pods = (pod("p", tolerations=[tolerates(300)], node_name="n", phase="Running"),)
+    pods = (defaulted_pod("p", tolerations=[tolerates(300)], node_name="n", phase="Running"),)
     obj = unreachable_node(NO_SCHEDULE, no_execute(NOW + 15))
     assert reconcile_node(NodeObservation(obj, NOW, NOW + 0.7, pods), 15.0, NOW + 315.6) == ReconcileResult(
         (), NOW + 315.7
@@ -137,7 +137,7 @@ def test_eviction_time_keeps_subsecond_precision():
 
 def test_future_taint_time_added_is_reset():
     """Setting the clock back must not postpone evictions."""
-    pods = (pod("p", tolerations=[tolerates(300)], node_name="n", phase="Running"),)
+    pods = (defaulted_pod("p", tolerations=[tolerates(300)], node_name="n", phase="Running"),)
     obj = unreachable_node(NO_SCHEDULE, no_execute(NOW + 3600), since=NOW + 3500)
     result = reconcile_node(NodeObservation(obj, NOW, NOW + 3500, pods), 15.0, NOW)
     (patch,) = result.actions
@@ -199,19 +199,19 @@ def test_recovery_keeps_condition_reported_by_kubelet():
     ],
 )
 def test_first_matching_toleration_sets_tolerated_seconds(tolerations, seconds):
-    assert compute_tolerated_seconds(pod("p", tolerations=tolerations)) == seconds
+    assert compute_tolerated_seconds(defaulted_pod("p", tolerations=tolerations)) == seconds
 
 
 def owned_by(kind, group="apps"):
-    obj = pod("p")
+    obj = defaulted_pod("p")
     owner = {"apiVersion": f"{group}/v1", "kind": kind, "name": "o", "uid": "o", "controller": True}
     obj["metadata"]["ownerReferences"] = [owner]
     return obj
 
 
 def test_finished_and_daemonset_pods_are_never_evicted():
-    assert compute_eviction_time(pod("p", phase="Succeeded"), NOW) == inf
-    assert compute_eviction_time(pod("p", phase="Failed"), NOW) == inf
+    assert compute_eviction_time(defaulted_pod("p", phase="Succeeded"), NOW) == inf
+    assert compute_eviction_time(defaulted_pod("p", phase="Failed"), NOW) == inf
     assert compute_eviction_time(owned_by("DaemonSet"), NOW) == inf
     assert compute_eviction_time(owned_by("Job", "batch"), NOW) == NOW
     assert compute_eviction_time(owned_by("DaemonSet", "example.com"), NOW) == NOW
@@ -229,7 +229,7 @@ def test_evicted_pod_is_unbound_and_reset_to_pending():
         "containerStatuses": [{}],
         "qosClass": "Burstable",
     }
-    before = pod("p", node_name="n", phase="Running", status=running_status)
+    before = defaulted_pod("p", node_name="n", phase="Running", status=running_status)
     after = build_evicted_pod(before, "DeletionByTaintManager", "why", format_rfc3339(NOW))
     assert "nodeName" not in after["spec"]
     assert after["status"] == {
@@ -253,7 +253,7 @@ def test_evicted_pod_is_unbound_and_reset_to_pending():
 
 
 def test_terminating_pods_are_removed_when_their_toleration_expires():
-    departing = pod("p", tolerations=[tolerates(300)], node_name="n", phase="Running")
+    departing = defaulted_pod("p", tolerations=[tolerates(300)], node_name="n", phase="Running")
     departing["metadata"]["deletionTimestamp"] = format_rfc3339(NOW)
     observation = NodeObservation(unreachable_node(NO_SCHEDULE, no_execute(NOW)), NOW, NOW, (departing,))
     assert reconcile_node(observation, 15.0, NOW + 299) == ReconcileResult((), NOW + 300)
@@ -268,7 +268,9 @@ def ready_pod(name="p", since=NOW - 50, status="True", containers="True", **cond
         {"type": "Ready", "status": status, **when, **condition},
         {"type": "ContainersReady", "status": containers, **when},
     ]
-    return pod(name, node_name="n", phase="Running", status={"conditions": conditions}, tolerations=[tolerates()])
+    return defaulted_pod(
+        name, node_name="n", phase="Running", status={"conditions": conditions}, tolerations=[tolerates()]
+    )
 
 
 def readiness_updates(result):
@@ -285,7 +287,7 @@ def monitor_node(observed, now):
 
 
 def test_pods_on_unreachable_node_are_marked_not_ready():
-    pods = (ready_pod(), ready_pod("not", status="False"), pod("pending", tolerations=[tolerates()]))
+    pods = (ready_pod(), ready_pod("not", status="False"), defaulted_pod("pending", tolerations=[tolerates()]))
     result = monitor_node(NodeObservation(node("n"), NOW, None, pods), NOW)
     assert readiness_updates(result) == [("p", "False", format_rfc3339(NOW))]
     assert event_reasons(result) == ["NodeNotReady", "NodeNotReady"]
@@ -300,7 +302,7 @@ def test_later_pass_marks_pod_unready_only_if_ready_before_outage():
 
 
 def test_pod_held_by_finalizers_is_not_deleted_again():
-    held = pod("p", node_name="n", phase="Running")
+    held = defaulted_pod("p", node_name="n", phase="Running")
     held["metadata"] |= {"deletionTimestamp": format_rfc3339(NOW), "deletionGracePeriodSeconds": 0}
     assert (
         reconcile_node(

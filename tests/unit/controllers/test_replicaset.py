@@ -10,14 +10,14 @@ from kube32_sim.apimachinery.errors import ApiError, bad_request
 from kube32_sim.apis.core.pod.validation.annotations import DELETION_COST
 from kube32_sim.client import PODS, REPLICA_SETS
 from kube32_sim.client.runtime.apply import apply
-from tests.support.workload_objects import NOW, FakeLister, make_deployment, make_pod
+from tests.support.workload_objects import NOW, FakeLister, make_deployment, owned_pod
 
 OWNER = make_deployment(0)
 
 
 def test_scale_down_applies_each_criterion_in_order():
     def build(**options):
-        return make_pod(OWNER, "ReplicaSet", **{"ready": True, "nodeName": "a", **options})
+        return owned_pod(OWNER, "ReplicaSet", **{"ready": True, "nodeName": "a", **options})
 
     # Names increase in this order, so the final tie-break alone would give the opposite result.
     pods = [
@@ -38,7 +38,7 @@ def test_scale_down_applies_each_criterion_in_order():
 
 
 async def test_rejected_deletion_sets_replica_failure():
-    lister = FakeLister({REPLICA_SETS: [OWNER], PODS: [make_pod(OWNER, "ReplicaSet")]})
+    lister = FakeLister({REPLICA_SETS: [OWNER], PODS: [owned_pod(OWNER, "ReplicaSet")]})
     client, recorder = AsyncMock(), Mock()
     client.delete.side_effect = bad_request("denied")
     with pytest.raises(ApiError):

@@ -25,7 +25,7 @@ def quota(status=None, hard=None, **spec):
     return {"metadata": metadata, "spec": {"hard": hard or {"pods": "4"}, **spec}, "status": status or {}}
 
 
-def pod(cpu="100m", memory="1Mi", phase="Running", **status):
+def pod_using(cpu="100m", memory="1Mi", phase="Running", **status):
     resources = {"requests": {"cpu": cpu, "memory": memory}, "limits": {"cpu": "1"}}
     spec = {"containers": [{"name": "c", "resources": resources}]}
     return objects.pod("p", spec=spec, status={"phase": phase, **status})
@@ -40,7 +40,7 @@ def compute_usage(hard, objects, **spec):
 
 
 def test_usage_sums_unfinished_pods():
-    pods = {("", "pods"): [pod(), pod("1", "2Mi"), pod("7", phase="Succeeded")]}
+    pods = {("", "pods"): [pod_using(), pod_using("1", "2Mi"), pod_using("7", phase="Succeeded")]}
     hard = dict.fromkeys(("pods", "count/pods", "cpu", "requests.cpu", "memory", "limits.cpu", "limits.memory"), "9")
     assert compute_usage(hard, pods) == {
         "pods": "2",
@@ -80,7 +80,7 @@ def test_usage_counts_services_claims_and_generic_objects():
 
 
 def test_usage_respects_scopes_and_skips_unknown_resources():
-    pods = {("", "pods"): [pod(qosClass="BestEffort"), pod(qosClass="Burstable")]}
+    pods = {("", "pods"): [pod_using(qosClass="BestEffort"), pod_using(qosClass="Burstable")]}
     assert compute_usage({"pods": "9"}, pods, scopes=["BestEffort"]) == {"pods": "1"}
     assert compute_usage({"count/tales.example.com": "9", "wishes": "3"}, {}) == {}
 
@@ -101,17 +101,17 @@ def test_only_usage_changes_enqueue_quota():
     def keys(kind, now, before=None):
         return list(controller.map_event_to_keys(SimpleNamespace(type=kind, stored=now, previous=before)))
 
-    assert keys("ADDED", stored(pod())) == []
+    assert keys("ADDED", stored(pod_using())) == []
     assert keys("ADDED", stored(quota(), group_resource=("", "resourcequotas"))) == ["ns/q"]
-    assert keys("ADDED", stored(pod())) == ["ns/q"]
-    assert keys("ADDED", stored(pod(), "other")) == []
-    assert keys("MODIFIED", stored(pod("2", phase="Pending")), stored(pod("1"))) == []
-    assert keys("MODIFIED", stored(pod(phase="Failed")), stored(pod())) == ["ns/q"]
-    assert keys("DELETED", stored(pod()), stored(pod())) == ["ns/q"]
-    assert keys("DELETED", stored(pod(phase="Failed")), stored(pod(phase="Failed"))) == []
+    assert keys("ADDED", stored(pod_using())) == ["ns/q"]
+    assert keys("ADDED", stored(pod_using(), "other")) == []
+    assert keys("MODIFIED", stored(pod_using("2", phase="Pending")), stored(pod_using("1"))) == []
+    assert keys("MODIFIED", stored(pod_using(phase="Failed")), stored(pod_using())) == ["ns/q"]
+    assert keys("DELETED", stored(pod_using()), stored(pod_using())) == ["ns/q"]
+    assert keys("DELETED", stored(pod_using(phase="Failed")), stored(pod_using(phase="Failed"))) == []
     assert keys("ADDED", stored({"metadata": {"name": "s"}}, group_resource=("", "services"))) == []
     assert keys("DELETED", stored(quota(), group_resource=("", "resourcequotas"))) == []
-    assert keys("ADDED", stored(pod())) == []
+    assert keys("ADDED", stored(pod_using())) == []
 
 
 def quota_manifest(hard):

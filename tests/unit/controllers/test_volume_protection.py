@@ -28,7 +28,7 @@ def claim(deleting=True, **spec):
     return protected("disk", "kubernetes.io/pvc-protection", deleting, "default", **spec)
 
 
-def pod(volumes, node="a"):
+def pod_with_volumes(volumes, node="a"):
     return objects.stored_pod("web", uid="u", spec={"nodeName": node, "volumes": volumes})
 
 
@@ -57,24 +57,27 @@ def test_unused_claim_is_released():
     ],
 )
 def test_claim_is_protected_only_by_scheduled_pod_that_mounts_it(volumes, node, is_released):
-    lister = FakeLister({CLAIMS: [claim()], PODS: [pod(volumes, node)]})
+    lister = FakeLister({CLAIMS: [claim()], PODS: [pod_with_volumes(volumes, node)]})
     controller = ClaimProtectionController()
-    list(controller.map_to_keys(PODS, pod(volumes, node), lister))
+    list(controller.map_to_keys(PODS, pod_with_volumes(volumes, node), lister))
     assert bool(controller.reconcile("default/disk", lister, NOW).actions) is is_released
 
 
 def test_late_event_for_replaced_pod_does_not_release_its_claim():
-    lister, controller = FakeLister({CLAIMS: [claim()], PODS: [pod(MOUNTED)]}), ClaimProtectionController()
-    for observed in (pod(MOUNTED), pod([]), pod(MOUNTED, node="")):
+    lister, controller = FakeLister({CLAIMS: [claim()], PODS: [pod_with_volumes(MOUNTED)]}), ClaimProtectionController()
+    for observed in (pod_with_volumes(MOUNTED), pod_with_volumes([]), pod_with_volumes(MOUNTED, node="")):
         list(controller.map_to_keys(PODS, observed, lister))
         assert controller.reconcile("default/disk", lister, NOW).actions == ()
 
 
 def test_pod_deletion_enqueues_its_claims():
     controller = ClaimProtectionController()
-    assert list(controller.map_to_keys(PODS, pod(MOUNTED), FakeLister({PODS: [pod(MOUNTED)]}))) == []
+    assert (
+        list(controller.map_to_keys(PODS, pod_with_volumes(MOUNTED), FakeLister({PODS: [pod_with_volumes(MOUNTED)]})))
+        == []
+    )
     ephemeral = [{"name": "cache", "ephemeral": {}}]
-    assert list(controller.map_to_keys(PODS, pod(MOUNTED + ephemeral), FakeLister({}))) == [
+    assert list(controller.map_to_keys(PODS, pod_with_volumes(MOUNTED + ephemeral), FakeLister({}))) == [
         "default/disk",
         "default/web-cache",
     ]
@@ -111,7 +114,7 @@ def test_attributes_class_keeps_finalizer_while_referenced():
 
 @pytest.mark.parametrize(("grace_period", "is_released"), [(30, False), (0, True)])
 def test_ephemeral_claim_is_protected_until_its_pod_has_shut_down(grace_period, is_released):
-    user = pod([{"name": "disk", "ephemeral": {}}])
+    user = pod_with_volumes([{"name": "disk", "ephemeral": {}}])
     user["metadata"] |= {"deletionTimestamp": DELETED, "deletionGracePeriodSeconds": grace_period}
     owned = claim()
     owned["metadata"] |= {"name": "web-disk", "ownerReferences": [{"kind": "Pod", "uid": "u", "controller": True}]}

@@ -17,7 +17,7 @@ from tests.support import objects
 T0 = 1_767_225_600.0
 
 
-def pod(
+def pending_pod(
     *containers: str,
     policy: str = "Always",
     init: tuple[dict[str, Any], ...] = (),

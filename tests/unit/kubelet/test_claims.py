@@ -17,7 +17,7 @@ from kube32_sim.kubelet.takeover.imported_nodes import ImportedNodeType
 from tests.support import objects
 
 
-def pod(claims: str = "", annotations: dict[str, str] | None = None, **spec: Any) -> JsonObject:
+def pod_claiming(claims: str = "", annotations: dict[str, str] | None = None, **spec: Any) -> JsonObject:
     """Build a 1Ki pod from requests such as `gpio=2 uart-1`. The prefix defaults to `esp32.io/`."""
     pairs = (claim.partition("=") for claim in claims.split())
     requests = {name if "/" in name else f"esp32.io/{name}": amount or "1" for name, _, amount in pairs}
@@ -26,7 +26,7 @@ def pod(claims: str = "", annotations: dict[str, str] | None = None, **spec: Any
 
 
 def sized(*resources: JsonObject) -> JsonObject:
-    return pod(containers=[objects.container(resources=item) for item in resources])
+    return pod_claiming(containers=[objects.container(resources=item) for item in resources])
 
 
 def volumes(*names: str) -> list[JsonObject]:
@@ -75,36 +75,36 @@ def test_linear_memory_is_taken_from_shared_pool(resources: list[JsonObject], ki
 
 
 def test_separate_psram_does_not_reduce_memory() -> None:
-    assert admit(board("esp32-s3-psram8"), pod("psram=1Mi")).amounts == {"memory": KIB, PSRAM: 1024 * KIB}
+    assert admit(board("esp32-s3-psram8"), pod_claiming("psram=1Mi")).amounts == {"memory": KIB, PSRAM: 1024 * KIB}
 
 
 def test_memory_is_checked_before_claims() -> None:
     ledger = board("cardputer")
-    reject(ledger, pod("psram=108Ki gpio-19"), "OutOfmemory")
+    reject(ledger, pod_claiming("psram=108Ki gpio-19"), "OutOfmemory")
     grant = admit(ledger, sized({"limits": {"memory": "107Ki"}}))
-    reject(ledger, pod("gpio-19"), "InsufficientMemory")
+    reject(ledger, pod_claiming("gpio-19"), "InsufficientMemory")
     ledger.remove(grant)
-    reject(ledger, pod("gpio-19"))
+    reject(ledger, pod_claiming("gpio-19"))
 
 
 @pytest.mark.parametrize(
     ("name", "obj", "expected"),
     [
-        ("generic", pod("hardware.kube32.io/keyboard=5 example.com/laser i2c-0 rmt-tx=0"), ""),
-        ("generic", pod("gpio=2 esp.io/gpio-1 gpio-1"), "gpio1 gpio2 gpio3"),
-        ("generic", pod("gpio-input-0"), "gpio0"),
-        ("s31-coreboard", pod("gpio-input-61"), "gpio61"),
-        ("generic", pod("adc1-channel-0 adc"), "adc0 adc1"),
-        ("generic", pod("i2c uart"), "i2c0 gpio8 gpio9 uart1 gpio17 gpio18"),
-        ("generic", pod("i2c-bus-1", {"i2c-bus-1": " SDA = 4, scl=5,hz=400000,"}), "i2c1 gpio4 gpio5"),
-        ("generic", pod("rmt-rx", {"rmt-rx": "pin=7,active=high"}), "rmt-rx0 gpio7"),
-        ("generic", pod(volumes=volumes("a" * 32, "a" * 32)), ""),
-        ("generic", pod(initContainers=pod("gpio-19")["spec"]["containers"]), ""),
+        ("generic", pod_claiming("hardware.kube32.io/keyboard=5 example.com/laser i2c-0 rmt-tx=0"), ""),
+        ("generic", pod_claiming("gpio=2 esp.io/gpio-1 gpio-1"), "gpio1 gpio2 gpio3"),
+        ("generic", pod_claiming("gpio-input-0"), "gpio0"),
+        ("s31-coreboard", pod_claiming("gpio-input-61"), "gpio61"),
+        ("generic", pod_claiming("adc1-channel-0 adc"), "adc0 adc1"),
+        ("generic", pod_claiming("i2c uart"), "i2c0 gpio8 gpio9 uart1 gpio17 gpio18"),
+        ("generic", pod_claiming("i2c-bus-1", {"i2c-bus-1": " SDA = 4, scl=5,hz=400000,"}), "i2c1 gpio4 gpio5"),
+        ("generic", pod_claiming("rmt-rx", {"rmt-rx": "pin=7,active=high"}), "rmt-rx0 gpio7"),
+        ("generic", pod_claiming(volumes=volumes("a" * 32, "a" * 32)), ""),
+        ("generic", pod_claiming(initContainers=pod_claiming("gpio-19")["spec"]["containers"]), ""),
         ("generic", sized({"requests": {"cpu": "9"}, "limits": {"esp32.io/gpio-19": "1"}}), ""),
         ("generic", sized({"limits": {"esp32.io/gpio-4": "1"}}), "gpio4"),
-        ("cardputer", pod("gpio i2c"), "i2c0 gpio1 gpio2 gpio10"),
-        ("cardputer", pod("rmt-tx"), "rmt-tx0 gpio44"),
-        ("cardputer", pod(SD, volumes=volumes("a")), ""),
+        ("cardputer", pod_claiming("gpio i2c"), "i2c0 gpio1 gpio2 gpio10"),
+        ("cardputer", pod_claiming("rmt-tx"), "rmt-tx0 gpio44"),
+        ("cardputer", pod_claiming(SD, volumes=volumes("a")), ""),
     ],
 )
 def test_firewall_grants_requested_peripheral_units(name: str, obj: JsonObject, expected: str) -> None:
@@ -114,30 +114,30 @@ def test_firewall_grants_requested_peripheral_units(name: str, obj: JsonObject, 
 @pytest.mark.parametrize(
     ("name", "obj", "message"),
     [
-        ("generic", pod("gpio-0"), "GPIO 0 is reserved"),
-        ("generic", pod("gpio-0 gpio-input-0"), "GPIO 0 is reserved"),
-        ("generic", pod("gpio-input-61"), "GPIO 61 is reserved"),
-        ("s31-coreboard", pod("gpio-61"), "GPIO 61 is reserved"),
-        ("generic", pod("esp.io/gpio-19=0"), "GPIO 19 is reserved"),
-        ("generic", pod("gpio-x"), "must be followed by a number"),
-        ("generic", pod("gpio=33 gpio-1"), "requested 33, available 32"),
-        ("generic", pod("uart-0"), "UART 0 is reserved"),
-        ("generic", pod("uart-2"), 'kube32.io/uart-2 to "tx=<pin>,rx=<pin>"'),
-        ("generic", pod("i2c=2"), "no default pins for i2c-bus-1"),
-        ("generic", pod("i2c", {"i2c-bus-0": "sda=1"}), "kube32.io/i2c-bus-0 is invalid"),
-        ("generic", pod("rmt-tx"), "no default pins for rmt-tx"),
-        ("generic", pod("rmt-tx", {"rmt-tx": "pin=44"}), "GPIO 44 (rmt-tx) is reserved"),
-        ("generic", pod(SD, volumes=volumes("a")), "microSD"),
-        ("generic", pod(volumes=volumes("a", "b")), "only one volume claim"),
-        ("generic", pod(volumes=volumes("a.b")), "1 to 32"),
-        ("generic", pod(volumes=volumes("a" * 33)), "1 to 32"),
-        ("cardputer", pod(SD), "requires a persistentVolumeClaim"),
-        ("cardputer", pod(containers=[{"securityContext": {"capabilities": {"add": ["SD"]}}}]), "requires a"),
-        ("cardputer", pod("rmt-tx=2"), "only one channel"),
-        ("cardputer", pod("rmt-rx", {"rmt-rx": "pin=44"}), "GPIO 44 (rmt-rx) is reserved"),
-        ("cardputer", pod("adc1-channel-2"), "ADC1 channel 2 is reserved"),
-        ("cardputer", pod("i2c-bus-1"), "I2C bus 1 is reserved"),
-        ("cardputer", pod("i2c uart"), "GPIO 2 (uart-1) twice"),
+        ("generic", pod_claiming("gpio-0"), "GPIO 0 is reserved"),
+        ("generic", pod_claiming("gpio-0 gpio-input-0"), "GPIO 0 is reserved"),
+        ("generic", pod_claiming("gpio-input-61"), "GPIO 61 is reserved"),
+        ("s31-coreboard", pod_claiming("gpio-61"), "GPIO 61 is reserved"),
+        ("generic", pod_claiming("esp.io/gpio-19=0"), "GPIO 19 is reserved"),
+        ("generic", pod_claiming("gpio-x"), "must be followed by a number"),
+        ("generic", pod_claiming("gpio=33 gpio-1"), "requested 33, available 32"),
+        ("generic", pod_claiming("uart-0"), "UART 0 is reserved"),
+        ("generic", pod_claiming("uart-2"), 'kube32.io/uart-2 to "tx=<pin>,rx=<pin>"'),
+        ("generic", pod_claiming("i2c=2"), "no default pins for i2c-bus-1"),
+        ("generic", pod_claiming("i2c", {"i2c-bus-0": "sda=1"}), "kube32.io/i2c-bus-0 is invalid"),
+        ("generic", pod_claiming("rmt-tx"), "no default pins for rmt-tx"),
+        ("generic", pod_claiming("rmt-tx", {"rmt-tx": "pin=44"}), "GPIO 44 (rmt-tx) is reserved"),
+        ("generic", pod_claiming(SD, volumes=volumes("a")), "microSD"),
+        ("generic", pod_claiming(volumes=volumes("a", "b")), "only one volume claim"),
+        ("generic", pod_claiming(volumes=volumes("a.b")), "1 to 32"),
+        ("generic", pod_claiming(volumes=volumes("a" * 33)), "1 to 32"),
+        ("cardputer", pod_claiming(SD), "requires a persistentVolumeClaim"),
+        ("cardputer", pod_claiming(containers=[{"securityContext": {"capabilities": {"add": ["SD"]}}}]), "requires a"),
+        ("cardputer", pod_claiming("rmt-tx=2"), "only one channel"),
+        ("cardputer", pod_claiming("rmt-rx", {"rmt-rx": "pin=44"}), "GPIO 44 (rmt-rx) is reserved"),
+        ("cardputer", pod_claiming("adc1-channel-2"), "ADC1 channel 2 is reserved"),
+        ("cardputer", pod_claiming("i2c-bus-1"), "I2C bus 1 is reserved"),
+        ("cardputer", pod_claiming("i2c uart"), "GPIO 2 (uart-1) twice"),
     ],
 )
 def test_firewall_rejects_invalid_claims(name: str, obj: JsonObject, message: str) -> None:
@@ -150,31 +150,31 @@ def test_firewall_rejects_invalid_claims(name: str, obj: JsonObject, message: st
 )
 def test_peripheral_units_are_exclusive_until_released(first: str, second: str) -> None:
     ledger = board("cardputer")
-    grant = admit(ledger, pod(first))
-    assert reject(ledger, pod(second)).endswith("already claimed by n/p")
+    grant = admit(ledger, pod_claiming(first))
+    assert reject(ledger, pod_claiming(second)).endswith("already claimed by n/p")
     ledger.remove(grant)
-    admit(ledger, pod(second))
+    admit(ledger, pod_claiming(second))
 
 
 def test_allocatable_counts_bus_pins_but_not_infrared_led() -> None:
     ledger = board("cardputer")
-    free = ledger.compute_allocatable([admit(ledger, pod("i2c rmt-tx"))])
+    free = ledger.compute_allocatable([admit(ledger, pod_claiming("i2c rmt-tx"))])
     assert [free[f"esp32.io/{name}"] for name in ("gpio", "i2c", "uart", "rmt-tx")] == [9, 0, 1, 3]
 
 
 def test_restored_counted_claims_do_not_take_named_pins() -> None:
     ledger, restored = board("generic"), []
-    for obj in sorted([pod("gpio"), pod("gpio-1")], key=get_grant_restore_sort_key):
+    for obj in sorted([pod_claiming("gpio"), pod_claiming("gpio-1")], key=get_grant_restore_sort_key):
         ledger.add(grant := ledger.restore(obj))
         restored.append((obj, units(grant)))
-    assert restored == [(pod("gpio-1"), {"gpio1"}), (pod("gpio"), {"gpio2"})]
+    assert restored == [(pod_claiming("gpio-1"), {"gpio1"}), (pod_claiming("gpio"), {"gpio2"})]
 
 
 def test_imported_board_checks_only_counts() -> None:
     amounts = {"memory": 9 * KIB, "esp32.io/gpio": 1}
     ledger = select_platform(ImportedNodeType("imported", is_board=True, allocatable_amounts=amounts)).create_ledger()
-    admit(ledger, pod("gpio-19"))
-    assert reject(ledger, pod("gpio")).endswith("requested 1, available 0")
+    admit(ledger, pod_claiming("gpio-19"))
+    assert reject(ledger, pod_claiming("gpio")).endswith("requested 1, available 0")
 
 
 @pytest.mark.parametrize(
@@ -188,11 +188,11 @@ def test_runtime_overhead_is_added_to_the_memory_of_each_pod(name: str, expected
     node_type = get_builtin_node_types()[name]
     assert node_type.chip is not None
     separate_pools = replace(node_type, chip=replace(node_type.chip, shared_pool=False))
-    assert admit(BoardLedger(separate_pools, overhead=20 * KIB), pod("psram=4Ki")).amounts == expected
+    assert admit(BoardLedger(separate_pools, overhead=20 * KIB), pod_claiming("psram=4Ki")).amounts == expected
 
 
 def test_board_usage_counts_the_pins_of_buses_only_for_a_known_board() -> None:
-    pods = [pod("i2c"), pod("gpio=3")]
+    pods = [pod_claiming("i2c"), pod_claiming("gpio=3")]
     unknown = compute_board_usage(pods)
     assert (unknown["memory"], unknown["esp32.io/i2c"], unknown["esp32.io/gpio"]) == (2 * KIB, 1, 3)
     assert compute_board_usage(pods, get_builtin_node_types()["esp32-s3"])["esp32.io/gpio"] == 5

@@ -8,7 +8,7 @@ from kube32_sim.kubelet.linux.predicates import PredicateLedger
 from kube32_sim.kubelet.node_types import get_builtin_node_types
 from kube32_sim.kubelet.state.grant import ResourceGrant
 from tests.support import objects
-from tests.unit.kubelet.pods import pod, simulate
+from tests.unit.kubelet.pods import pending_pod, simulate
 
 
 @pytest.fixture
@@ -17,7 +17,7 @@ def ledger() -> PredicateLedger:
 
 
 def with_host_port(address: str) -> JsonObject:
-    return pod(containers=[objects.container(ports=[{"containerPort": 80, "hostPort": 80, "hostIP": address}])])
+    return pending_pod(containers=[objects.container(ports=[{"containerPort": 80, "hostPort": 80, "hostIP": address}])])
 
 
 @pytest.mark.parametrize(("address", "is_admitted"), [("10.0.0.1", False), ("10.0.0.2", True), ("0.0.0.0", False)])
@@ -29,7 +29,7 @@ def test_host_ports_conflict_only_on_the_same_address(ledger: PredicateLedger, a
 
 def test_allowed_sysctls_can_be_written_with_slashes(ledger: PredicateLedger) -> None:
     node = {"metadata": {"name": "n", "annotations": {"sim.kube32.io/allowed-unsafe-sysctls": "net/core/*"}}}
-    obj = pod(securityContext={"sysctls": [{"name": "net.core.somaxconn", "value": "1024"}]})
+    obj = pending_pod(securityContext={"sysctls": [{"name": "net.core.somaxconn", "value": "1024"}]})
     assert isinstance(ledger.check(obj, node), ResourceGrant)
 
 
@@ -41,6 +41,6 @@ def test_pod_above_its_request_is_evicted_before_a_larger_pod_within_its_request
 
 def test_container_keeps_all_its_probes_after_they_have_run() -> None:
     probe = {"tcpSocket": {"port": 80}}
-    obj = pod(containers=[objects.container(startupProbe=probe, readinessProbe=probe, livenessProbe=probe)])
+    obj = pending_pod(containers=[objects.container(startupProbe=probe, readinessProbe=probe, livenessProbe=probe)])
     (container,) = simulate(obj, 30).state.containers
     assert [state.kind for state in container.probes if state.passing] == ["startup", "readiness", "liveness"]

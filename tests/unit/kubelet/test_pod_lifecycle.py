@@ -13,13 +13,13 @@ from kube32_sim.kubelet.pods.transitions import reject_pod
 from kube32_sim.kubelet.runtime.unsimulated import STDIN_ONCE_SECONDS
 from kube32_sim.kubelet.state.pod import AdvanceResult, PodLifecycleEvent, ProbeState, create_pod_state
 from kube32_sim.kubelet.state.rejection import Rejection
-from tests.unit.kubelet.pods import T0, advance, deleted, exited, pod, reasons, running_flags, simulate, start
+from tests.unit.kubelet.pods import T0, advance, deleted, exited, pending_pod, reasons, running_flags, simulate, start
 
 SIDECAR = {"name": "log", "image": "log:1", "restartPolicy": "Always"}
 
 
 def test_containers_start_in_order_with_kubelet_events() -> None:
-    events = start(pod("app", init=({"name": "prepare", "image": "prepare:1"},))).events
+    events = start(pending_pod("app", init=({"name": "prepare", "image": "prepare:1"},))).events
     present = "already present on machine and can be accessed by the pod"
     assert events == (
         PodLifecycleEvent("Normal", "Pulled", f'Container image "prepare:1" {present}', "spec.initContainers{prepare}"),
@@ -32,19 +32,21 @@ def test_containers_start_in_order_with_kubelet_events() -> None:
 
 
 def test_long_running_pod_is_not_requeued() -> None:
-    step = simulate(pod(), 0, 86400)
+    step = simulate(pending_pod(), 0, 86400)
     assert running_flags(step.state) == [True]
-    assert step == AdvanceResult(start(pod()).state._replace(updated_at=T0 + 86400))
+    assert step == AdvanceResult(start(pending_pod()).state._replace(updated_at=T0 + 86400))
 
 
 def test_init_containers_complete_and_sidecars_keep_running() -> None:
-    prepare, log = start(pod("app", init=({"name": "prepare", "image": "prepare:1"}, SIDECAR))).state.init_containers
+    prepare, log = start(
+        pending_pod("app", init=({"name": "prepare", "image": "prepare:1"}, SIDECAR))
+    ).state.init_containers
     assert prepare.terminated == exited(0, 0, 0, "prepare")
     assert log.running is not None
 
 
 def test_container_exits_after_run_seconds_with_exit_code() -> None:
-    obj = pod(policy="Never", annotations={"run-seconds": "3", "exit-code": "7"})
+    obj = pending_pod(policy="Never", annotations={"run-seconds": "3", "exit-code": "7"})
     assert simulate(obj, 0).requeue_at == T0 + 3
     assert running_flags(simulate(obj, 2.9).state) == [True]
     step = simulate(obj, 2.9, 5)
@@ -65,7 +67,7 @@ def test_container_exits_after_run_seconds_with_exit_code() -> None:
     ],
 )
 def test_restart_depends_on_policy_and_exit_code(policy: str, code: str, restarts: bool) -> None:
-    step = simulate(pod(policy=policy, annotations={"run-seconds": "5", "exit-code": code}), 5)
+    step = simulate(pending_pod(policy=policy, annotations={"run-seconds": "5", "exit-code": code}), 5)
     assert running_flags(step.state) == [restarts]
     assert step.state.containers[0].restarts == int(restarts)
 
@@ -88,13 +90,13 @@ def test_container_restart_policy_and_rules_override_pod_policy(
     policy: str, overrides: dict[str, Any], code: str, restarts: bool
 ) -> None:
     rules = [{"action": "Restart", "exitCodes": codes} for codes in overrides.get("restartPolicyRules", ())]
-    obj = pod(policy=policy, annotations={"run-seconds": "5", "exit-code": code})
+    obj = pending_pod(policy=policy, annotations={"run-seconds": "5", "exit-code": code})
     obj["spec"]["containers"][0] |= {**overrides, **({"restartPolicyRules": rules} if rules else {})}
     assert running_flags(simulate(obj, 5).state) == [restarts]
 
 
 def test_backoff_doubles_from_ten_seconds_to_five_minutes() -> None:
-    obj = pod(annotations={"run-seconds": "0", "exit-code": "1"})
+    obj = pending_pod(annotations={"run-seconds": "0", "exit-code": "1"})
     state = start(obj).state
     waits, now = [], T0
     for _ in range(9):
@@ -107,7 +109,7 @@ def test_backoff_doubles_from_ten_seconds_to_five_minutes() -> None:
 
 
 def test_long_run_resets_backoff() -> None:
-    obj = pod(annotations={"run-seconds": "5", "exit-code": "1"})
+    obj = pending_pod(annotations={"run-seconds": "5", "exit-code": "1"})
     step = simulate(obj, 5, 10)
     assert step.requeue_at == T0 + 20
     assert reasons(step) == ["BackOff"]
@@ -119,19 +121,19 @@ def test_long_run_resets_backoff() -> None:
 
 
 def test_backoff_event_matches_kubelet() -> None:
-    step = simulate(pod(annotations={"run-seconds": "1"}), 2)
+    step = simulate(pending_pod(annotations={"run-seconds": "1"}), 2)
     message = "Back-off restarting failed container app in pod p_n(u)"
     assert step.events[-1] == PodLifecycleEvent("Warning", "BackOff", message, "spec.containers{app}")
 
 
 def test_ready_after_seconds_schedules_requeue() -> None:
-    obj = pod(annotations={"ready-after-seconds": "2.5"})
+    obj = pending_pod(annotations={"ready-after-seconds": "2.5"})
     assert simulate(obj, 0).requeue_at == T0 + 2.5
     assert simulate(obj, 2.5).requeue_at is None
 
 
 def test_deletion_stops_containers_immediately() -> None:
-    obj = pod("a", "b")
+    obj = pending_pod("a", "b")
     step = simulate(obj, 1)
     step = advance(deleted(obj), step.state, T0 + 4)
     assert [(h.reason, h.message) for h in step.events] == [
@@ -148,7 +150,7 @@ def test_deletion_stops_containers_immediately() -> None:
 
 @pytest.mark.parametrize(("sleep", "grace", "until"), [(5, 30, 5), (60, 30, 30), (5, 0, 0)])
 def test_prestop_sleep_is_capped_by_grace_period(sleep: int, grace: int, until: int) -> None:
-    obj = pod()
+    obj = pending_pod()
     obj["spec"]["containers"][0]["lifecycle"] = {"preStop": {"sleep": {"seconds": sleep}}}
     state = start(obj).state
     step = advance(deleted(obj, grace), state, T0)
@@ -160,7 +162,7 @@ def test_prestop_sleep_is_capped_by_grace_period(sleep: int, grace: int, until: 
 
 
 def test_containers_are_not_restarted_during_deletion() -> None:
-    obj = pod(annotations={"run-seconds": "10"})
+    obj = pending_pod(annotations={"run-seconds": "10"})
     obj["spec"]["containers"][0]["lifecycle"] = {"preStop": {"sleep": {"seconds": 20}}}
     state = start(obj).state
     step = advance(deleted(obj), state, T0)
@@ -170,7 +172,7 @@ def test_containers_are_not_restarted_during_deletion() -> None:
 
 
 def test_deletion_during_backoff_keeps_last_exit_code() -> None:
-    obj = pod(annotations={"run-seconds": "1", "exit-code": "3"})
+    obj = pending_pod(annotations={"run-seconds": "1", "exit-code": "3"})
     step = simulate(obj, 2)
     step = advance(deleted(obj), step.state, T0 + 5)
     assert step.state.containers[0].terminated == exited(3, 1, 2, restarts=1)
@@ -179,7 +181,7 @@ def test_deletion_during_backoff_keeps_last_exit_code() -> None:
 
 
 def test_finished_pod_can_be_deleted_immediately() -> None:
-    obj = pod(policy="Never", annotations={"run-seconds": "1"})
+    obj = pending_pod(policy="Never", annotations={"run-seconds": "1"})
     step = simulate(obj, 2)
     assert not step.can_delete
     assert advance(deleted(obj), step.state, T0 + 9) == AdvanceResult(
@@ -188,12 +190,12 @@ def test_finished_pod_can_be_deleted_immediately() -> None:
 
 
 def test_sidecars_stop_when_containers_finish() -> None:
-    obj = pod(policy="Never", init=(SIDECAR,), annotations={"run-seconds": "2"})
+    obj = pending_pod(policy="Never", init=(SIDECAR,), annotations={"run-seconds": "2"})
     assert simulate(obj, 2).state.init_containers[0].terminated == exited(143, 0, 2, "log")
 
 
 def test_active_deadline_fails_pod() -> None:
-    obj = pod(activeDeadlineSeconds=30)
+    obj = pending_pod(activeDeadlineSeconds=30)
     assert simulate(obj, 0).requeue_at == T0 + 30
     step = simulate(obj, 40)
     message = "Pod was active on the node longer than the specified deadline"
@@ -204,14 +206,14 @@ def test_active_deadline_fails_pod() -> None:
 
 def test_rejected_pod_starts_no_containers() -> None:
     rejection = Rejection("OutOfmemory", "Pod was rejected: Node didn't have enough resource: memory, requested: 2")
-    step = reject_pod(create_pod_state(pod(), T0), rejection, T0)
+    step = reject_pod(create_pod_state(pending_pod(), T0), rejection, T0)
     state = step.state
     assert state.is_terminal
     assert step.events == (
         PodLifecycleEvent("Warning", "OutOfmemory", "Node didn't have enough resource: memory, requested: 2"),
     )
-    assert not advance(pod(), state, T0 + 99).can_delete
-    assert advance(deleted(pod()), state, T0 + 99).can_delete
+    assert not advance(pending_pod(), state, T0 + 99).can_delete
+    assert advance(deleted(pending_pod()), state, T0 + 99).can_delete
 
 
 @pytest.mark.parametrize(
@@ -228,14 +230,14 @@ def test_rejected_pod_starts_no_containers() -> None:
     ],
 )
 def test_invalid_annotation_is_ignored(annotations: dict[str, str]) -> None:
-    obj = pod(annotations=annotations)
+    obj = pending_pod(annotations=annotations)
     state = start(obj).state
-    assert advance(obj, state, T0 + 1).state == simulate(pod(), 1).state
+    assert advance(obj, state, T0 + 1).state == simulate(pending_pod(), 1).state
 
 
 @pytest.mark.parametrize(("policy", "ends"), [("Never", True), ("OnFailure", True), ("Always", False)])
 def test_stdin_once_container_exits_unless_policy_is_always(policy: str, ends: bool) -> None:
-    obj = pod(policy=policy)
+    obj = pending_pod(policy=policy)
     obj["spec"]["containers"][0] |= {"stdin": True, "stdinOnce": True}
     step = simulate(obj, 1)
     assert step.requeue_at == (T0 + STDIN_ONCE_SECONDS if ends else None)
@@ -248,7 +250,7 @@ def test_stdin_once_container_exits_unless_policy_is_always(policy: str, ends: b
 
 
 def test_run_seconds_set_too_late_stops_container_at_last_sync() -> None:
-    obj = pod(policy="Never")
+    obj = pending_pod(policy="Never")
     step = simulate(obj, 60)
     obj["metadata"]["annotations"]["sim.kube32.io/run-seconds"] = "5"
     assert advance(obj, step.state, T0 + 61).state.containers[0].terminated == exited(0, 0, 60)
@@ -256,7 +258,7 @@ def test_run_seconds_set_too_late_stops_container_at_last_sync() -> None:
 
 @pytest.mark.parametrize("policy", ["Always", "OnFailure", "Never"])
 def test_power_loss_fails_pod_regardless_of_restart_policy(policy: str) -> None:
-    obj = pod("a", policy=policy, init=(SIDECAR,))
+    obj = pending_pod("a", policy=policy, init=(SIDECAR,))
     step = fail_after_power_loss(simulate(obj, 10).state, T0 + 10, T0 + 50)
     state = step.state
     (event,) = step.events
@@ -268,7 +270,7 @@ def test_power_loss_fails_pod_regardless_of_restart_policy(policy: str) -> None:
 
 
 def test_power_loss_during_backoff_keeps_last_termination() -> None:
-    obj = pod(annotations={"run-seconds": "1", "exit-code": "3"})
+    obj = pending_pod(annotations={"run-seconds": "1", "exit-code": "3"})
     state = fail_after_power_loss(simulate(obj, 2).state, T0 + 5, T0 + 50).state
     assert state.containers[0].terminated == exited(3, 1, 2, restarts=1)
 
@@ -293,7 +295,7 @@ def test_state_does_not_depend_on_sync_frequency(
     annotations: dict[str, str], policy: str, pauses: list[float], deadline: int | None
 ) -> None:
     spec = {} if deadline is None else {"activeDeadlineSeconds": deadline}
-    obj = pod("a", "b", policy=policy, annotations=annotations, **spec)
+    obj = pending_pod("a", "b", policy=policy, annotations=annotations, **spec)
     step, now, event_count = simulate(obj, 0), T0, 0
     event_count += len(step.events)
     for pause in pauses:
@@ -308,7 +310,7 @@ def test_state_does_not_depend_on_sync_frequency(
 
 
 def test_grace_period_defaults_to_thirty_seconds() -> None:
-    assert get_grace_period(pod()) == 30
+    assert get_grace_period(pending_pod()) == 30
 
 
 def test_probe_fails_after_three_failures_and_passes_after_one_success_by_default() -> None:

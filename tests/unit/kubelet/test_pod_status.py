@@ -15,7 +15,7 @@ from kube32_sim.kubelet.pods.status import build_status_patch
 from kube32_sim.kubelet.pods.transitions import reject_pod
 from kube32_sim.kubelet.state.pod import AdvanceResult, PodState, create_pod_state
 from kube32_sim.kubelet.state.rejection import Rejection
-from tests.unit.kubelet.pods import T0, advance, deleted, pod, simulate, start
+from tests.unit.kubelet.pods import T0, advance, deleted, pending_pod, simulate, start
 
 HOST, IP = "172.16.0.1", "10.128.0.1"
 
@@ -29,7 +29,7 @@ def conditions(status: dict[str, Any]) -> dict[str, tuple[str, str]]:
 
 
 def test_running_pod_has_complete_status() -> None:
-    obj = pod()
+    obj = pending_pod()
     obj["metadata"]["generation"] = 1
     scheduled = {"type": "PodScheduled", "status": "True", "lastTransitionTime": "2025-12-31T23:59:59Z"}
     obj["status"] |= {"qosClass": "BestEffort", "conditions": [scheduled]}
@@ -68,7 +68,7 @@ def test_running_pod_has_complete_status() -> None:
 
 
 def test_ready_condition_lists_unready_containers() -> None:
-    obj = pod("a", "b", annotations={"ready-after-seconds": "5"})
+    obj = pending_pod("a", "b", annotations={"ready-after-seconds": "5"})
     status = status_of(obj, simulate(obj, 1).state)
     assert [container["ready"] for container in status["containerStatuses"]] == [False, False]
     assert conditions(status)["Ready"] == conditions(status)["ContainersReady"] == ("False", "ContainersNotReady")
@@ -81,7 +81,7 @@ def test_ready_condition_lists_unready_containers() -> None:
 
 
 def test_readiness_gate_blocks_ready_condition() -> None:
-    obj = pod(readinessGates=[{"conditionType": "example.com/lit"}])
+    obj = pending_pod(readinessGates=[{"conditionType": "example.com/lit"}])
     status = status_of(obj, simulate(obj, 1).state)
     assert conditions(status)["Ready"] == ("False", "ReadinessGatesNotReady")
     assert conditions(status)["ContainersReady"] == ("True", "")
@@ -93,7 +93,7 @@ def test_readiness_gate_blocks_ready_condition() -> None:
 
 @pytest.mark.parametrize(("code", "phase", "reason"), [("0", "Succeeded", "Completed"), ("2", "Failed", "Error")])
 def test_finished_pod_reports_phase_and_termination(code: str, phase: str, reason: str) -> None:
-    obj = pod(policy="Never", annotations={"run-seconds": "3", "exit-code": code})
+    obj = pending_pod(policy="Never", annotations={"run-seconds": "3", "exit-code": code})
     status = status_of(obj, simulate(obj, 10).state)
     assert status["phase"] == phase
     terminated = status["containerStatuses"][0]["state"]["terminated"]
@@ -106,7 +106,7 @@ def test_finished_pod_reports_phase_and_termination(code: str, phase: str, reaso
 
 
 def test_container_in_backoff_reports_crash_loop_backoff() -> None:
-    obj = pod(annotations={"run-seconds": "1", "exit-code": "1"})
+    obj = pending_pod(annotations={"run-seconds": "1", "exit-code": "1"})
     status = status_of(obj, simulate(obj, 3).state)
     (container,) = status["containerStatuses"]
     assert status["phase"] == "Running"
@@ -122,15 +122,17 @@ def test_container_in_backoff_reports_crash_loop_backoff() -> None:
 
 
 def test_restarted_container_gets_new_id() -> None:
-    obj = pod(annotations={"run-seconds": "1"})
+    obj = pending_pod(annotations={"run-seconds": "1"})
     (container,) = status_of(obj, simulate(obj, 1.5).state)["containerStatuses"]
     assert container["restartCount"] == 1
     assert container["lastState"]["terminated"]["containerID"] != container["containerID"]
 
 
 def test_rejected_pod_reports_failure_reason() -> None:
-    state = reject_pod(create_pod_state(pod(), T0), Rejection("OutOfmemory", "Pod was rejected: too big"), T0).state
-    assert generate_pod_status(pod(), state, HOST, pod_ip="") == {
+    state = reject_pod(
+        create_pod_state(pending_pod(), T0), Rejection("OutOfmemory", "Pod was rejected: too big"), T0
+    ).state
+    assert generate_pod_status(pending_pod(), state, HOST, pod_ip="") == {
         "phase": "Failed",
         "reason": "OutOfmemory",
         "message": "Pod was rejected: too big",
@@ -139,7 +141,9 @@ def test_rejected_pod_reports_failure_reason() -> None:
 
 
 def test_init_container_is_completed_and_sidecar_is_running() -> None:
-    obj = pod(init=({"name": "prepare", "image": "i:1"}, {"name": "log", "image": "l:1", "restartPolicy": "Always"}))
+    obj = pending_pod(
+        init=({"name": "prepare", "image": "i:1"}, {"name": "log", "image": "l:1", "restartPolicy": "Always"})
+    )
     done, sidecar = status_of(obj, simulate(obj, 1).state)["initContainerStatuses"]
     assert done["state"]["terminated"]["reason"] == "Completed"
     assert (done["ready"], done["started"]) == (True, False)
@@ -160,12 +164,12 @@ def test_status_patch_contains_only_changed_fields() -> None:
     "status", [None, {}, {"phase": "Pending"}, {"phase": "Pending", "startTime": format_rfc3339(T0)}]
 )
 def test_unstarted_pod_has_no_state_to_restore(status: dict[str, Any] | None) -> None:
-    assert restore_pod_state({**pod(), "status": status}, T0) is None
+    assert restore_pod_state({**pending_pod(), "status": status}, T0) is None
 
 
 def test_finished_pod_is_restored_as_terminal() -> None:
     for phase in ("Succeeded", "Failed"):
-        state = restore_pod_state({**pod(), "status": {"phase": phase}}, T0)
+        state = restore_pod_state({**pending_pod(), "status": {"phase": phase}}, T0)
         assert state is not None
         assert state.is_terminal
 
@@ -179,7 +183,7 @@ def test_finished_pod_is_restored_as_terminal() -> None:
 def test_restored_state_behaves_like_original(
     policy: str, annotations: dict[str, str], age: int, stopping: bool
 ) -> None:
-    obj = pod("a", "b", policy=policy, annotations=annotations, init=({"name": "i", "image": "i:1"},))
+    obj = pending_pod("a", "b", policy=policy, annotations=annotations, init=({"name": "i", "image": "i:1"},))
     step = simulate(obj, age)
     obj["status"] = status_of(obj, step.state)
     state = restore_pod_state(obj, T0 + age)
@@ -196,7 +200,7 @@ def without_state(step: AdvanceResult) -> tuple[Any, ...]:
 
 
 def test_conditions_from_other_components_are_preserved() -> None:
-    obj = pod()
+    obj = pending_pod()
     target = {"type": "DisruptionTarget", "status": "True", "reason": "DeletionByTaintManager"}
     obj["status"]["conditions"] = [{"type": "Ready", "status": "False", "reason": "x"}, target]
     state = start(obj).state
@@ -207,7 +211,7 @@ def test_conditions_from_other_components_are_preserved() -> None:
 
 
 def test_container_restarts_if_its_state_is_restored_from_the_status_of_its_exit() -> None:
-    obj = pod(annotations={"run-seconds": "3", "exit-code": "1"})
+    obj = pending_pod(annotations={"run-seconds": "3", "exit-code": "1"})
     (exited,) = simulate(obj, 3).checkpoints
     obj["status"] = status_of(obj, exited)
     assert "terminated" in obj["status"]["containerStatuses"][0]["state"]
@@ -218,7 +222,7 @@ def test_container_restarts_if_its_state_is_restored_from_the_status_of_its_exit
 
 def test_stopped_sidecar_does_not_restart_if_a_pod_that_is_done_is_restored() -> None:
     sidecar = {"name": "log", "image": "log:1", "restartPolicy": "Always"}
-    obj = pod(policy="Never", init=(sidecar,), annotations={"run-seconds": "3"})
+    obj = pending_pod(policy="Never", init=(sidecar,), annotations={"run-seconds": "3"})
     obj["status"] = status_of(obj, simulate(obj, 3).checkpoints[-1])
     assert "terminated" in obj["status"]["initContainerStatuses"][0]["state"]
     restored = restore_pod_state(obj, T0 + 3)
@@ -228,7 +232,7 @@ def test_stopped_sidecar_does_not_restart_if_a_pod_that_is_done_is_restored() ->
 
 
 def test_restored_pull_counts_from_the_start_of_the_pod() -> None:
-    obj = pod("pulling", "running")
+    obj = pending_pod("pulling", "running")
     obj["status"] |= {
         "startTime": format_rfc3339(T0),
         "containerStatuses": [

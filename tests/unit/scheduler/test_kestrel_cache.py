@@ -12,7 +12,7 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
-from tests.integration.features.preview.translated import node_object, pod_object
+from tests.integration.features.preview.translated import node_object, pod_from_kestrel
 from tests.support.seeds import seeds
 from tests.unit.kestrel.sequences import PRESETS, SequenceGenerator
 
@@ -52,7 +52,9 @@ class Churn:
         name = f"p{self.rng.randrange(12)}"
         self.pods.pop(name, None)  # Simulate a pod that is recreated without a delete event.
         uid = f"uid-{next(self.uids)}"
-        pod = pod_object(name, self.writer.pod_spec(), uid=uid, generation=1, creationTimestamp="2026-01-01T00:00:00Z")
+        pod = pod_from_kestrel(
+            name, self.writer.pod_spec(), uid=uid, generation=1, creationTimestamp="2026-01-01T00:00:00Z"
+        )
         self.store(name, pod)
 
     def move_pod(self) -> None:
@@ -97,7 +99,7 @@ class Churn:
     def probe(self) -> JsonObject:
         """Build a random pod that never preempts, because a rebuilt cache does not know the order of victims."""
         spec = {**self.writer.pod_spec(), "preemption": "Never"}
-        return pod_object("probe", spec, uid="probe", generation=1)
+        return pod_from_kestrel("probe", spec, uid="probe", generation=1)
 
 
 @pytest.mark.parametrize("seed", seeds(range(20)))

@@ -10,7 +10,7 @@ from kube32_sim.kestrel import filters
 from kube32_sim.kestrel.filters import REASON_NODE_NAME, REASON_NODE_SELECTOR, format_fit_error
 from kube32_sim.scheduler.kube32.model import KUBE32, NOT_READY, UNSCHEDULABLE, compute_pod_request, read_node
 from tests.support.objects import AMPLE_RESOURCES
-from tests.support.scheduling_objects import container, node, pod
+from tests.support.scheduling_objects import container, defaulted_pod, node
 
 
 def evaluate(resources, request):
@@ -19,7 +19,7 @@ def evaluate(resources, request):
 
 def score_or_reason(requests, *, spec=None, **node_args):
     node_args.setdefault("allocatable", AMPLE_RESOURCES)
-    request = compute_pod_request(pod("p", requests, **(spec or {}))["spec"])
+    request = compute_pod_request(defaulted_pod("p", requests, **(spec or {}))["spec"])
     return evaluate(read_node(node("n", **node_args)), request)
 
 

@@ -13,7 +13,7 @@ from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.interface import Decision
 from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
 from kube32_sim.scheduler.kube32.model import KUBE32, compute_pod_request, read_node
-from tests.support.scheduling_objects import container, node, pod
+from tests.support.scheduling_objects import container, defaulted_pod, node
 from tests.support.seeds import seeds
 
 NODE_RESOURCES = {"memory": "100Ki", "esp32.io/gpio": "10"}
@@ -88,7 +88,9 @@ class Cluster:
             del self.pods[key]
             self.cache.drop_pod(key)
             return
-        obj = pod(name, **(self.random_spec() if old is None else {"containers": old[0]["spec"]["containers"]}))
+        obj = defaulted_pod(
+            name, **(self.random_spec() if old is None else {"containers": old[0]["spec"]["containers"]})
+        )
         node_name = rng.choice(("", *(f"n{i}" for i in range(7))))
         if node_name:
             obj["spec"]["nodeName"] = node_name
@@ -124,22 +126,22 @@ def test_decisions_match_reference_after_every_change(seed, mode, monkeypatch):
 
 def test_only_unbound_schedulable_pods_are_waiting():
     cache = SchedulerCache(Kube32Algorithm.model)
-    cache.put_pod(pod("a", schedulingGates=[{"name": "ignored"}]), 1)
-    cache.put_pod(pod("bound", node_name="n"), 4)
-    cache.put_pod(pod("done", phase="Failed"), 5)
-    terminating = pod("leaving")
+    cache.put_pod(defaulted_pod("a", schedulingGates=[{"name": "ignored"}]), 1)
+    cache.put_pod(defaulted_pod("bound", node_name="n"), 4)
+    cache.put_pod(defaulted_pod("done", phase="Failed"), 5)
+    terminating = defaulted_pod("leaving")
     terminating["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
     cache.put_pod(terminating, 6)
     assert list(cache.waiting) == ["default/a"]
-    cache.put_pod(pod("a", node_name="n"), 7)
+    cache.put_pod(defaulted_pod("a", node_name="n"), 7)
     assert not cache.waiting
 
 
 def test_recreated_pod_replaces_old_requests():
     cache = SchedulerCache(Kube32Algorithm.model)
     cache.put_node(node("n", allocatable=NODE_RESOURCES), 1)
-    cache.put_pod(pod("a", {"memory": "20Ki"}, node_name="n"), 2)
-    recreated = pod("a", {"memory": "50Ki"}, node_name="n")
+    cache.put_pod(defaulted_pod("a", {"memory": "20Ki"}, node_name="n"), 2)
+    recreated = defaulted_pod("a", {"memory": "50Ki"}, node_name="n")
     recreated["metadata"]["uid"] = "another"
     cache.put_pod(recreated, 3)
     assert cache.table.nodes["n"].free[0] == 50 * 1024
@@ -148,7 +150,7 @@ def test_recreated_pod_replaces_old_requests():
 def test_known_limitation_any_node_write_stops_subtracting_running_pods():
     cache = SchedulerCache(Kube32Algorithm.model)
     cache.put_node(node("n", allocatable=NODE_RESOURCES), 1)
-    cache.put_pod(pod("a", {"memory": "20Ki"}, node_name="n", phase="Running"), 2)
+    cache.put_pod(defaulted_pod("a", {"memory": "20Ki"}, node_name="n", phase="Running"), 2)
     assert cache.table.nodes["n"].free[0] == 80 * 1024
     cache.put_node(node("n", allocatable=NODE_RESOURCES, labels={"just": "a label"}), 3)
     assert cache.table.nodes["n"].free[0] == 100 * 1024
@@ -178,7 +180,7 @@ def test_identical_pods_reevaluate_only_changed_nodes(monkeypatch):
         cache.put_node(node(f"n{number:03}", allocatable=NODE_RESOURCES), number + 1)
     evaluated, placements = record_evaluations(cache, monkeypatch), []
     for number in range(100):
-        new = pod(f"p{number:03}", {"memory": "3Ki"})
+        new = defaulted_pod(f"p{number:03}", {"memory": "3Ki"})
         placements.append(algorithm.decide(PodSpec(compute_pod_request(new["spec"]))).node)
         new["spec"]["nodeName"] = placements[-1]
         cache.put_pod(new, 1000 + number)
@@ -203,7 +205,7 @@ def test_rolled_back_node_report_subtracts_its_pods_again(mode):
     cache = algorithm.cache
     allocatable = {"memory": "100Ki", "esp32.io/gpio": "10"}
     obj = node("n", allocatable=allocatable, capacity=allocatable)
-    bound = pod("a", containers=[container({"memory": "60Ki"})], nodeName="n")
+    bound = defaulted_pod("a", containers=[container({"memory": "60Ki"})], nodeName="n")
     bound["status"]["phase"] = "Running"
     request = compute_pod_request({"containers": [container({"memory": "60Ki"})]})
     cache.put_node(obj, 1)

@@ -9,6 +9,7 @@ from kube32_sim.features.preview.questions.how_many.capacity import Template
 from kube32_sim.features.preview.results import CandidatePod
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
+from tests.support.objects import stored_pod
 
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
@@ -61,7 +62,7 @@ class StateGenerator:
             kind = rng.choice(("podAffinity", "podAntiAffinity"))
             match, key = {"app": rng.choice(("x", "y"))}, rng.choice((HOSTNAME_LABEL, ZONE_LABEL))
             spec["affinity"] = {kind: {REQUIRED: [{"labelSelector": {"matchLabels": match}, "topologyKey": key}]}}
-        return {"metadata": {"name": name, "namespace": "default", "uid": name, "labels": labels}, "spec": spec}
+        return stored_pod(name, uid=name, labels=labels, spec=spec)
 
     def _container(self, number: int, kestrel: bool, hard: bool) -> JsonObject:
         rng = self.rng

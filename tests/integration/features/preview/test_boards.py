@@ -11,7 +11,7 @@ from tests.integration.features.preview.helpers import board, create_placer, sim
 from tests.support import objects
 
 
-def pod(name: str, node: str = "", revision: int = 1, phase: str = "Running", **amounts: str) -> JsonObject:
+def pod_claiming(name: str, node: str = "", revision: int = 1, phase: str = "Running", **amounts: str) -> JsonObject:
     requests = {
         key if key in ("memory", "cpu") else f"esp32.io/{key.replace('_', '-')}": text for key, text in amounts.items()
     }
@@ -22,8 +22,8 @@ def pod(name: str, node: str = "", revision: int = 1, phase: str = "Running", **
     return obj
 
 
-def new_pod(name: str, **amounts: str) -> JsonObject:
-    return {**pod(name, **amounts), "metadata": {"name": name, "namespace": "default"}}
+def unstored_pod(name: str, **amounts: str) -> JsonObject:
+    return {**pod_claiming(name, **amounts), "metadata": {"name": name, "namespace": "default"}}
 
 
 def allocatable(state: ClusterState) -> JsonObject:
@@ -32,8 +32,8 @@ def allocatable(state: ClusterState) -> JsonObject:
 
 
 def test_releasing_running_pods_restores_board_allocatable() -> None:
-    running = pod("a", "b0", memory="40Ki", gpio_5="1", gpio_6="1")
-    starting = pod("b", "b0", phase="Pending", memory="40Ki")
+    running = pod_claiming("a", "b0", memory="40Ki", gpio_5="1", gpio_6="1")
+    starting = pod_claiming("b", "b0", phase="Pending", memory="40Ki")
     state = ClusterState([board("b0", memory="248Ki", gpio="32")], [])
     released = allocatable(release_pods(state, [running, starting]))
     assert released["memory"] == str(288 * 1024), "the second pod is not in the report"
@@ -43,17 +43,17 @@ def test_releasing_running_pods_restores_board_allocatable() -> None:
 
 def test_remaining_pods_are_not_counted_twice_after_release() -> None:
     """The adjusted report includes all running pods, even those written after the real report."""
-    remaining, replaced = pod("a", "b0", 9, memory="40Ki"), pod("b", "b0", 8, memory="40Ki")
+    remaining, replaced = pod_claiming("a", "b0", 9, memory="40Ki"), pod_claiming("b", "b0", 8, memory="40Ki")
     state = ClusterState([board("b0", memory="208Ki")], [remaining])
     place = create_placer("kube32", release_pods(state, [replaced]), [])
-    assert place(CandidatePod(new_pod("c", memory="248Ki"))) == "b0"
+    assert place(CandidatePod(unstored_pod("c", memory="248Ki"))) == "b0"
 
 
 def test_both_profiles_count_existing_pods_once() -> None:
-    state = ClusterState([board("b0", memory="248Ki")], [pod("a", "b0", memory="40Ki")])
+    state = ClusterState([board("b0", memory="248Ki")], [pod_claiming("a", "b0", memory="40Ki")])
     assert allocatable(release_pods(state, []))["memory"] == "248Ki"
     assert allocatable(release_pods(state, state.pods))["memory"] == str(288 * 1024)
-    candidates = [CandidatePod(pod("new", memory="248Ki")), CandidatePod(pod("more", memory="1"))]
+    candidates = [CandidatePod(pod_claiming("new", memory="248Ki")), CandidatePod(pod_claiming("more", memory="1"))]
     for profile in ("kube32", "kestrel"):
         assert list(map(create_placer(profile, state, candidates), candidates)) == ["b0", ""]
 
@@ -66,16 +66,19 @@ def build_newer_board() -> JsonObject:
 
 @pytest.mark.parametrize("profile", ["kube32", "kestrel"])
 def test_running_pods_are_subtracted_from_the_constant_memory_of_newer_firmware(profile: str) -> None:
-    state = ClusterState([build_newer_board()], [pod("a", "b0", memory="64Ki", gpio="2")])
+    state = ClusterState([build_newer_board()], [pod_claiming("a", "b0", memory="64Ki", gpio="2")])
     released = allocatable(release_pods(state, state.pods))
     assert (released["memory"], released["esp32.io/gpio"]) == ("107Ki", "34")
-    candidates = [CandidatePod(pod("large", memory="48Ki")), CandidatePod(pod("small", memory="43Ki"))]
+    candidates = [
+        CandidatePod(pod_claiming("large", memory="48Ki")),
+        CandidatePod(pod_claiming("small", memory="43Ki")),
+    ]
     assert list(map(create_placer(profile, state, candidates), candidates)) == ["", "b0"]
 
 
 async def test_simulated_kubelet_keeps_the_memory_of_newer_firmware_constant() -> None:
-    state = ClusterState([build_newer_board()], [pod("a", "b0", memory="48Ki")])
-    pods = [new_pod(name, memory="25Ki") for name in "bcd"]
+    state = ClusterState([build_newer_board()], [pod_claiming("a", "b0", memory="48Ki")])
+    pods = [unstored_pod(name, memory="25Ki") for name in "bcd"]
     assert [node for node, _ in await simulate_pods(state, *pods)] == ["b0", "b0", ""]
 
 
@@ -84,7 +87,7 @@ def test_release_does_not_change_allocatable_of_ordinary_node() -> None:
         "metadata": {"name": "vm", "labels": {}, "resourceVersion": "5"},
         "status": {"allocatable": {"memory": "100Mi", "cpu": "1"}, "capacity": {"memory": "100Mi", "cpu": "1"}},
     }
-    state = ClusterState([node], [pod("a", "vm", memory="40Mi")])
+    state = ClusterState([node], [pod_claiming("a", "vm", memory="40Mi")])
     assert allocatable(release_pods(state, state.pods))["memory"] == "100Mi"
 
 
@@ -99,25 +102,30 @@ def test_release_does_not_change_allocatable_of_ordinary_node() -> None:
 )
 async def test_simulation_and_search_report_the_same_kubelet_rejection(amounts: dict[str, str], reason: str) -> None:
     state = ClusterState(
-        [board("b0")], [pod("holds", "b0", gpio_5="1"), pod("done", "b0", phase="Succeeded", gpio_6="1")]
+        [board("b0")],
+        [pod_claiming("holds", "b0", gpio_5="1"), pod_claiming("done", "b0", phase="Succeeded", gpio_6="1")],
     )
     note = f"b0 rejects the pod: CapabilityAdmissionFailed ({reason})" if reason else ""
-    assert create_dry_run(state, "kube32", []).find_kubelet_rejection(pod("new", **amounts), "b0") == note
-    ((node, simulated),) = await simulate_pods(state, new_pod("new", **amounts))
+    assert create_dry_run(state, "kube32", []).find_kubelet_rejection(pod_claiming("new", **amounts), "b0") == note
+    ((node, simulated),) = await simulate_pods(state, unstored_pod("new", **amounts))
     assert (node, bool(simulated), reason in simulated) == ("b0", bool(reason), True)
 
 
 def test_pod_of_a_search_holds_its_pin_until_it_is_rolled_back() -> None:
     scheduler = create_dry_run(ClusterState([board("b0")], []), "kube32", [])
     with scheduler.cache.transaction():
-        assert scheduler.schedule(pod("a", gpio_5="1")).node == "b0"
-        assert "GPIO 5 already claimed by default/a" in scheduler.schedule(pod("b", gpio_5="1"))
-    assert scheduler.schedule(pod("b", gpio_5="1")).node == "b0"
+        assert scheduler.schedule(pod_claiming("a", gpio_5="1")).node == "b0"
+        assert "GPIO 5 already claimed by default/a" in scheduler.schedule(pod_claiming("b", gpio_5="1"))
+    assert scheduler.schedule(pod_claiming("b", gpio_5="1")).node == "b0"
 
 
 async def test_pod_with_node_name_bypasses_scheduler_and_uses_resources() -> None:
-    state = ClusterState([board("b0", memory="100Ki")], [pod("old", "b0", memory="188Ki")])
-    pods = [new_pod("a", node="b0", memory="80Ki"), new_pod("b", memory="30Ki"), new_pod("c", node="b0", memory="1Mi")]
+    state = ClusterState([board("b0", memory="100Ki")], [pod_claiming("old", "b0", memory="188Ki")])
+    pods = [
+        unstored_pod("a", node="b0", memory="80Ki"),
+        unstored_pod("b", memory="30Ki"),
+        unstored_pod("c", node="b0", memory="1Mi"),
+    ]
     manifests = to_manifests(*(objects.with_kind("Pod", item) for item in pods))
     bound, pending, too_large = (await simulate(state, manifests)).placements
     assert (bound.would_run, bound.message) == (True, "spec.nodeName is set: the pod bypasses the scheduler")
@@ -141,8 +149,10 @@ def test_replaced_pod_does_not_raise_capacity_of_ordinary_node() -> None:
             "conditions": [{"type": "Ready", "status": "True"}],
         },
     }
-    place = create_placer("kube32", release_pods(ClusterState([node], []), [pod("a", "vm", memory="40Mi")]), [])
-    assert place(CandidatePod(pod("b", memory="120Mi"))) == ""
+    place = create_placer(
+        "kube32", release_pods(ClusterState([node], []), [pod_claiming("a", "vm", memory="40Mi")]), []
+    )
+    assert place(CandidatePod(pod_claiming("b", memory="120Mi"))) == ""
 
 
 @pytest.mark.parametrize("revisions", [(0, 0), (5, 5)])
@@ -150,8 +160,8 @@ async def test_simulation_agrees_when_pod_and_node_have_equal_revisions(revision
     """Revisions are equal if a file omits them or if the report was adjusted for replaced pods."""
     node_revision, pod_revision = revisions
     nodes = [board("b0", node_revision, memory="100Ki"), board("b1", node_revision, memory="90Ki")]
-    state = ClusterState(nodes, [pod("stays", "b0", pod_revision, memory="40Ki")])
-    new = new_pod("new", memory="80Ki")
+    state = ClusterState(nodes, [pod_claiming("stays", "b0", pod_revision, memory="40Ki")])
+    new = unstored_pod("new", memory="80Ki")
     search = create_dry_run(state, "kube32", [])
     score, node = search.algorithm.select_node(search.get_spec(new))
     (simulated,) = (await simulate(state, to_manifests(objects.with_kind("Pod", new)))).placements
@@ -160,4 +170,4 @@ async def test_simulation_agrees_when_pod_and_node_have_equal_revisions(revision
 
 
 async def test_pod_with_unknown_node_name_is_rescheduled() -> None:
-    assert await simulate_pods(ClusterState([board("b0")], []), new_pod("a", node="nowhere")) == [("b0", "")]
+    assert await simulate_pods(ClusterState([board("b0")], []), unstored_pod("a", node="nowhere")) == [("b0", "")]

@@ -17,7 +17,7 @@ from tests.integration.features.preview.translated import (
     node_object,
     on_node,
     placements,
-    pod_object,
+    pod_from_kestrel,
     preview_operations,
     state_of,
     submitted_pods,
@@ -90,11 +90,11 @@ def test_high_priority_pod_preempts_existing_pod():
             ),
         ],
         [
-            on_node(pod_object("new", new), "n1", "2026-01-01T00:00:02Z"),
-            on_node(pod_object("old", old), "n1", "2026-01-01T00:00:01Z"),
+            on_node(pod_from_kestrel("new", new), "n1", "2026-01-01T00:00:02Z"),
+            on_node(pod_from_kestrel("old", old), "n1", "2026-01-01T00:00:01Z"),
         ],
     )
-    urgent = pod_object("urgent", {"requests": {"cpu": 2000, "mem": 512}, "priority": 100})
+    urgent = pod_from_kestrel("urgent", {"requests": {"cpu": 2000, "mem": 512}, "priority": 100})
     [actual] = placements(state, urgent, details=True)
     assert (actual.node, actual.score, actual.victims) == ("n1", None, (Victim("default/old", 0),))
     assert actual.message == "Successfully assigned default/urgent to n1 after evicting 1 pod"
@@ -124,9 +124,9 @@ def test_victim_is_rescheduled_to_other_node():
     moved = {"requests": {"cpu": 3, "mem": 0}}
     state = ClusterState(
         [node_object("n1", {"cpu": 10, "mem": 10, "zone": "a"}), node_object("n2", {"cpu": 4, "mem": 10, "zone": "a"})],
-        [on_node(pod_object("moved", moved), "n1")],
+        [on_node(pod_from_kestrel("moved", moved), "n1")],
     )
-    [actual] = placements(state, pod_object("big", {"requests": {"cpu": 9, "mem": 0}, "priority": 7}))
+    [actual] = placements(state, pod_from_kestrel("big", {"requests": {"cpu": 9, "mem": 0}, "priority": 7}))
     assert (actual.node, actual.victims) == ("n1", (Victim("default/moved", 0, "n2"),))
 
 
@@ -142,9 +142,9 @@ def test_node_results_give_reason_or_score_per_node():
             node_object("plain", capacity),
             node_object("taken", {**capacity, "labels": ssd}),
         ],
-        [on_node(pod_object("db", {"requests": {"cpu": 0, "mem": 0}, "labels": {"app": "db"}}), "taken")],
+        [on_node(pod_from_kestrel("db", {"requests": {"cpu": 0, "mem": 0}, "labels": {"app": "db"}}), "taken")],
     )
-    [actual] = placements(state, pod_object("web", spec), details=True)
+    [actual] = placements(state, pod_from_kestrel("web", spec), details=True)
     assert actual.node_results == (
         NodeResult("free", score=62, percentages=(("cpu", 62), ("memory", 63))),
         NodeResult("plain", "node(s) didn't match Pod's node affinity/selector", detail="disk=ssd"),
@@ -156,7 +156,7 @@ def test_node_results_give_reason_or_score_per_node():
 
 
 def test_empty_cluster_reports_no_nodes_available():
-    [actual] = placements(ClusterState([], []), pod_object("p", {"requests": {"cpu": 1, "mem": 1}}))
+    [actual] = placements(ClusterState([], []), pod_from_kestrel("p", {"requests": {"cpu": 1, "mem": 1}}))
     assert (actual.node, actual.message) == ("", "no nodes available to schedule pods")
 
 
@@ -218,7 +218,7 @@ def test_preview_from_partially_filled_cluster_matches_kestrel(preset):
         for _, name, spec in pods[:half]:
             cluster.submit(name, parse_pod(spec))
         bound = [
-            on_node(pod_object(name, spec), existing.node.name, f"2026-01-01T00:00:{existing.seq:02d}Z")
+            on_node(pod_from_kestrel(name, spec), existing.node.name, f"2026-01-01T00:00:{existing.seq:02d}Z")
             for _, name, spec in pods[:half]
             if (existing := cluster.pods.get(name)) is not None and existing.node is not None
         ]
@@ -254,13 +254,14 @@ def eviction_order(*pods):
     size = len(pods)
     state = ClusterState([node_object("n", {"cpu": size, "mem": 1, "zone": "a"})], pods)
     urgent = [
-        pod_object(f"urgent-{number}", {"requests": {"cpu": 1, "mem": 0}, "priority": 9}) for number in range(size)
+        pod_from_kestrel(f"urgent-{number}", {"requests": {"cpu": 1, "mem": 0}, "priority": 9})
+        for number in range(size)
     ]
     return [placement.victims[0].pod for placement in placements(state, *urgent)]
 
 
 def bound_pod(name, namespace="default", created="", scheduled="", started=""):
-    obj = on_node(pod_object(name, {"requests": {"cpu": 1, "mem": 0}}, namespace=namespace), "n", started)
+    obj = on_node(pod_from_kestrel(name, {"requests": {"cpu": 1, "mem": 0}}, namespace=namespace), "n", started)
     if created:
         obj["metadata"]["creationTimestamp"] = created
     if scheduled:
@@ -294,20 +295,20 @@ def test_pods_of_equal_age_are_ordered_by_name():
 
 def test_only_bound_unfinished_pods_use_resources():
     full = {"requests": {"cpu": 4, "mem": 0}}
-    finished = [on_node(pod_object(phase.lower(), full), "n") for phase in ("Succeeded", "Failed")]
+    finished = [on_node(pod_from_kestrel(phase.lower(), full), "n") for phase in ("Succeeded", "Failed")]
     for item, phase in zip(finished, ("Succeeded", "Failed"), strict=True):
         item["status"]["phase"] = phase
-    state = state_of([node("n", 4)], *finished, pod_object("pending", full))
-    assert nodes_of(placements(state, pod_object("p", full))) == ["n"]
-    terminating = on_node(pod_object("going", full, deletionTimestamp="2026-01-01T00:00:00Z"), "n")
-    assert nodes_of(placements(state_of([node("n", 4)], terminating), pod_object("p", full))) == [""]
+    state = state_of([node("n", 4)], *finished, pod_from_kestrel("pending", full))
+    assert nodes_of(placements(state, pod_from_kestrel("p", full))) == ["n"]
+    terminating = on_node(pod_from_kestrel("going", full, deletionTimestamp="2026-01-01T00:00:00Z"), "n")
+    assert nodes_of(placements(state_of([node("n", 4)], terminating), pod_from_kestrel("p", full))) == [""]
 
 
 def test_overcommitted_node_reports_negative_free_amount():
     state = state_of(
-        [node("n1", 4, 8), node("n2", 4, 8)], on_node(pod_object("p", {"requests": {"cpu": 9, "mem": 1}}), "n1")
+        [node("n1", 4, 8), node("n2", 4, 8)], on_node(pod_from_kestrel("p", {"requests": {"cpu": 9, "mem": 1}}), "n1")
     )
-    [actual] = placements(state, pod_object("q", {"requests": {"cpu": 1, "mem": 1}}), details=True)
+    [actual] = placements(state, pod_from_kestrel("q", {"requests": {"cpu": 1, "mem": 1}}), details=True)
     assert actual.node_results[0] == NodeResult("n1", "Insufficient cpu", detail="1m requested, -5m free of 4m")
     assert actual.node == "n2"
 
@@ -326,19 +327,25 @@ TINY = {"requests": {"cpu": 1, "mem": 1}}
 
 
 def test_supported_pods_produce_no_warnings():
-    assert warnings_of(state_of([node("n1"), node("n2")]), pod_object("a", TINY), pod_object("b", TINY)) == []
+    assert (
+        warnings_of(state_of([node("n1"), node("n2")]), pod_from_kestrel("a", TINY), pod_from_kestrel("b", TINY)) == []
+    )
 
 
 def test_exceeding_node_pod_limit_warns():
-    state = state_of([node("n1"), node("n2")], on_node(pod_object("there", TINY), "n1"))
+    state = state_of([node("n1"), node("n2")], on_node(pod_from_kestrel("there", TINY), "n1"))
     state.nodes[0]["status"]["allocatable"]["pods"] = 2
     state.nodes[1]["status"]["allocatable"]["pods"] = "110"
-    pods = [pod_object(f"p{number}", {**TINY, "selector": {"kubernetes.io/hostname": "n1"}}) for number in range(3)]
+    pods = [
+        pod_from_kestrel(f"p{number}", {**TINY, "selector": {"kubernetes.io/hostname": "n1"}}) for number in range(3)
+    ]
     assert warnings_of(state, *pods[:1]) == []
     expected = ["node n1 would exceed its pod limit of 2, which the kestrel profile does not enforce"]
     assert warnings_of(state, *pods) == expected
-    crowd = [pod_object(f"p{number}", {**TINY, "selector": {"kubernetes.io/hostname": "n2"}}) for number in range(2)]
-    urgent = pod_object("urgent", {"requests": {"cpu": 10, "mem": 0}, "priority": 1})
+    crowd = [
+        pod_from_kestrel(f"p{number}", {**TINY, "selector": {"kubernetes.io/hostname": "n2"}}) for number in range(2)
+    ]
+    urgent = pod_from_kestrel("urgent", {"requests": {"cpu": 10, "mem": 0}, "priority": 1})
     state.nodes[1]["status"]["allocatable"]["pods"] = 2
     placer, actual = place_pods(state, *crowd, urgent)
     assert actual[-1].victims == (Victim("default/there", 0, "n2"),)
@@ -348,12 +355,14 @@ def test_exceeding_node_pod_limit_warns():
 
 
 def test_unsupported_fields_of_bound_pod_warn_only_on_eviction():
-    victim = on_node(pod_object("hopeful", {"requests": {"cpu": 6, "mem": 0}}), "n1")
+    victim = on_node(pod_from_kestrel("hopeful", {"requests": {"cpu": 6, "mem": 0}}), "n1")
     victim["spec"]["topologySpreadConstraints"] = [{"topologyKey": "zone"}]
     victim["spec"]["affinity"] = {"podAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1}]}}
     state = state_of([node("n1")], victim)
-    assert warnings_of(state, pod_object("p", TINY), pod_object("q", {"requests": {"cpu": 9, "mem": 0}})) == []
-    placer, [actual] = place_pods(state, pod_object("p", {"requests": {"cpu": 9, "mem": 0}, "priority": 1}))
+    assert (
+        warnings_of(state, pod_from_kestrel("p", TINY), pod_from_kestrel("q", {"requests": {"cpu": 9, "mem": 0}})) == []
+    )
+    placer, [actual] = place_pods(state, pod_from_kestrel("p", {"requests": {"cpu": 9, "mem": 0}, "priority": 1}))
     assert actual.victims == (Victim("default/hopeful", 0),)
     assert format_warnings(placer.warnings) == [
         "pods would be preempted, and Kestrel ignores PodDisruptionBudgets",
@@ -371,33 +380,33 @@ def expression_term(key, *values):
 
 
 def test_unsupported_anti_affinity_matters_only_for_pods_it_selects():
-    loner = on_node(pod_object("loner", TINY), "n2")
+    loner = on_node(pod_from_kestrel("loner", TINY), "n2")
     loner["spec"]["affinity"] = {"podAntiAffinity": {REQUIRED: [expression_term("app", "db")]}}
-    database = on_node(pod_object("db", {"requests": {"cpu": 6, "mem": 0}, "labels": {"app": "db"}}), "n1")
+    database = on_node(pod_from_kestrel("db", {"requests": {"cpu": 6, "mem": 0}, "labels": {"app": "db"}}), "n1")
     state = state_of([node("n1"), node("n2", 8)], loner, database)
-    assert warnings_of(state, pod_object("p", TINY)) == []
-    placer, [actual] = place_pods(state, pod_object("p", {"requests": {"cpu": 10, "mem": 0}, "priority": 1}))
+    assert warnings_of(state, pod_from_kestrel("p", TINY)) == []
+    placer, [actual] = place_pods(state, pod_from_kestrel("p", {"requests": {"cpu": 10, "mem": 0}, "priority": 1}))
     assert actual.victims == (Victim("default/db", 0, "n2"),)
     field = f"spec.affinity.podAntiAffinity.{REQUIRED}[0].labelSelector.matchExpressions of pod default/loner"
     text = f"rescheduling pod default/db ignores {field}"
     assert text in format_warnings(placer.warnings)
     state.nodes[1]["spec"]["unschedulable"] = True
-    placer, [actual] = place_pods(state, pod_object("p", {"requests": {"cpu": 10, "mem": 0}, "priority": 1}))
+    placer, [actual] = place_pods(state, pod_from_kestrel("p", {"requests": {"cpu": 10, "mem": 0}, "priority": 1}))
     assert actual.victims == (Victim("default/db", 0),)
     assert text not in format_warnings(placer.warnings)
     state.nodes[1]["spec"]["unschedulable"] = False
-    selected = pod_object("p", {**TINY, "labels": {"app": "db"}})
+    selected = pod_from_kestrel("p", {**TINY, "labels": {"app": "db"}})
     with pytest.raises(PreviewError, match=r"^pod default/loner on node n2: spec\.affinity\.podAntiAffinity"):
         PodPlacer(state, [CandidatePod(selected)])
 
 
 def test_pods_with_duplicate_names_are_all_counted():
-    state = state_of([node("n1", 4)], on_node(pod_object("web-0", {"requests": {"cpu": 2, "mem": 0}}), "n1"))
-    duplicate = pod_object("web-0", {"requests": {"cpu": 2, "mem": 0}})
-    placer, actual = place_pods(state, duplicate, pod_object("web-1", {"requests": {"cpu": 1, "mem": 0}}))
+    state = state_of([node("n1", 4)], on_node(pod_from_kestrel("web-0", {"requests": {"cpu": 2, "mem": 0}}), "n1"))
+    duplicate = pod_from_kestrel("web-0", {"requests": {"cpu": 2, "mem": 0}})
+    placer, actual = place_pods(state, duplicate, pod_from_kestrel("web-1", {"requests": {"cpu": 1, "mem": 0}}))
     assert nodes_of(actual) == ["n1", ""]
     assert format_warnings(placer.warnings) == ["multiple pods are named default/web-0; all of them are counted"]
-    urgent = pod_object("urgent", {"requests": {"cpu": 4, "mem": 0}, "priority": 1})
+    urgent = pod_from_kestrel("urgent", {"requests": {"cpu": 4, "mem": 0}, "priority": 1})
     assert {victim.pod for victim in place_pods(state, duplicate, urgent)[1][-1].victims} == {"default/web-0"}
 
 

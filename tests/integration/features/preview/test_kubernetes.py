@@ -17,8 +17,8 @@ from tests.integration.features.preview.translated import (
     node_object,
     on_node,
     placements,
-    pod,
-    pod_object,
+    pod_from_kestrel,
+    pod_to_translate,
     preview_errors,
     term,
 )
@@ -75,8 +75,11 @@ def test_cordoned_node_gets_unschedulable_taint():
     assert translate_valid_node(node(unschedulable=False)).taints == ()
     taints = [{"key": taint.key, "effect": taint.effect}]
     assert translate_valid_node(node(unschedulable=True, taints=taints)).taints == (taint,)
-    tolerating = pod(tolerations=[{"key": taint.key, "operator": "Exists"}])
-    assert [result.node for result in placements(ClusterState([node(unschedulable=True)], []), pod(), tolerating)] == [
+    tolerating = pod_to_translate(tolerations=[{"key": taint.key, "operator": "Exists"}])
+    assert [
+        result.node
+        for result in placements(ClusterState([node(unschedulable=True)], []), pod_to_translate(), tolerating)
+    ] == [
         "",
         "n",
     ]
@@ -98,7 +101,7 @@ def test_invalid_node_errors_name_node_and_field():
 
 
 def requested_amounts(*containers, **spec):
-    return translate_pod(pod(*containers, **spec)).spec.request.amounts
+    return translate_pod(pod_to_translate(*containers, **spec)).spec.request.amounts
 
 
 def test_container_requests_are_summed():
@@ -147,7 +150,7 @@ def test_overhead_is_added_to_requests():
     ],
 )
 def test_resizing_pod_uses_largest_feasible_request(resources, allocated, condition, expected):
-    resized = pod(container({"cpu": "1"}))
+    resized = pod_to_translate(container({"cpu": "1"}))
     status = {"name": "c"}
     if resources is not None:
         status["resources"] = {"requests": resources}
@@ -160,7 +163,7 @@ def test_resizing_pod_uses_largest_feasible_request(resources, allocated, condit
 
 def test_pod_translation_keeps_selector_tolerations_and_priority():
     result = translate_pod(
-        pod(
+        pod_to_translate(
             nodeSelector={"b": "2", "a": "1"},
             tolerations=[
                 {"key": "k", "value": "v", "effect": "NoSchedule"},
@@ -196,7 +199,7 @@ def test_translated_pod_defaults_to_zero_priority_and_may_preempt():
 
 def test_daemonset_style_node_affinity_pins_pod():
     only = [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["n2"]}]}]
-    bound_to = pod(affinity={"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": only}}})
+    bound_to = pod_to_translate(affinity={"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": only}}})
     assert translate_pod(bound_to).placement_problems == ()
     state = ClusterState([node_object(name, NODE_SPEC) for name in ("n1", "n2")], [])
     assert [result.node for result in placements(state, bound_to, bound_to)] == ["n2", "n2"]
@@ -204,7 +207,7 @@ def test_daemonset_style_node_affinity_pins_pod():
 
 def test_affinity_terms_are_translated_with_namespace():
     spec = translate_pod(
-        pod(
+        pod_to_translate(
             affinity={
                 **affinity(term({"b": "2", "a": "1"}, "zone"), kind="podAffinity"),
                 **affinity(term({}, "node")),
@@ -231,8 +234,8 @@ def test_affinity_terms_are_translated_with_namespace():
 )
 def test_anti_affinity_is_namespace_scoped_and_symmetric(namespace, term_fields, apart):
     state = ClusterState([node_object("n", NODE_SPEC)], [])
-    owner = pod(labels={"app": "x"}, affinity=affinity(term({"app": "x"}, **term_fields)))
-    other = pod(labels={"app": "x"}, namespace=namespace)
+    owner = pod_to_translate(labels={"app": "x"}, affinity=affinity(term({"app": "x"}, **term_fields)))
+    other = pod_to_translate(labels={"app": "x"}, namespace=namespace)
     other["metadata"]["name"] = "other"
     expected = ["n", "" if apart else "n"]
     assert [result.node for result in placements(state, other, owner)] == expected
@@ -242,28 +245,28 @@ def test_anti_affinity_is_namespace_scoped_and_symmetric(namespace, term_fields,
 def test_self_affinity_exception_requires_own_namespace():
     state = ClusterState([node_object("n", NODE_SPEC)], [])
     near = affinity(term({"app": "x"}), kind="podAffinity")
-    assert placements(state, pod(labels={"app": "x"}, affinity=near))[0].node == "n"
+    assert placements(state, pod_to_translate(labels={"app": "x"}, affinity=near))[0].node == "n"
     far = affinity(term({"app": "x"}, namespaces=["other"]), kind="podAffinity")
-    assert placements(state, pod(labels={"app": "x"}, affinity=far))[0].node == ""
+    assert placements(state, pod_to_translate(labels={"app": "x"}, affinity=far))[0].node == ""
 
 
 def test_term_without_selector_matches_no_pod():
     nothing = {"topologyKey": TOPOLOGY_KEYS["node"]}
-    state = ClusterState([node_object("n", NODE_SPEC)], [on_node(pod_object("there", SMALL), "n")])
-    assert placements(state, pod(affinity=affinity(nothing)))[0].node == "n"
-    assert placements(state, pod(affinity=affinity(nothing, kind="podAffinity")))[0].node == ""
+    state = ClusterState([node_object("n", NODE_SPEC)], [on_node(pod_from_kestrel("there", SMALL), "n")])
+    assert placements(state, pod_to_translate(affinity=affinity(nothing)))[0].node == "n"
+    assert placements(state, pod_to_translate(affinity=affinity(nothing, kind="podAffinity")))[0].node == ""
 
 
 def test_multiple_affinity_selectors_produce_warning():
     both = affinity(term({"a": "1"}), term({"b": "2"}), kind="podAffinity")
     state = ClusterState([node_object("n", NODE_SPEC)], [])
-    placer = PodPlacer(state, [CandidatePod(pod(affinity=both), source="app.yaml")])
+    placer = PodPlacer(state, [CandidatePod(pod_to_translate(affinity=both), source="app.yaml")])
     assert format_warnings(placer.warnings) == [
         "app.yaml: spec.affinity.podAffinity: Kestrel lets different pods satisfy each term, "
         "whereas kube-scheduler counts only pods that match all terms"
     ]
     alike = affinity(term({"a": "1"}), term({"a": "1"}, "zone"), kind="podAffinity")
-    assert format_warnings(PodPlacer(state, [CandidatePod(pod(affinity=alike))]).warnings) == []
+    assert format_warnings(PodPlacer(state, [CandidatePod(pod_to_translate(affinity=alike))]).warnings) == []
 
 
 def labeled_node(name, **labels):
@@ -274,8 +277,8 @@ def labeled_node(name, **labels):
     return obj
 
 
-ONE_PER_ZONE = pod(labels={"app": "x"}, affinity=affinity(term({"app": "x"}, "zone")))
-ONE_PER_NODE = pod(labels={"app": "x"}, affinity=affinity(term({"app": "x"})))
+ONE_PER_ZONE = pod_to_translate(labels={"app": "x"}, affinity=affinity(term({"app": "x"}, "zone")))
+ONE_PER_NODE = pod_to_translate(labels={"app": "x"}, affinity=affinity(term({"app": "x"})))
 
 
 def test_zone_terms_require_zone_label_on_every_node():
@@ -294,7 +297,7 @@ def test_hostname_terms_require_unique_hostname_labels():
     assert preview_errors(twins, CandidatePod(ONE_PER_NODE)) == [
         "duplicate label kubernetes.io/hostname=x on nodes n1, n2: pod default/p has hostname affinity terms"
     ]
-    assert format_warnings(PodPlacer(twins, [CandidatePod(pod())]).warnings) == []
+    assert format_warnings(PodPlacer(twins, [CandidatePod(pod_to_translate())]).warnings) == []
     unnamed = ClusterState([labeled_node("n1"), labeled_node("n2", hostname="other"), labeled_node("n3")], [])
     assert format_warnings(PodPlacer(unnamed, [CandidatePod(ONE_PER_NODE)]).warnings) == [
         "no label kubernetes.io/hostname on nodes n1, n3: affinity terms use the node name instead"
@@ -304,15 +307,15 @@ def test_hostname_terms_require_unique_hostname_labels():
 def test_zone_anti_affinity_is_ignored_on_node_without_zone():
     """kube-scheduler finds no topology domain for the term, not even on the pod's own node."""
     state = ClusterState([labeled_node("n", hostname="n")], [on_node(ONE_PER_ZONE, "n")])
-    newcomer = pod_object("q", {**SMALL, "labels": {"app": "x"}})
+    newcomer = pod_from_kestrel("q", {**SMALL, "labels": {"app": "x"}})
     assert placements(state, newcomer)[0].node == "n"
     zoned = ClusterState([labeled_node("n", hostname="n", zone="a")], [on_node(ONE_PER_ZONE, "n")])
     assert placements(zoned, newcomer)[0].node == ""
 
 
 def test_evicting_pod_with_ignored_zone_terms_warns():
-    everything = CandidatePod(pod(container({"cpu": "4"}), priority=1))
-    evicted = on_node(pod(container({"cpu": "1"}), affinity=ONE_PER_ZONE["spec"]["affinity"]), "n")
+    everything = CandidatePod(pod_to_translate(container({"cpu": "4"}), priority=1))
+    evicted = on_node(pod_to_translate(container({"cpu": "1"}), affinity=ONE_PER_ZONE["spec"]["affinity"]), "n")
     text = "rescheduling pod default/p ignores spec.affinity: has zone terms"
     for zone, warns in (({}, True), ({"zone": "a"}, False)):
         placer = PodPlacer(ClusterState([labeled_node("n", hostname="n", **zone)], [evicted]), [everything])
@@ -334,11 +337,11 @@ def test_soft_taint_warning_lists_nodes():
 
 def test_node_without_cpu_accepts_only_pods_without_cpu_requests():
     state = ClusterState([node({"memory": "1Gi"})], [])
-    nothing = pod(container({"memory": "256Mi"}))
+    nothing = pod_to_translate(container({"memory": "256Mi"}))
     [result] = placements(state, nothing, details=True)
     # A resource with zero capacity is 0% free.
     assert (result.node, result.score, result.node_results[0].percentages) == ("n", 37, (("cpu", 0), ("memory", 75)))
-    [unschedulable] = placements(state, pod(container({"cpu": "1m"})))
+    [unschedulable] = placements(state, pod_to_translate(container({"cpu": "1m"})))
     assert unschedulable.message == "0/1 nodes are available: 1 Insufficient cpu."
     assert format_warnings(PodPlacer(state, []).warnings) == [
         "no allocatable cpu on node n: only pods that do not request it can be placed there"
@@ -346,7 +349,7 @@ def test_node_without_cpu_accepts_only_pods_without_cpu_requests():
 
 
 def test_pod_on_missing_node_produces_warning():
-    state = ClusterState([node_object("n", NODE_SPEC)], [on_node(pod_object("lost", SMALL), "gone")])
+    state = ClusterState([node_object("n", NODE_SPEC)], [on_node(pod_from_kestrel("lost", SMALL), "gone")])
     assert format_warnings(PodPlacer(state, []).warnings) == [
         "pod default/lost on node gone: the pod is ignored because its node does not exist"
     ]

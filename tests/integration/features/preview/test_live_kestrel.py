@@ -13,7 +13,7 @@ from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.features.preview.questions.kestrel.placer import PodPlacer
 from kube32_sim.features.preview.results import CandidatePod, Placement
 from kube32_sim.features.preview.source.state import ClusterState
-from tests.integration.features.preview.translated import node_object, pod_object
+from tests.integration.features.preview.translated import node_object, pod_from_kestrel
 from tests.support.seeds import seeds
 from tests.unit.kestrel.sequences import PRESETS, SequenceGenerator
 
@@ -52,7 +52,9 @@ def random_cluster(preset: str, seed: int, pod_count: int = 14) -> tuple[list[Js
     for node in nodes:
         unique = {(taint["key"], taint["effect"]): taint for taint in node["spec"]["taints"]}
         node["spec"]["taints"] = list(unique.values())
-    return nodes, [with_priority_class(pod_object(f"p{number}", writer.pod_spec())) for number in range(pod_count)]
+    return nodes, [
+        with_priority_class(pod_from_kestrel(f"p{number}", writer.pod_spec())) for number in range(pod_count)
+    ]
 
 
 async def preview_pod(cluster: Cluster, pod: JsonObject) -> Placement:

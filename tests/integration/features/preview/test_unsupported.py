@@ -15,7 +15,7 @@ from tests.integration.features.preview.translated import (
     container,
     node_object,
     on_node,
-    pod,
+    pod_to_translate,
     preview_errors,
     term,
 )
@@ -152,7 +152,7 @@ async def test_stateful_set_volume_errors_point_to_source_fields():
     ("spec", "field", "reason"), UNSUPPORTED_CASES, ids=[field for _, field, _ in UNSUPPORTED_CASES]
 )
 def test_unsupported_field_is_rejected_with_its_path(spec, field, reason):
-    obj = pod(container({"cpu": "1"}))
+    obj = pod_to_translate(container({"cpu": "1"}))
     obj["spec"] |= spec
     source = "app.yaml, document 1 (Deployment web)"
     lines = preview_errors(STATE, CandidatePod(obj, "Deployment/web", source))
@@ -173,7 +173,9 @@ def test_unsupported_field_is_rejected_with_its_path(spec, field, reason):
     ],
 )
 def test_node_affinity_beyond_single_node_name_is_rejected(terms, extra):
-    candidate = CandidatePod(pod(affinity={"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": terms}, **extra}}))
+    candidate = CandidatePod(
+        pod_to_translate(affinity={"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": terms}, **extra}})
+    )
     [line] = preview_errors(STATE, candidate)
     assert line.startswith("pod default/p: spec.affinity.nodeAffinity: Kestrel supports only nodeSelector")
 
@@ -191,7 +193,7 @@ INVALID_CASES = [
 
 @pytest.mark.parametrize(("spec", "line"), INVALID_CASES)
 def test_invalid_field_error_has_no_removal_hint(spec, line):
-    obj = pod()
+    obj = pod_to_translate()
     obj["spec"] |= spec
     assert preview_errors(STATE, CandidatePod(obj)) == [f"pod default/p: {line}"]
 
@@ -207,14 +209,14 @@ def test_invalid_field_error_has_no_removal_hint(spec, line):
     ],
 )
 def test_empty_and_irrelevant_fields_are_accepted(spec):
-    obj = pod()
+    obj = pod_to_translate()
     obj["spec"] |= spec
     assert validate_new_pod(obj, translate_pod(obj)) == ()
 
 
 def test_errors_are_reported_together_without_duplicates():
-    bad = pod(schedulerName="a", nodeName="n")
-    worse = pod(topologySpreadConstraints=[{}])
+    bad = pod_to_translate(schedulerName="a", nodeName="n")
+    worse = pod_to_translate(topologySpreadConstraints=[{}])
     candidates = [
         CandidatePod(bad, source="a.yaml"),
         CandidatePod(bad, source="a.yaml"),
@@ -229,7 +231,7 @@ def test_errors_are_reported_together_without_duplicates():
 
 
 def bound_pod(**spec):
-    obj = pod(container({"cpu": "1"}))
+    obj = pod_to_translate(container({"cpu": "1"}))
     obj["spec"] |= spec
     return on_node(obj, "n")
 
@@ -241,7 +243,7 @@ def test_existing_pods_may_use_unsupported_fields(spec, field, reason):
     """The exceptions are fields that affect resource accounting or could repel a new pod."""
     existing = bound_pod(**{key: value for key, value in spec.items() if key not in ("nodeName", "schedulingGates")})
     state = ClusterState([node_object("n", NODE_SPEC)], [existing])
-    newcomer = CandidatePod(pod(namespace="elsewhere"))
+    newcomer = CandidatePod(pod_to_translate(namespace="elsewhere"))
     affects_accounting = field == "spec.resources"
     repelling = field.startswith(f"{ANTI}.{REQUIRED}") and "namespaceSelector" in field
     line = f"pod default/p on node n: {field}: Kestrel {reason}"
@@ -270,7 +272,7 @@ def test_existing_pods_may_use_unsupported_fields(spec, field, reason):
 )
 def test_unsupported_existing_term_is_rejected_only_if_it_could_match(extra, could_match):
     state = ClusterState([node_object("n", NODE_SPEC)], [bound_pod(affinity=affinity({**term({}), **extra}))])
-    newcomer = CandidatePod(pod(labels={"app": "x"}))
+    newcomer = CandidatePod(pod_to_translate(labels={"app": "x"}))
     if could_match:
         assert all(
             line.startswith(f"pod default/p on node n: {ANTI}.{REQUIRED}[0].")
@@ -283,7 +285,7 @@ def test_unsupported_existing_term_is_rejected_only_if_it_could_match(extra, cou
 def exclusion_warning(existing):
     """Check that a pod excludes only its own node, and return the warning."""
     placer = PodPlacer(ClusterState([node_object(name, NODE_SPEC) for name in "no"], [existing]))
-    placement = placer.place(CandidatePod(pod(namespace="elsewhere")), details=True)
+    placement = placer.place(CandidatePod(pod_to_translate(namespace="elsewhere")), details=True)
     assert placement.node == "o"
     assert "Kestrel cannot count (default/p: " in placement.node_results[0].reason
     (warning,) = format_warnings(placer.warnings)

@@ -30,7 +30,7 @@ def node_object(name: str, spec: JsonObject, **extra: Any) -> JsonObject:
     }
 
 
-def pod_object(name: str, spec: JsonObject, **metadata: Any) -> JsonObject:
+def pod_from_kestrel(name: str, spec: JsonObject, **metadata: Any) -> JsonObject:
     resources = {"requests": amounts(spec["requests"])}
     if "limits" in spec:
         resources["limits"] = amounts({"cpu": 0, "mem": 0, **spec["limits"]})
@@ -38,17 +38,16 @@ def pod_object(name: str, spec: JsonObject, **metadata: Any) -> JsonObject:
         KINDS[kind]: {REQUIRED: [term_object(term) for term in terms]}
         for kind, terms in spec.get("affinity", {}).items()
     }
-    return {
-        "metadata": {"name": name, "namespace": "default", "labels": spec.get("labels", {}), **metadata},
-        "spec": {
-            "containers": [{"name": "c", "image": "i", "resources": resources}],
-            "nodeSelector": spec.get("selector", {}),
-            "tolerations": spec.get("tolerations", []),
-            "priority": spec.get("priority", 0),
-            "preemptionPolicy": spec.get("preemption", "PreemptLowerPriority"),
-            "affinity": affinity,
-        },
+    fields = {
+        "containers": [objects.container(resources=resources)],
+        "nodeSelector": spec.get("selector", {}),
+        "tolerations": spec.get("tolerations", []),
+        "priority": spec.get("priority", 0),
+        "preemptionPolicy": spec.get("preemption", "PreemptLowerPriority"),
+        "affinity": affinity,
     }
+    metadata = {"namespace": "default", "labels": spec.get("labels", {}), **metadata}
+    return objects.pod(name, spec=fields, **metadata)
 
 
 def term_object(term: JsonObject) -> JsonObject:
@@ -71,7 +70,7 @@ def state_of(operations: list[Any], *pods: JsonObject) -> ClusterState:
 
 def submitted_pods(operations: list[Any]) -> list[CandidatePod]:
     """Return the pods of the `submit` operations."""
-    return [CandidatePod(pod_object(*arguments)) for name, *arguments in operations if name == "submit"]
+    return [CandidatePod(pod_from_kestrel(*arguments)) for name, *arguments in operations if name == "submit"]
 
 
 def placements(state: ClusterState, *pods: JsonObject, details: bool = False) -> list[Placement]:
@@ -93,7 +92,9 @@ def container(requests: Any = None, limits: Any = None, **extra: Any) -> JsonObj
     return {"name": "c", "image": "i", "resources": resources, **extra}
 
 
-def pod(*containers: JsonObject, labels: Any = None, namespace: str = "default", **spec: Any) -> JsonObject:
+def pod_to_translate(
+    *containers: JsonObject, labels: Any = None, namespace: str = "default", **spec: Any
+) -> JsonObject:
     return objects.pod(
         "p", namespace=namespace, labels=labels or {}, spec={"containers": list(containers) or [container()], **spec}
     )

@@ -43,7 +43,7 @@ def prepared(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     return keys
 
 
-def pod(**metadata: Any) -> JsonObject:
+def exported_pod(**metadata: Any) -> JsonObject:
     fields = {"name": "a", "namespace": "default", "uid": UID, **metadata}
     spec = {"containers": [{"name": "web", "image": "web:1"}], "nodeName": "node-1"}
     return objects.with_kind("Pod", objects.pod(spec=spec, status={"phase": "Running"}, **fields))
@@ -52,10 +52,10 @@ def pod(**metadata: Any) -> JsonObject:
 @pytest.mark.parametrize(
     "obj",
     [
-        pod(labels={"app": "web", "tier": "a"}),
-        pod(managedFields=[ENTRY], labels={}, finalizers=["example.com/a"], annotations={"a": "é"}),
-        pod(managedFields=[], deletionTimestamp="2026-01-01T00:00:00Z", deletionGracePeriodSeconds=0),
-        dict(reversed(pod(creationTimestamp="2026-01-01T00:00:00Z").items())),
+        exported_pod(labels={"app": "web", "tier": "a"}),
+        exported_pod(managedFields=[ENTRY], labels={}, finalizers=["example.com/a"], annotations={"a": "é"}),
+        exported_pod(managedFields=[], deletionTimestamp="2026-01-01T00:00:00Z", deletionGracePeriodSeconds=0),
+        dict(reversed(exported_pod(creationTimestamp="2026-01-01T00:00:00Z").items())),
         config_map("a", uid=UID, ownerReferences=[owner_reference("b", OTHER)]),
     ],
 )
@@ -96,7 +96,7 @@ async def test_identical_labels_are_shared(cluster: Cluster) -> None:
     [
         (config_map("a"), {}),  # needs a generated UID
         (config_map("a", uid=UID, ownerReferences=[owner_reference("gone", OTHER)]), {}),
-        (pod(ownerReferences=[{**owner_reference("b", OTHER), "kind": "ReplicaSet"}]), {"complete": True}),
+        (exported_pod(ownerReferences=[{**owner_reference("b", OTHER), "kind": "ReplicaSet"}]), {"complete": True}),
         ({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "a", "uid": UID}}, {}),
         (
             {

@@ -21,7 +21,7 @@ def make_service(**spec):
     }
 
 
-def make_pod(name, address=None, *, ready=True, phase="Running", ports=(), deleting=False, **spec):
+def pod_with_address(name, address=None, *, ready=True, phase="Running", ports=(), deleting=False, **spec):
     number = int(re.sub(r"\D", "", name) or 0)
     pod = objects.stored_pod(
         name,
@@ -41,7 +41,7 @@ def ips(addresses):
 
 
 def test_ready_pod_becomes_address_with_port_and_target_ref():
-    assert compute_endpoints(make_service(), [make_pod("pod-7")]) == {
+    assert compute_endpoints(make_service(), [pod_with_address("pod-7")]) == {
         "metadata": {
             "name": "web",
             "namespace": "default",
@@ -65,13 +65,13 @@ def test_ready_pod_becomes_address_with_port_and_target_ref():
 @pytest.mark.parametrize(
     ("pod", "kind"),
     [
-        (make_pod("p1"), "addresses"),
-        (make_pod("p1", ready=False), "notReadyAddresses"),
-        (make_pod("p1", phase="Pending"), "notReadyAddresses"),
-        (make_pod("p1", phase="Succeeded"), "notReadyAddresses"),
-        (make_pod("p1", phase="Failed", ready=False), "notReadyAddresses"),
-        (make_pod("p1", deleting=True), None),
-        (make_pod("p1", "none"), None),
+        (pod_with_address("p1"), "addresses"),
+        (pod_with_address("p1", ready=False), "notReadyAddresses"),
+        (pod_with_address("p1", phase="Pending"), "notReadyAddresses"),
+        (pod_with_address("p1", phase="Succeeded"), "notReadyAddresses"),
+        (pod_with_address("p1", phase="Failed", ready=False), "notReadyAddresses"),
+        (pod_with_address("p1", deleting=True), None),
+        (pod_with_address("p1", "none"), None),
     ],
 )
 def test_pod_state_determines_endpoint_readiness(pod, kind):
@@ -84,7 +84,7 @@ def test_pod_state_determines_endpoint_readiness(pod, kind):
 
 
 def test_publish_not_ready_addresses_is_ignored():
-    service, pods = make_service(publishNotReadyAddresses=True), [make_pod("p1", ready=False)]
+    service, pods = make_service(publishNotReadyAddresses=True), [pod_with_address("p1", ready=False)]
     (subset,) = compute_endpoints(service, pods)["subsets"]
     assert (ips(subset["notReadyAddresses"]), "addresses" in subset) == (["10.244.0.1"], False)
     (endpoint_slice,) = compute_slices(service, pods)
@@ -94,10 +94,10 @@ def test_publish_not_ready_addresses_is_ignored():
 def test_named_port_resolves_per_pod_and_splits_subsets():
     service = make_service(ports=[{"name": "http", "port": 80, "targetPort": "web", "protocol": "TCP"}])
     pods = [
-        make_pod("p1", ports=[{"name": "web", "containerPort": 8080}]),
-        make_pod("p2", ports=[{"name": "web", "containerPort": 9090}]),
-        make_pod("p3", ports=[{"name": "web", "containerPort": 8080, "protocol": "TCP"}]),
-        make_pod("p4", ports=[{"name": "web", "containerPort": 8080, "protocol": "UDP"}]),
+        pod_with_address("p1", ports=[{"name": "web", "containerPort": 8080}]),
+        pod_with_address("p2", ports=[{"name": "web", "containerPort": 9090}]),
+        pod_with_address("p3", ports=[{"name": "web", "containerPort": 8080, "protocol": "TCP"}]),
+        pod_with_address("p4", ports=[{"name": "web", "containerPort": 8080, "protocol": "UDP"}]),
     ]
     subsets = compute_endpoints(service, pods)["subsets"]
     assert [(ips(subset["addresses"]), subset["ports"]) for subset in subsets] == [
@@ -113,7 +113,7 @@ def test_numbers_and_missing_target_ports_need_no_container_port():
         {"name": "a", "port": 80},
         {"name": "b", "port": 81, "targetPort": 8081, "protocol": "UDP", "appProtocol": "x"},
     ]
-    (subset,) = compute_endpoints(make_service(ports=ports), [make_pod("p1")])["subsets"]
+    (subset,) = compute_endpoints(make_service(ports=ports), [pod_with_address("p1")])["subsets"]
     assert subset["ports"] == [
         {"name": "a", "port": 80, "protocol": "TCP"},
         {"name": "b", "port": 8081, "protocol": "UDP", "appProtocol": "x"},
@@ -128,7 +128,7 @@ def test_named_port_uses_first_container_with_matching_protocol():
     ]
     sidecar = {"name": "s", "restartPolicy": "Always", "ports": [{"name": "proxy", "containerPort": 15001}]}
     init = {"name": "o", "ports": [{"name": "setup", "containerPort": 1}]}
-    pod = make_pod("p1", containers=containers, initContainers=[init, sidecar])
+    pod = pod_with_address("p1", containers=containers, initContainers=[init, sidecar])
     targets = (("dns", "TCP"), ("dns", "UDP"), ("late", "TCP"), ("proxy", "TCP"), ("setup", "TCP"))
     ports = [
         {"name": f"{target}-{protocol.lower()}", "port": 80, "targetPort": target, "protocol": protocol}
@@ -145,7 +145,7 @@ def test_named_port_uses_first_container_with_matching_protocol():
 
 def test_pod_missing_a_named_port_still_serves_other_ports():
     ports = [{"name": "a", "port": 80}, {"name": "b", "port": 81, "targetPort": "metrics"}]
-    (subset,) = compute_endpoints(make_service(ports=ports), [make_pod("p1")])["subsets"]
+    (subset,) = compute_endpoints(make_service(ports=ports), [pod_with_address("p1")])["subsets"]
     assert [port["name"] for port in subset["ports"]] == ["a"]
 
 
@@ -163,7 +163,10 @@ def test_service_without_pods_has_empty_endpoints_and_slice():
 
 def test_headless_service_has_label_and_pod_hostnames():
     service = make_service(clusterIP="None", ports=[])
-    pods = [make_pod("p1", hostname="db-0", subdomain="web"), make_pod("p2", hostname="db-0", subdomain="other")]
+    pods = [
+        pod_with_address("p1", hostname="db-0", subdomain="web"),
+        pod_with_address("p2", hostname="db-0", subdomain="other"),
+    ]
     endpoints = compute_endpoints(service, pods)
     assert endpoints["metadata"]["labels"]["service.kubernetes.io/headless"] == ""
     (subset,) = endpoints["subsets"]
@@ -174,7 +177,7 @@ def test_headless_service_has_label_and_pod_hostnames():
 
 
 def test_slice_name_labels_and_owner_derive_from_service():
-    (endpoint_slice,) = compute_slices(make_service(), [make_pod("p1")])
+    (endpoint_slice,) = compute_slices(make_service(), [pod_with_address("p1")])
     metadata = endpoint_slice["metadata"]
     assert re.fullmatch("web-[bcdfghjklmnpqrstvwxz2456789]{5}", metadata["name"])
     assert metadata["labels"] == {
@@ -190,7 +193,7 @@ def test_slice_name_labels_and_owner_derive_from_service():
 
 
 def test_each_ip_family_has_its_own_slices():
-    pod = make_pod("p1")
+    pod = pod_with_address("p1")
     pod["status"]["podIPs"] = [{"ip": "10.244.0.1"}, {"ip": "fd00::1"}]
     slices = compute_slices(make_service(ipFamilies=["IPv4", "IPv6"]), [pod])
     actual = [(item["addressType"], item["endpoints"][0]["addresses"]) for item in slices]
@@ -198,7 +201,11 @@ def test_each_ip_family_has_its_own_slices():
 
 
 def test_addresses_are_sorted_numerically():
-    pods = [make_pod("a", "10.244.0.10"), make_pod("b", "10.244.0.9"), make_pod("c", "10.244.0.100")]
+    pods = [
+        pod_with_address("a", "10.244.0.10"),
+        pod_with_address("b", "10.244.0.9"),
+        pod_with_address("c", "10.244.0.100"),
+    ]
     for ordering in (pods, pods[::-1]):
         (subset,) = compute_endpoints(make_service(), ordering)["subsets"]
         assert ips(subset["addresses"]) == ["10.244.0.9", "10.244.0.10", "10.244.0.100"]
@@ -210,7 +217,7 @@ def layout(slices):
 
 
 def make_pods(first, last):
-    return [make_pod(f"pod-{number}") for number in range(first, last)]
+    return [pod_with_address(f"pod-{number}") for number in range(first, last)]
 
 
 def test_pods_are_split_into_slices_of_at_most_100():
@@ -260,7 +267,7 @@ def test_new_pods_fill_fullest_slice_first():
 def test_empty_placeholder_slice_is_reused():
     service = make_service(ports=[{"name": "http", "port": 80, "targetPort": "web"}])
     empty = compute_slices(service, [])
-    pods = [make_pod("p1", ports=[{"name": "web", "containerPort": 8080}])]
+    pods = [pod_with_address("p1", ports=[{"name": "web", "containerPort": 8080}])]
     filled = compute_slices(service, pods, empty)
     assert list(layout(filled)) == list(layout(empty))
     assert layout(compute_slices(service, [], filled)) == layout(empty)
@@ -278,7 +285,9 @@ def test_slice_follows_new_port_of_most_of_its_pods():
         return make_service(ports=[{"port": 80, "targetPort": name}])
 
     pods = [
-        make_pod(f"pod-{number}", ports=[{"name": "a", "containerPort": 8080}, {"name": "b", "containerPort": other}])
+        pod_with_address(
+            f"pod-{number}", ports=[{"name": "a", "containerPort": 8080}, {"name": "b", "containerPort": other}]
+        )
         for number, other in enumerate((8080, 9090, 9090))
     ]
     before = compute_slices(target("a"), pods)
@@ -293,7 +302,7 @@ def test_pods_with_different_port_get_separate_slice():
 
     def pods(first, last, number):
         ports = [{"name": "web", "containerPort": number}]
-        return [make_pod(f"pod-{item}", ports=ports) for item in range(first, last)]
+        return [pod_with_address(f"pod-{item}", ports=ports) for item in range(first, last)]
 
     old = compute_slices(service, pods(0, 10, 8080))
     (name,) = layout(old)

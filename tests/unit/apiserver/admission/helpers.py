@@ -44,7 +44,8 @@ def context(plural: str, objects: Objects | None = None, group: str = "", **rest
     return WriteContext(resource_type, **full)
 
 
-def pod(**spec: Any) -> JsonObject:
+def pod_to_admit(**spec: Any) -> JsonObject:
+    """Build a pod as admission receives it, with `resources` defaulted. `spec` is copied, since plugins change it."""
     full = {"containers": [{"name": "app", "image": "i", "resources": {}}], **spec}
     return objects.pod("p", spec=copy.deepcopy(full))
 

@@ -12,11 +12,11 @@ from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.pod_security import format_violations
 from kube32_sim.options.admission import DEFAULT_PLUGINS
 from tests.support import admission
-from tests.unit.apiserver.admission.helpers import Objects, admission_error, context, mutated, pod
+from tests.unit.apiserver.admission.helpers import Objects, admission_error, context, mutated, pod_to_admit
 
 
 def test_create_in_missing_namespace_is_rejected() -> None:
-    error = admission_error(pod(), context("pods", namespace="absent"))
+    error = admission_error(pod_to_admit(), context("pods", namespace="absent"))
     assert (error.code, error.message) == (404, 'namespaces "absent" not found')
 
 
@@ -55,7 +55,7 @@ NOT_READY, UNREACHABLE = "node.kubernetes.io/not-ready", "node.kubernetes.io/unr
 
 
 def admitted_tolerations(*existing: JsonObject, seconds: int = 300) -> list[JsonObject]:
-    obj = pod(tolerations=list(existing))
+    obj = pod_to_admit(tolerations=list(existing))
     mutated(obj, context("pods"), AdmissionConfig(default_toleration_seconds=seconds))
     result: list[JsonObject] = obj["spec"]["tolerations"]
     return result
@@ -87,21 +87,21 @@ def priority_classes(*items: JsonObject) -> Objects:
 
 def test_priority_is_resolved_from_named_or_default_class() -> None:
     high = {"metadata": {"name": "high"}, "value": 1000, "preemptionPolicy": "Never"}
-    obj = pod(priorityClassName="high")
+    obj = pod_to_admit(priorityClassName="high")
     mutated(obj, context("pods", priority_classes(high)))
     assert (obj["spec"]["priority"], obj["spec"]["preemptionPolicy"]) == (1000, "Never")
-    obj = pod()
+    obj = pod_to_admit()
     mutated(obj, context("pods", priority_classes({**high, "globalDefault": True})))
     assert (obj["spec"]["priorityClassName"], obj["spec"]["priority"]) == ("high", 1000)
-    obj = pod()
+    obj = pod_to_admit()
     mutated(obj, context("pods", priority_classes(high)))
     assert (obj["spec"]["priority"], obj["spec"]["preemptionPolicy"]) == (0, "PreemptLowerPriority")
 
 
 def test_unknown_priority_class_and_explicit_priority_are_rejected() -> None:
     text = 'pods "p" is forbidden: no PriorityClass with name odd was found'
-    assert admission_error(pod(priorityClassName="odd"), context("pods")).message == text
-    assert admission_error(pod(priority=3), context("pods")).message == (
+    assert admission_error(pod_to_admit(priorityClassName="odd"), context("pods")).message == text
+    assert admission_error(pod_to_admit(priority=3), context("pods")).message == (
         'pods "p" is forbidden: the integer value of priority (3) must not be provided in pod spec; priority admission '
         "controller computed 0 from the given PriorityClass name"
     )
@@ -121,7 +121,7 @@ def limit_range(**limit: Any) -> Objects:
 
 
 def test_limit_range_sets_default_resources() -> None:
-    obj = pod()
+    obj = pod_to_admit()
     mutated(obj, context("pods", limit_range(default={"cpu": "500m"}, defaultRequest={"memory": "1Mi", "cpu": "100m"})))
     assert obj["spec"]["containers"][0]["resources"] == {
         "requests": {"memory": "1Mi", "cpu": "100m"},
@@ -157,7 +157,7 @@ def test_limit_range_sets_default_resources() -> None:
     ],
 )
 def test_limit_range_rejects_container_outside_limits(limit: JsonObject, resources: JsonObject, text: str) -> None:
-    obj = pod(containers=[{"name": "app", "image": "i", "resources": resources}])
+    obj = pod_to_admit(containers=[{"name": "app", "image": "i", "resources": resources}])
     assert admission_error(obj, context("pods", limit_range(**limit))).message == f'pods "p" is forbidden: {text}'
 
 
@@ -166,8 +166,8 @@ def test_pod_limit_range_counts_containers_and_init_containers() -> None:
     init_containers = [{"name": "i", "resources": {"limits": {"cpu": "5"}}}]
     text = "maximum cpu usage per Pod is 3, but limit is {}"
     limit: Objects = limit_range(type="Pod", max={"cpu": "3"})
-    assert text.format("4") in admission_error(pod(containers=containers), context("pods", limit)).message
-    both = pod(containers=containers, initContainers=init_containers)
+    assert text.format("4") in admission_error(pod_to_admit(containers=containers), context("pods", limit)).message
+    both = pod_to_admit(containers=containers, initContainers=init_containers)
     assert text.format("5") in admission_error(both, context("pods", limit)).message
 
 
@@ -196,12 +196,12 @@ def namespace_with_levels(**levels: str) -> Objects:
 
 def test_pod_security_warns_or_rejects_by_namespace_mode() -> None:
     text = f'would violate PodSecurity "restricted:latest": {RESTRICTED}'
-    assert mutated(pod(), context("pods", namespace_with_levels(warn="restricted"))) == [text]
-    workload = {"metadata": {"name": "d"}, "spec": {"template": pod()}}
+    assert mutated(pod_to_admit(), context("pods", namespace_with_levels(warn="restricted"))) == [text]
+    workload = {"metadata": {"name": "d"}, "spec": {"template": pod_to_admit()}}
     assert mutated(
         workload, context("deployments", namespace_with_levels(warn="restricted", enforce="baseline"), "apps")
     ) == [text]
-    error = admission_error(pod(hostNetwork=True), context("pods", namespace_with_levels(enforce="baseline")))
+    error = admission_error(pod_to_admit(hostNetwork=True), context("pods", namespace_with_levels(enforce="baseline")))
     assert error.message == (
         'pods "p" is forbidden: violates PodSecurity "baseline:latest": host namespaces (hostNetwork=true)'
     )
@@ -306,18 +306,18 @@ ACCOUNTS = AdmissionConfig(plugins=frozenset(DEFAULT_PLUGINS))
 
 def test_pod_gets_default_service_account_and_its_pull_secrets() -> None:
     account = {"metadata": {"name": "default"}, "imagePullSecrets": [{"name": "s"}]}
-    obj = pod()
+    obj = pod_to_admit()
     mutated(obj, context("pods", {("", "serviceaccounts"): [account]}), ACCOUNTS)
     assert obj["spec"]["serviceAccountName"] == obj["spec"]["serviceAccount"] == "default"
     assert obj["spec"]["imagePullSecrets"] == [{"name": "s"}]
-    mutated(pod(), context("pods"), ACCOUNTS)
-    bare = pod()
+    mutated(pod_to_admit(), context("pods"), ACCOUNTS)
+    bare = pod_to_admit()
     mutated(bare, context("pods"))
     assert "serviceAccountName" not in bare["spec"]
 
 
 def test_missing_service_account_is_rejected() -> None:
-    error = admission_error(pod(serviceAccountName="sa"), context("pods"), ACCOUNTS)
+    error = admission_error(pod_to_admit(serviceAccountName="sa"), context("pods"), ACCOUNTS)
     assert error.message == (
         'pods "p" is forbidden: error looking up service account ns/sa: serviceaccount "sa" not found'
     )
@@ -331,7 +331,7 @@ def quota(hard: JsonObject, *existing: JsonObject, plural: str = "pods", **spec:
 
 
 def pod_requesting(cpu: str, **fields: Any) -> JsonObject:
-    return {**pod(containers=[{"name": "a", "resources": {"requests": {"cpu": cpu}}}]), **fields}
+    return {**pod_to_admit(containers=[{"name": "a", "resources": {"requests": {"cpu": cpu}}}]), **fields}
 
 
 def test_pod_exceeding_cpu_quota_is_rejected() -> None:
@@ -363,9 +363,9 @@ def test_object_count_quota_is_enforced() -> None:
 
 def test_quota_applies_only_to_pods_in_scope() -> None:
     scoped = quota({"pods": "0"}, scopes=["BestEffort"])
-    best_effort = {**pod(), "status": {"qosClass": "BestEffort"}}
+    best_effort = {**pod_to_admit(), "status": {"qosClass": "BestEffort"}}
     assert "exceeded quota" in admission_error(best_effort, context("pods", scoped)).message
-    burstable = {**pod(), "status": {"qosClass": "Burstable"}}
+    burstable = {**pod_to_admit(), "status": {"qosClass": "Burstable"}}
     admission.validate("create", burstable, None, context("pods", scoped), AdmissionConfig())
 
 

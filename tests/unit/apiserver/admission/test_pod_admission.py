@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig, pod_security
 from kube32_sim.apiserver.admission.plugins.pod_security import format_violations, list_forbidden_reasons
 from tests.support import admission
-from tests.unit.apiserver.admission.helpers import Objects, admission_error, context, mutated, pod
+from tests.unit.apiserver.admission.helpers import Objects, admission_error, context, mutated, pod_to_admit
 
 LABEL_PREFIX = "pod-security.kubernetes.io/"
 SLOW_RUNTIME_CLASS: JsonObject = {
@@ -24,7 +24,7 @@ CLASSES: Objects = {
 
 
 def test_runtime_class_adds_overhead_selector_and_tolerations() -> None:
-    obj = pod(runtimeClassName="slow", nodeSelector={"x": "y"}, overhead={"cpu": "0.1"})
+    obj = pod_to_admit(runtimeClassName="slow", nodeSelector={"x": "y"}, overhead={"cpu": "0.1"})
     mutated(obj, context("pods", CLASSES))
     spec = obj["spec"]
     assert spec["overhead"] == {"cpu": "100m"}
@@ -56,7 +56,7 @@ def test_runtime_class_adds_overhead_selector_and_tolerations() -> None:
     ],
 )
 def test_pod_conflicting_with_runtime_class_is_rejected(spec: JsonObject, message: str) -> None:
-    error = admission_error(pod(**spec), context("pods", CLASSES))
+    error = admission_error(pod_to_admit(**spec), context("pods", CLASSES))
     assert (error.code, error.message) == (403, f'pods "p" is forbidden: {message}')
 
 
@@ -76,13 +76,13 @@ def update_error(new: JsonObject, old: JsonObject, subresource: str = "") -> str
 
 def test_pod_security_is_rechecked_when_containers_change() -> None:
     """The pod may have been admitted before its namespace enforced a level."""
-    old = pod(hostPID=True)
-    assert update_error(pod(hostPID=True, tolerations=[{"operator": "Exists"}]), old) == ""
-    changed = pod(hostPID=True)
+    old = pod_to_admit(hostPID=True)
+    assert update_error(pod_to_admit(hostPID=True, tolerations=[{"operator": "Exists"}]), old) == ""
+    changed = pod_to_admit(hostPID=True)
     changed["spec"]["containers"][0]["image"] = "other"
     message = 'pods "p" is forbidden: violates PodSecurity "baseline:latest": host namespaces (hostPID=true)'
     assert update_error(changed, old) == message
-    debugged = pod(hostPID=True, ephemeralContainers=[{"name": "d", "image": "i"}])
+    debugged = pod_to_admit(hostPID=True, ephemeralContainers=[{"name": "d", "image": "i"}])
     assert update_error(debugged, old, "ephemeralcontainers") == message
     assert update_error(debugged, old, "status") == ""
 
@@ -115,7 +115,7 @@ def test_invalid_pod_security_labels_are_rejected() -> None:
 def test_raising_enforce_level_warns_about_existing_pods(monkeypatch: pytest.MonkeyPatch) -> None:
     pods = []
     for name, spec in (("b", {"hostPID": True}), ("a", {"hostPID": True}), ("c", {"hostIPC": True}), ("d", {})):
-        pods.append({**pod(**spec), "metadata": {"name": name}})
+        pods.append({**pod_to_admit(**spec), "metadata": {"name": name}})
     write_context = context("namespaces", {("", "pods"): pods}, name="ns")
 
     def warnings_for(new: JsonObject, old: JsonObject) -> list[str]:
@@ -191,7 +191,7 @@ def test_checks_depend_on_policy_version() -> None:
 
 
 def test_warn_level_defaults_to_enforce_level() -> None:
-    workload = {"metadata": {"name": "d"}, "spec": {"template": pod(hostPID=True)}}
+    workload = {"metadata": {"name": "d"}, "spec": {"template": pod_to_admit(hostPID=True)}}
 
     def warnings_for(**labels: str) -> list[str]:
         write_context = context("deployments", {("", "namespaces"): [namespace(**labels)]}, "apps")

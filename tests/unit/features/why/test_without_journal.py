@@ -20,7 +20,7 @@ def at(seconds: float) -> str:
     return format_rfc3339(EPOCH + seconds)
 
 
-def pod(conditions: list[JsonObject] | None = None, node: str = "", **metadata: Any) -> JsonObject:
+def pod_with_conditions(conditions: list[JsonObject] | None = None, node: str = "", **metadata: Any) -> JsonObject:
     metadata = {"name": "p", "uid": "u", "resourceVersion": "9", "creationTimestamp": at(0), **metadata}
     spec = {"nodeName": node} if node else {}
     return objects.stored_pod(spec=spec, status={"conditions": conditions or []}, **metadata)
@@ -37,13 +37,15 @@ def test_creation_is_attributed_to_first_manager_and_controller_owner() -> None:
         {"manager": "helm", "time": at(0)},
     ]
     owners = [{"kind": "Other", "name": "o"}, {"kind": "Job", "name": "j", "controller": True}]
-    (created,) = derive_links_from_pod(pod(managedFields=managers, ownerReferences=owners), scheduled=False)
+    (created,) = derive_links_from_pod(
+        pod_with_conditions(managedFields=managers, ownerReferences=owners), scheduled=False
+    )
     assert created.message == "created by helm for Job j, which owns it"
     assert (created.actor, created.source, created.at) == ("helm", OBJECT, EPOCH)
 
 
 def test_binding_is_inferred_unless_scheduling_is_known() -> None:
-    bound = pod([{"type": "PodScheduled", "status": "True", "lastTransitionTime": at(3)}], node="n")
+    bound = pod_with_conditions([{"type": "PodScheduled", "status": "True", "lastTransitionTime": at(3)}], node="n")
     _, inferred = derive_links_from_pod(bound, scheduled=False)
     assert (inferred.reason, inferred.node, inferred.at) == ("Bound", "n", EPOCH + 3)
     assert [item.reason for item in derive_links_from_pod(bound, scheduled=True)] == ["Created"]
@@ -51,7 +53,7 @@ def test_binding_is_inferred_unless_scheduling_is_known() -> None:
 
 def test_disruption_and_deletion_are_inferred() -> None:
     conditions = [{"type": "DisruptionTarget", "status": "True", "reason": "EvictionByEvictionAPI", "message": "why"}]
-    terminating = pod(conditions, deletionTimestamp=at(50), deletionGracePeriodSeconds=30)
+    terminating = pod_with_conditions(conditions, deletionTimestamp=at(50), deletionGracePeriodSeconds=30)
     actual = [
         (item.reason, item.message, item.at - EPOCH) for item in derive_links_from_pod(terminating, scheduled=False)
     ][1:]
@@ -60,7 +62,7 @@ def test_disruption_and_deletion_are_inferred() -> None:
 
 @pytest.mark.parametrize("time", ["", None, 5, "yesterday"])
 def test_invalid_timestamps_are_tolerated(time: Any) -> None:
-    malformed = pod([{"type": "PodScheduled", "status": "True", "lastTransitionTime": time}], node="n")
+    malformed = pod_with_conditions([{"type": "PodScheduled", "status": "True", "lastTransitionTime": time}], node="n")
     malformed["metadata"]["creationTimestamp"] = time
     assert len(list(derive_links_from_pod(malformed, scheduled=False))) == 2
     event = {"metadata": {}, "reason": "Scheduled", "message": "assigned default/p to n", "firstTimestamp": time}
