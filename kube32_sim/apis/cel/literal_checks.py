@@ -5,11 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Iterator
 
-from kube32_sim.apimachinery.serializer.protobuf.wire import read
 from kube32_sim.apis.apiextensions.structural.patterns import PatternError, PatternLimitError, compile_matcher
 from kube32_sim.apis.cel.functions.times import parse_duration, parse_timestamp
 from kube32_sim.apis.cel.messages import CompileError, InstantiationError
 from kube32_sim.apis.cel.tree import Call, CheckedType, Constant, Expr, ListExpr, StructExpr, SyntaxTree, walk
+from kube32_sim.apis.cel.tree_messages import parse_message
 
 _NEEDS_CHECK_RE = re.compile(r"[\[{]|\b(?:matches|find|findAll|duration|timestamp)\b")
 _STRING_COMMENT_OR_BACKTICK_RE = re.compile(
@@ -118,10 +118,7 @@ def _format_type(kind: CheckedType) -> str:
 
 def _decode_positions(tree: SyntaxTree) -> dict[int, int]:
     """Return the character offset of each expression, by expression ID."""
-    return {
-        entry.get_varint(1): entry.get_varint(2)
-        for entry in (read(raw) for raw in read(tree.source_info).get_repeated_bytes(4))
-    }
+    return {entry.id: entry.offset for entry in parse_message("SourceInfo", tree.source_info).positions}
 
 
 def _format_error(source: str, position: int, reason: str) -> str:

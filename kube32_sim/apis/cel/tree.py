@@ -1,21 +1,21 @@
 """Decode and traverse CEL syntax trees.
 
 cel-expr-python exposes a tree only as a serialized `cel.expr.CheckedExpr` or `cel.expr.ParsedExpr` in a
-`google.protobuf.Any`. The field numbers come from `cel/expr/syntax.proto` and `checked.proto`.
+`google.protobuf.Any`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass, field, fields
 from functools import lru_cache
+from typing import Any
 
-from kube32_sim.apimachinery.serializer.protobuf.wire import WireMessage, decode_double, read, read_varints, to_signed
+from kube32_sim.apis.cel.tree_messages import parse_message
 
 CHECKED_TYPE_URL = "type.googleapis.com/cel.expr.CheckedExpr"
 PARSED_TYPE_URL = "type.googleapis.com/cel.expr.ParsedExpr"
 
-_CONSTANT_KINDS = ("", "null", "bool", "int", "uint", "double", "string", "bytes", "duration", "timestamp")
 _PRIMITIVES = ("dyn", "bool", "int", "uint", "double", "string", "bytes")
 _WELL_KNOWN = ("dyn", "any", "timestamp", "duration")
 
@@ -151,163 +151,86 @@ class SyntaxTree:
 
 def decode(serialized: bytes) -> SyntaxTree:
     """Decode the output of `Expression.serialize()`, or raise `ValueError` if it is malformed."""
-    envelope = read(serialized)
-    url = envelope.get_string(1)
-    body = read(envelope.get_bytes(2))
-    if url == CHECKED_TYPE_URL:
-        types = {item.get_varint(1): _decode_type(item.get_bytes(2)) for item in body.parse_messages(3)}
-        references = {item.get_varint(1): _decode_reference(read(item.get_bytes(2))) for item in body.parse_messages(2)}
-        return SyntaxTree(_decode_expr(read(body.get_bytes(4))), types, references, body.get_bytes(5))
-    if url == PARSED_TYPE_URL:
-        return SyntaxTree(_decode_expr(read(body.get_bytes(2))), source_info=body.get_bytes(3))
-    raise ValueError(f"not a CEL syntax tree: {url!r}")
+    envelope = parse_message("Any", serialized)
+    if envelope.type_url == CHECKED_TYPE_URL:
+        body = parse_message("CheckedExpr", envelope.value)
+        types = {entry.id: _decode_type(entry.value) for entry in body.types}
+        references = {entry.id: Reference(entry.value.name, tuple(entry.value.overloads)) for entry in body.references}
+        return SyntaxTree(_decode_expr(body.expr), types, references, body.source_info)
+    if envelope.type_url == PARSED_TYPE_URL:
+        body = parse_message("ParsedExpr", envelope.value)
+        return SyntaxTree(_decode_expr(body.expr), source_info=body.source_info)
+    raise ValueError(f"not a CEL syntax tree: {envelope.type_url!r}")
 
 
-def _decode_reference(message: WireMessage) -> Reference:
-    return Reference(message.get_string(1), tuple(message.get_repeated_strings(3)))
+def _get_variant(message: Any) -> tuple[str, Any]:
+    """Return the name and the value of the alternative that an Expr, Constant or Type holds. The name is "" if none."""
+    for descriptor, value in message.ListFields():
+        if descriptor.name != "id":
+            return descriptor.name, value
+    return "", None
 
 
 @lru_cache(maxsize=256)
 def _decode_type(serialized: bytes) -> CheckedType:
-    message = read(serialized)
-    for number in message.list_field_numbers():
-        reader = _TYPE_DECODERS.get(number)
-        if reader is not None:
-            return reader(message, number)
-    return DYN
+    kind, value = _get_variant(parse_message("Type", serialized))
+    match kind:
+        case "primitive" | "wrapper" | "well_known":
+            names = _WELL_KNOWN if kind == "well_known" else _PRIMITIVES
+            return CheckedType(names[value] if value < len(names) else "dyn")
+        case "list":
+            return CheckedType(kind, (_decode_type(value.element),))
+        case "map":
+            return CheckedType(kind, (_decode_type(value.key), _decode_type(value.value)))
+        case "message" | "type_param":
+            return CheckedType(kind, name=value)
+        case "opaque":
+            return CheckedType(kind, tuple(map(_decode_type, value.params)), value.name)
+    return CheckedType(kind or "dyn")
 
 
-def _build_simple_type_decoder(kind: str) -> Callable[[WireMessage, int], CheckedType]:
-    return lambda message, number: CheckedType(kind)
-
-
-def _build_enum_type_decoder(names: tuple[str, ...]) -> Callable[[WireMessage, int], CheckedType]:
-    def decoder(message: WireMessage, number: int) -> CheckedType:
-        value = message.get_varint(number)
-        return CheckedType(names[value] if value < len(names) else "dyn")
-
-    return decoder
-
-
-def _build_named_type_decoder(kind: str) -> Callable[[WireMessage, int], CheckedType]:
-    return lambda message, number: CheckedType(kind, name=message.get_string(number))
-
-
-def _build_generic_type_decoder(kind: str, *numbers: int) -> Callable[[WireMessage, int], CheckedType]:
-    def decoder(message: WireMessage, number: int) -> CheckedType:
-        inner = read(message.get_bytes(number))
-        return CheckedType(kind, tuple(_decode_type(inner.get_bytes(param)) for param in numbers))
-
-    return decoder
-
-
-def _decode_opaque(message: WireMessage, number: int) -> CheckedType:
-    inner = read(message.get_bytes(number))
-    return CheckedType("opaque", tuple(map(_decode_type, inner.get_repeated_bytes(2))), inner.get_string(1))
-
-
-_TYPE_DECODERS: dict[int, Callable[[WireMessage, int], CheckedType]] = {
-    1: _build_simple_type_decoder("dyn"),
-    2: _build_simple_type_decoder("null"),
-    3: _build_enum_type_decoder(_PRIMITIVES),
-    4: _build_enum_type_decoder(_PRIMITIVES),  # a wrapper, such as google.protobuf.Int64Value
-    5: _build_enum_type_decoder(_WELL_KNOWN),
-    6: _build_generic_type_decoder("list", 1),
-    7: _build_generic_type_decoder("map", 1, 2),
-    8: _build_simple_type_decoder("function"),
-    9: _build_named_type_decoder("message"),
-    10: _build_named_type_decoder("type_param"),
-    11: _build_simple_type_decoder("type"),
-    12: _build_simple_type_decoder("error"),
-    14: _decode_opaque,
-}
-
-
-def _decode_expr(message: WireMessage) -> Expr:
-    for number in message.list_field_numbers():
-        reader = _EXPR_DECODERS.get(number)
-        if reader is not None:
-            return reader(message.get_varint(2), read(message.get_bytes(number)))
+def _decode_expr(serialized: bytes) -> Expr:
+    expr = parse_message("Expr", serialized)
+    kind, node = _get_variant(expr)
+    match kind:
+        case "constant":
+            return _decode_constant(expr.id, node)
+        case "ident":
+            return Ident(expr.id, node.name)
+        case "select":
+            return Select(expr.id, _decode_expr(node.operand), node.field, node.test_only)
+        case "call":
+            target = _decode_expr(node.target) if node.target else None
+            return Call(expr.id, node.function, [_decode_expr(item) for item in node.args], target)
+        case "list":
+            return ListExpr(expr.id, [_decode_expr(item) for item in node.elements], list(node.optional_indices))
+        case "struct":
+            return StructExpr(expr.id, node.message_name, [_decode_entry(item) for item in node.entries])
+        case "comprehension":
+            return Comprehension(
+                expr.id,
+                node.iter_var,
+                _decode_expr(node.iter_range),
+                node.accu_var,
+                _decode_expr(node.accu_init),
+                _decode_expr(node.loop_condition),
+                _decode_expr(node.loop_step),
+                _decode_expr(node.result),
+                node.iter_var2,
+            )
     raise ValueError("invalid CEL syntax tree: expression has no kind")
 
 
-def _decode_constant(id_: int, message: WireMessage) -> Expr:
-    for number in message.list_field_numbers():
-        if 0 < number < len(_CONSTANT_KINDS):
-            kind = _CONSTANT_KINDS[number]
-            return Constant(id_, kind, _decode_constant_value(kind, message, number))
-    raise ValueError("invalid CEL syntax tree: constant has no kind")
+def _decode_constant(id_: int, constant: Any) -> Constant:
+    kind, value = _get_variant(constant)
+    if not kind:
+        raise ValueError("invalid CEL syntax tree: constant has no kind")
+    return Constant(id_, kind, None if kind == "null" else value)
 
 
-def _decode_constant_value(kind: str, message: WireMessage, number: int) -> bool | int | float | str | bytes | None:
-    match kind:
-        case "null":
-            return None
-        case "bool":
-            return bool(message.get_varint(number))
-        case "int":
-            return to_signed(message.get_varint(number))
-        case "uint":
-            return message.get_varint(number)
-        case "double":
-            return decode_double(message.get_bytes(number))
-        case "string":
-            return message.get_string(number)
-    return message.get_bytes(number)
-
-
-def _decode_ident(id_: int, message: WireMessage) -> Expr:
-    return Ident(id_, message.get_string(1))
-
-
-def _decode_select(id_: int, message: WireMessage) -> Expr:
-    return Select(id_, _decode_expr(read(message.get_bytes(1))), message.get_string(2), bool(message.get_varint(3)))
-
-
-def _decode_call(id_: int, message: WireMessage) -> Expr:
-    target = _decode_expr(read(message.get_bytes(1))) if message.has_field(1) else None
-    return Call(id_, message.get_string(2), [_decode_expr(item) for item in message.parse_messages(3)], target)
-
-
-def _decode_list(id_: int, message: WireMessage) -> Expr:
-    return ListExpr(id_, [_decode_expr(item) for item in message.parse_messages(1)], read_varints(message, 2))
-
-
-def _decode_struct(id_: int, message: WireMessage) -> Expr:
-    return StructExpr(id_, message.get_string(1), [_decode_entry(item) for item in message.parse_messages(2)])
-
-
-def _decode_entry(message: WireMessage) -> StructEntry:
-    key = _decode_expr(read(message.get_bytes(3))) if message.has_field(3) else message.get_string(2)
-    return StructEntry(
-        message.get_varint(1), key, _decode_expr(read(message.get_bytes(4))), bool(message.get_varint(5))
-    )
-
-
-def _decode_comprehension(id_: int, message: WireMessage) -> Expr:
-    parts = {number: _decode_expr(read(message.get_bytes(number))) for number in (2, 4, 5, 6, 7)}
-    return Comprehension(
-        id_,
-        message.get_string(1),
-        parts[2],
-        message.get_string(3),
-        parts[4],
-        parts[5],
-        parts[6],
-        parts[7],
-        message.get_string(8),
-    )
-
-
-_EXPR_DECODERS: dict[int, Callable[[int, WireMessage], Expr]] = {
-    3: _decode_constant,
-    4: _decode_ident,
-    5: _decode_select,
-    6: _decode_call,
-    7: _decode_list,
-    8: _decode_struct,
-    9: _decode_comprehension,
-}
+def _decode_entry(entry: Any) -> StructEntry:
+    key = _decode_expr(entry.map_key) if entry.map_key else entry.field_key
+    return StructEntry(entry.id, key, _decode_expr(entry.value), entry.optional)
 
 
 def walk(expr: Expr) -> Iterator[Expr]:

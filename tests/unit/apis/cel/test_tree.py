@@ -6,7 +6,7 @@ import pytest
 from cel_expr_python import cel
 from cel_expr_python.ext import ext_bindings, ext_optional
 
-from kube32_sim.apimachinery.serializer.protobuf.wire import encode_bytes_field, encode_varint_field, read, read_varints
+from kube32_sim.apimachinery.serializer.protobuf.wire import encode_bytes_field, encode_varint_field
 from kube32_sim.apis.cel.tree import (
     DYN,
     Call,
@@ -135,11 +135,11 @@ _URL = "type.googleapis.com/cel.expr.ParsedExpr"
     ("data", "message"),
     [
         (b"", "not a CEL syntax tree: ''"),
-        (b"\xff", "unexpected end of protobuf message"),
-        (b"\x0a\xff", "unexpected end of protobuf message"),
-        (b"\x0a\x05a", "unexpected end of protobuf message"),
-        (b"\x0b", "unsupported protobuf wire type 3"),
-        (encode_varint_field(1, 1), "field 1 is a number"),
+        (b"\xff", "malformed Any"),
+        (b"\x0a\xff", "malformed Any"),
+        (b"\x0a\x05a", "malformed Any"),
+        (b"\x0b", "malformed Any"),
+        (encode_varint_field(1, 1), "not a CEL syntax tree"),
         (encode_bytes_field(1, "type.googleapis.com/other"), "not a CEL syntax tree: 'type.googleapis.com/other'"),
         (
             encode_bytes_field(1, _URL) + encode_bytes_field(2, encode_bytes_field(2, encode_varint_field(2, 1))),
@@ -152,22 +152,16 @@ _URL = "type.googleapis.com/cel.expr.ParsedExpr"
         (
             encode_bytes_field(1, _URL)
             + encode_bytes_field(2, encode_bytes_field(2, encode_bytes_field(2, b"") + encode_bytes_field(3, b""))),
-            "field 2 is not a number",
+            "constant has no kind",
         ),
         (
             encode_bytes_field(1, _URL)
             + encode_bytes_field(2, encode_bytes_field(2, encode_bytes_field(3, encode_bytes_field(5, b"short")))),
-            "eight bytes",
+            "constant has no kind",
         ),
-        (encode_bytes_field(1, b"\xff"), "invalid start byte"),
+        (encode_bytes_field(1, b"\xff"), "not a CEL syntax tree"),
     ],
 )
 def test_decode_rejects_malformed_data(data: bytes, message: str) -> None:
     with pytest.raises(ValueError, match=message):
         decode(data)
-
-
-def test_reader_accepts_unpacked_varints_and_fixed32_fields() -> None:
-    four_bytes = b"\x7d" + bytes(4)
-    message = read(encode_varint_field(2, 0) + encode_varint_field(2, 300) + four_bytes)
-    assert read_varints(message, 2) == [0, 300]
