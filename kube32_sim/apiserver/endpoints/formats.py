@@ -73,7 +73,6 @@ class ResponseFormat(Protocol):
     """Interface for encoding objects, lists and watch events in one JSON representation."""
 
     key: Any  # equal for formats that produce identical output
-    first_event_differs: bool  # whether a watch's first event is encoded differently
     items_key: str  # the list field that holds the objects
 
     def encode_object(self, resource_type: ResourceType, stored: StoredObject) -> bytes: ...
@@ -85,9 +84,6 @@ class ResponseFormat(Protocol):
 
     def encode_items(self, resource_type: ResourceType, page: Page) -> Iterator[bytes]:
         """Yield the encoded items of a list."""
-
-    def encode_event(self, resource_type: ResourceType, kind: str, stored: StoredObject, *, first: bool) -> bytes:
-        """Encode the object of a watch event. `first` is true for the stream's first event."""
 
     def encode_bookmark(self, resource_type: ResourceType, metadata: JsonObject) -> bytes:
         """Encode the object of a bookmark event, in which only the metadata is meaningful."""
@@ -110,7 +106,6 @@ class JsonFormat:
     """Response format for complete objects."""
 
     key = "json"
-    first_event_differs = False
     items_key = "items"
 
     def __init__(self, codec: VersioningCodec) -> None:
@@ -145,9 +140,6 @@ class JsonFormat:
     def encode_items(self, resource_type: ResourceType, page: Page) -> Iterator[bytes]:
         return (self._codec.encode_item(resource_type, stored) for stored in page.items)
 
-    def encode_event(self, resource_type: ResourceType, kind: str, stored: StoredObject, *, first: bool) -> bytes:
-        return self._codec.encode_object(resource_type, stored)
-
     def encode_bookmark(self, resource_type: ResourceType, metadata: JsonObject) -> bytes:
         return orjson.dumps(_build_bookmark_object(resource_type, metadata))
 
@@ -155,7 +147,6 @@ class JsonFormat:
 class MetadataFormat:
     """Response format for PartialObjectMetadata. `version` is the meta.k8s.io version, `v1` or `v1beta1`."""
 
-    first_event_differs = False
     items_key = "items"
 
     def __init__(self, version: str) -> None:
@@ -177,9 +168,6 @@ class MetadataFormat:
     def encode_items(self, resource_type: ResourceType, page: Page) -> Iterator[bytes]:
         return (self.encode_object(resource_type, stored) for stored in page.items)
 
-    def encode_event(self, resource_type: ResourceType, kind: str, stored: StoredObject, *, first: bool) -> bytes:
-        return self.encode_object(resource_type, stored)
-
     def encode_bookmark(self, resource_type: ResourceType, metadata: JsonObject) -> bytes:
         return tables.encode_partial_object(orjson.dumps(metadata), self._version)
 
@@ -190,7 +178,6 @@ class TableFormat:
     With `upper_case`, the column names are in upper case, as kube32 sends them.
     """
 
-    first_event_differs = True
     items_key = "rows"
 
     def __init__(
@@ -276,8 +263,9 @@ class TableFormat:
             embedded = self._encode_embedded_object(resource_type, stored)
             yield tables.encode_table_row(template, embedded, self._include, now, self._version)
 
-    def encode_event(self, resource_type: ResourceType, kind: str, stored: StoredObject, *, first: bool) -> bytes:
-        return self._encode_table(resource_type, stored, self._get_columns(resource_type) if first else None)
+    def encode_without_columns(self, resource_type: ResourceType, stored: StoredObject) -> bytes:
+        """Encode an object for a watch that has already received the column definitions."""
+        return self._encode_table(resource_type, stored, None)
 
     def encode_bookmark(self, resource_type: ResourceType, metadata: JsonObject) -> bytes:
         columns = self._get_columns(resource_type)
@@ -306,7 +294,10 @@ class WatchEncoder:
         websocket: bool = False,
     ) -> None:
         gvr = resource_type.group, resource_type.version, resource_type.plural
-        self.key: Any = (*gvr, response_format.key, chunked, protobuf, websocket)
+        # Only the first Table of a stream has the column definitions, so streams of Tables cannot share their output.
+        owner = id(self) if isinstance(response_format, TableFormat) else None
+        self.key: Any = (*gvr, response_format.key, chunked, protobuf, websocket, owner)
+        self._has_started = False
         self._resource_type = resource_type
         self._format = response_format
         self._chunked = chunked
@@ -315,61 +306,20 @@ class WatchEncoder:
         else:
             self.frame = encode_protobuf_frame if protobuf else encode_json_frame
 
-    def encode(self, kind: str, stored: StoredObject) -> bytes:
-        return self.frame(kind, self._format.encode_event(self._resource_type, kind, stored, first=False))
-
-    def encode_first(self, kind: str, stored: StoredObject) -> bytes:
-        return self.frame(kind, self._format.encode_event(self._resource_type, kind, stored, first=True))
+    def encode(self, kind: str, stored: StoredObject, *, first: bool = False) -> bytes:
+        """Encode an event. `first` marks the first initial event, which precedes live ones encoded earlier."""
+        if self._has_started and not first and isinstance(self._format, TableFormat):
+            return self.frame(kind, self._format.encode_without_columns(self._resource_type, stored))
+        self._has_started = True
+        return self.frame(kind, self._format.encode_object(self._resource_type, stored))
 
     def encode_bookmark(self, metadata: JsonObject) -> bytes:
         return self.frame("BOOKMARK", self._format.encode_bookmark(self._resource_type, metadata))
-
-    def mark_caught_up(self, sent_events: bool) -> None:
-        """Notify the encoder of whether the watch has initial events. The base class ignores this."""
 
     def join(self, frames: Sequence[bytes]) -> bytes:
         """Concatenate event frames, wrapping them in one HTTP chunk if chunked encoding is enabled."""
         data = b"".join(frames)
         return encode_http_chunk(data) if self._chunked else data
-
-
-class PerStreamWatchEncoder(WatchEncoder):
-    """Encoder for formats whose first watch event differs from the rest, so that streams cannot share output.
-
-    For example, only the first Table event includes the column definitions.
-    """
-
-    def __init__(
-        self,
-        resource_type: ResourceType,
-        response_format: ResponseFormat,
-        chunked: bool,
-        protobuf: bool = False,
-        websocket: bool = False,
-    ) -> None:
-        super().__init__(resource_type, response_format, chunked, protobuf, websocket)
-        self.key = (*self.key, id(self))
-        self._started = False
-
-    def encode(self, kind: str, stored: StoredObject) -> bytes:
-        first = not self._started
-        self._started = True
-        return self.frame(kind, self._format.encode_event(self._resource_type, kind, stored, first=first))
-
-    def mark_caught_up(self, sent_events: bool) -> None:
-        self._started = sent_events
-
-
-def create_watch_encoder(
-    resource_type: ResourceType,
-    response_format: ResponseFormat,
-    chunked: bool,
-    protobuf: bool = False,
-    websocket: bool = False,
-) -> WatchEncoder:
-    return (PerStreamWatchEncoder if response_format.first_event_differs else WatchEncoder)(
-        resource_type, response_format, chunked, protobuf, websocket
-    )
 
 
 def encode_json_frame(kind: str, obj: bytes) -> bytes:

@@ -21,7 +21,7 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apimachinery.util.clock import RealClock, resolve_future, yield_to_loop
-from kube32_sim.apiserver.endpoints.formats import ResponseFormat, create_watch_encoder
+from kube32_sim.apiserver.endpoints.formats import ResponseFormat, WatchEncoder
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.registry.lists import WatchConverter, list_page
 from kube32_sim.apiserver.registry.registry import Registry
@@ -204,7 +204,7 @@ class WatchStream:
         self.group_resource = resource_type.group_resource
         self._selection = selection
         chunked = request.version >= HttpVersion11 and not websocket
-        self._encoder = create_watch_encoder(resource_type, response_format, chunked, protobuf, websocket)
+        self._encoder = WatchEncoder(resource_type, response_format, chunked, protobuf, websocket)
         self._options = options
         self._done: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._watcher: Watcher | None = None
@@ -310,12 +310,11 @@ class WatchStream:
     async def _send_initial_events(
         self, response: web.StreamResponse, initial_events: list[tuple[str, StoredObject]]
     ) -> None:
-        self._encoder.mark_caught_up(bool(initial_events))
         batch = []
         size = 0
         first = True
         for kind, stored in initial_events:
-            data = self._encoder.encode_first(kind, stored) if first else self._encoder.encode(kind, stored)
+            data = self._encoder.encode(kind, stored, first=first)
             first = False
             batch.append(data)
             size += len(data)

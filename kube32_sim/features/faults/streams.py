@@ -58,21 +58,12 @@ class _LimitedEncoder:
         self._on_limit = on_limit
         self.key: Any = (encoder.key, id(self))
         self.frame = encoder.frame
-        self.mark_caught_up = encoder.mark_caught_up
-
-    def encode(self, kind: str, stored: StoredObject) -> bytes:
-        return self._encode_within_limit(self._encoder.encode, kind, stored)
-
-    def encode_first(self, kind: str, stored: StoredObject) -> bytes:
-        return self._encode_within_limit(self._encoder.encode_first, kind, stored)
 
     def encode_bookmark(self, metadata: JsonObject) -> bytes:
         """Encode a bookmark, unless it would tell the client that it has seen an event that was dropped."""
         return b"" if self._has_dropped_event else self._encoder.encode_bookmark(metadata)
 
-    def _encode_within_limit(
-        self, encode: Callable[[str, StoredObject], bytes], kind: str, stored: StoredObject
-    ) -> bytes:
+    def encode(self, kind: str, stored: StoredObject, *, first: bool = False) -> bytes:
         if self._remaining == 0:
             self._has_dropped_event = True
         elif self._fault.selects_event(kind, stored):
@@ -80,7 +71,7 @@ class _LimitedEncoder:
             if self._remaining == 0:
                 self._has_dropped_event = self._fault.before_event is not None
                 self._on_limit()
-        return b"" if self._has_dropped_event else encode(kind, stored)
+        return b"" if self._has_dropped_event else self._encoder.encode(kind, stored, first=first)
 
     def join(self, frames: Sequence[bytes]) -> bytes:
         """Join frames, but never produce an empty chunk, which would terminate the response."""
