@@ -9,7 +9,6 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from kube32_sim.apimachinery.errors import (
     NON_NEGATIVE_MSG,
@@ -30,6 +29,7 @@ from kube32_sim.apimachinery.managedfields.entries import MAX_MANAGER_LENGTH
 from kube32_sim.apimachinery.paths import Query, parse_bool_param
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.selectors import EVERYTHING, LabelSelector, parse_label_selector
+from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apimachinery.util.integers import parse_clamped
@@ -356,30 +356,19 @@ def _parse_time_param(text: str) -> float | None:
     return parse_time(timestamp) if timestamp is not None else None
 
 
-_BODY_TYPES: tuple[tuple[str, type, str], ...] = (
-    ("dryRun", list, "[]string"),
-    ("gracePeriodSeconds", int, "int64"),
-    ("propagationPolicy", str, "v1.DeletionPropagation"),
-    ("orphanDependents", bool, "bool"),
-    ("preconditions", dict, "v1.Preconditions"),
-)
-
-
 def _parse_delete_body(body: JsonObject) -> tuple[list[str], int | None, str | None, bool | None, JsonObject]:
     _check_kind(body)
-    for field, expected, go_type in _BODY_TYPES:
-        _check_type(body, field, expected, f"DeleteOptions.{field}", go_type)
-    grace = body.get("gracePeriodSeconds")
-    if grace is not None and not -(2**63) <= grace < 2**63:
-        raise _build_unmarshal_error(f"number {grace}", "DeleteOptions.gracePeriodSeconds", "int64")
-    dry_run = body.get("dryRun") or []
-    for value in dry_run:
-        if not isinstance(value, str):
-            raise _build_unmarshal_error(_describe_json_type(value), "DeleteOptions.dryRun", "string")
-    preconditions = body.get("preconditions") or {}
-    _check_type(preconditions, "uid", str, "Preconditions.preconditions.uid", "types.UID")
-    _check_type(preconditions, "resourceVersion", str, "Preconditions.preconditions.resourceVersion", "string")
-    return dry_run, grace, body.get("propagationPolicy"), body.get("orphanDependents"), preconditions
+    try:
+        options, _ = decode_value(body, "io.k8s.apimachinery.pkg.apis.meta.v1.DeleteOptions")
+    except DecodeError as error:
+        raise bad_request(str(error)) from None
+    return (
+        options.get("dryRun", []),
+        options.get("gracePeriodSeconds"),
+        options.get("propagationPolicy"),
+        options.get("orphanDependents"),
+        options.get("preconditions", {}),
+    )
 
 
 def _check_kind(body: JsonObject) -> None:
@@ -392,24 +381,6 @@ def _check_kind(body: JsonObject) -> None:
             f"no kind {format_go_value(kind)} is registered for version {format_go_value(version)} "
             'in scheme "pkg/api/legacyscheme"'
         )
-
-
-def _check_type(parent: JsonObject, field: str, expected: type, path: str, go_type: str) -> None:
-    value = parent.get(field)
-    if value is not None and (not isinstance(value, expected) or (expected is int and isinstance(value, bool))):
-        raise _build_unmarshal_error(_describe_json_type(value), path, go_type)
-
-
-def _describe_json_type(value: Any) -> str:
-    if isinstance(value, bool):
-        return "bool"
-    if isinstance(value, float):
-        return f"number {value}"
-    return {str: "string", int: "number", list: "array", dict: "object"}.get(type(value), "null")
-
-
-def _build_unmarshal_error(json_type: str, path: str, go_type: str) -> ApiError:
-    return bad_request(f"json: cannot unmarshal {json_type} into Go struct field {path} of type {go_type}")
 
 
 def _build_delete_options(

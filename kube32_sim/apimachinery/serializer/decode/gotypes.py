@@ -226,6 +226,7 @@ PodSecurityContext: fsGroupChangePolicy seLinuxChangePolicy supplementalGroupsPo
 PodSpec: hostnameOverride preemptionPolicy runtimeClassName
 PortStatus IngressPortStatus: error
 Preconditions: resourceVersion uid
+DeleteOptions: propagationPolicy
 PriorityClass: preemptionPolicy
 ResourceHealth: message
 ResourceSliceSpec Device: nodeName
@@ -271,7 +272,7 @@ v1.ResourceList: Overhead.podFixed
 []v1.ValidationAction: ValidatingAdmissionPolicyBindingSpec.validationActions
 []v1.VolumeLifecycleMode: CSIDriverSpec.volumeLifecycleModes
 types.UID: ConfigMapNodeConfigSource.uid DeviceRequestAllocationResult.shareID ObjectMeta.uid ObjectReference.uid
-types.UID: OwnerReference.uid ResourceClaimConsumerReference.uid
+types.UID: OwnerReference.uid Preconditions.uid ResourceClaimConsumerReference.uid
 v1.APIServiceConditionType: APIServiceCondition.type
 v1.AddressType: EndpointSlice.addressType
 v1.AllocationConfigSource: DeviceAllocationConfiguration.source
@@ -297,6 +298,7 @@ v1.CustomResourceDefinitionConditionType: CustomResourceDefinitionCondition.type
 v1.DNSPolicy: PodSpec.dnsPolicy
 v1.DaemonSetConditionType: DaemonSetCondition.type
 v1.DaemonSetUpdateStrategyType: DaemonSetUpdateStrategy.type
+v1.DeletionPropagation: DeleteOptions.propagationPolicy
 v1.DeploymentConditionType: DeploymentCondition.type
 v1.DeploymentStrategyType: DeploymentStrategy.type
 v1.DeviceAllocationMode: DeviceSubRequest.allocationMode ExactDeviceRequest.allocationMode
