@@ -74,7 +74,7 @@ class DiagnosticDecoder:
             return self._build_zero_value(go_type)
         try:
             return _DECODERS[go_type.kind](self, go_type, value)
-        except scalars.InvalidScalarError as error:
+        except ValueError as error:
             raise DecodeAbortedError(str(error)) from None
 
     def _build_zero_value(self, go_type: GoType) -> Any:
@@ -187,7 +187,7 @@ class DiagnosticDecoder:
         if isinstance(value, str):
             try:
                 return scalars.normalize_base64(value)
-            except scalars.InvalidScalarError as error:
+            except ValueError as error:
                 self.error = self.error or str(error)
                 return None
         if isinstance(value, list) and all(type(item) is int and 0 <= item < 256 for item in value):
@@ -204,12 +204,12 @@ class DiagnosticDecoder:
         return (scalars.normalize_quantity if go_type.kind == "quantity" else scalars.normalize_resource_amount)(value)
 
     def decode_time(self, go_type: GoType, value: Any) -> Any:
-        return scalars.normalize_time(self._require_string(value))
+        return gotime.canonicalize(self._require_string(value))
 
     def decode_microtime(self, go_type: GoType, value: Any) -> Any:
         if self._lenient and self._fields[-1] in ("acquireTime", "renewTime"):  # Only a Lease has these fields.
             value = gotime.pad_to_micro(self._require_string(value))
-        return scalars.normalize_microtime(self._require_string(value))
+        return gotime.canonicalize_micro(self._require_string(value))
 
     def _require_string(self, value: Any) -> str:
         if isinstance(value, str):

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from kube32_sim.apimachinery import gotime
 from kube32_sim.apimachinery.serializer.decode import scalars
 from kube32_sim.apimachinery.serializer.decode.types import GoField, GoStruct, GoType, get_struct
 from kube32_sim.apimachinery.util.memoize import memoize_short_strings
@@ -168,7 +169,7 @@ def _build_string_decoder(parse: Callable[[str], Any]) -> Decoder:
             raise SlowPathRequiredError
         try:
             return parse(value)
-        except scalars.InvalidScalarError:
+        except ValueError:
             raise SlowPathRequiredError from None
 
     return decode
@@ -207,8 +208,8 @@ _LEAVES: dict[str, Decoder] = {
     "quantity": _build_string_decoder(memoize_short_strings(scalars.normalize_quantity)),
     "resource-amount": _build_string_decoder(memoize_short_strings(scalars.normalize_resource_amount)),
     "intorstring": _decode_int_or_string,
-    "time": _build_string_decoder(memoize_short_strings(scalars.normalize_time)),
-    "microtime": _build_string_decoder(scalars.normalize_microtime),
+    "time": _build_string_decoder(memoize_short_strings(gotime.canonicalize)),
+    "microtime": _build_string_decoder(gotime.canonicalize_micro),
     "bytes": _build_string_decoder(scalars.normalize_base64),
     "float": _decode_float,
     "raw": _decode_raw,

@@ -1,17 +1,13 @@
-"""Normalize quantities, timestamps and base64 as Go does, raising `InvalidScalarError` for invalid input."""
+"""Normalize quantities and base64 as Go does, raising `ValueError` for invalid input."""
 
 from __future__ import annotations
 
 import binascii
 from typing import Any
 
-from kube32_sim.apimachinery import gotime, quantity
+from kube32_sim.apimachinery import quantity
 
 _ALPHABET = frozenset("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/")
-
-
-class InvalidScalarError(ValueError):
-    """An invalid quantity, timestamp or base64 string. The message matches Go."""
 
 
 class ExactNumber(float):
@@ -46,25 +42,8 @@ def normalize_quantity(value: Any) -> str:
     elif isinstance(value, int | float) and not isinstance(value, bool):
         text = format_number(value)
     else:
-        raise InvalidScalarError(quantity.INVALID_FORMAT_MSG)
-    try:
-        return quantity.canonicalize(text)
-    except quantity.QuantityError as error:
-        raise InvalidScalarError(str(error)) from None
-
-
-def normalize_time(value: str) -> str | None:
-    try:
-        return gotime.canonicalize(value)
-    except gotime.TimeParseError as error:
-        raise InvalidScalarError(str(error)) from None
-
-
-def normalize_microtime(value: str) -> str | None:
-    try:
-        return gotime.canonicalize_micro(value)
-    except gotime.TimeParseError as error:
-        raise InvalidScalarError(str(error)) from None
+        raise ValueError(quantity.INVALID_FORMAT_MSG)
+    return quantity.canonicalize(text)
 
 
 def normalize_base64(value: str) -> str:
@@ -97,7 +76,7 @@ def _decode_base64_slow(value: str) -> str:
     ]
     offset = _find_illegal_byte(chars)
     if offset is not None:
-        raise InvalidScalarError(f"illegal base64 data at input byte {offset}")
+        raise ValueError(f"illegal base64 data at input byte {offset}")
     return _reencode_base64("".join(char for _, char in chars))
 
 

@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import field_validation
 from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
-from kube32_sim.apimachinery.serializer.decode.scalars import InvalidScalarError, normalize_quantity
+from kube32_sim.apimachinery.serializer.decode.scalars import normalize_quantity
 from kube32_sim.apimachinery.strategy import Strategy
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata
@@ -183,5 +183,5 @@ def _find_invalid_amounts(resources: Any, path: str) -> Iterator[str]:
             try:
                 if amount is not None:
                     normalize_quantity(amount)
-            except InvalidScalarError as error:
+            except ValueError as error:
                 yield f"{path}.{kind}.{name}: {error}"
