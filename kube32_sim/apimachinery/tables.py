@@ -106,18 +106,9 @@ def _format_two_units(large: int, large_unit: str, small: int, small_unit: str) 
     return f"{large}{large_unit}{small}{small_unit}" if small else f"{large}{large_unit}"
 
 
-_age_cache: dict[int, bytes] = {}  # by whole seconds; the objects in a list have few distinct ages
-_AGE_CACHE_SIZE = 50_000
-
-
-def _format_age(seconds: float) -> bytes:
-    whole_seconds = int(seconds)
-    text = _age_cache.get(whole_seconds)
-    if text is None:
-        if len(_age_cache) >= _AGE_CACHE_SIZE:
-            _age_cache.clear()
-        text = _age_cache[whole_seconds] = format_human_duration(whole_seconds).encode()
-    return text
+@lru_cache(maxsize=50_000)  # The objects in a list have few distinct ages.
+def _format_age(seconds: int) -> bytes:
+    return format_human_duration(seconds).encode()
 
 
 def to_epoch_seconds(time: str) -> float | None:
@@ -154,7 +145,7 @@ def render_row_prefix(template: RowTemplate, now: float) -> bytes:
     """Encode a row up to and including `"object":`, with ages relative to `now`."""
     pieces = list(template)
     for index in range(1, len(pieces), 2):
-        pieces[index] = _format_age(now - pieces[index])
+        pieces[index] = _format_age(int(now - pieces[index]))
     return b"".join(pieces)
 
 
