@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 import orjson
@@ -79,25 +79,16 @@ def count_values(value: Any) -> int:
     return count
 
 
-def merge_pairs(pairs: list[tuple[str, Any]]) -> JsonObject:
+def merge_pairs(pairs: Iterable[tuple[str, Any]], into: JsonObject | None = None) -> JsonObject:
     """Build an object from key-value pairs. For duplicate keys, objects merge and other values are replaced."""
-    merged: JsonObject = {}
+    merged = {} if into is None else into
     for name, value in pairs:
         earlier = merged.get(name)
         if isinstance(value, dict) and isinstance(earlier, dict):
-            _merge_into(earlier, value)
+            merge_pairs(value.items(), into=earlier)
         else:
             merged[name] = value
     return merged
-
-
-def _merge_into(earlier: JsonObject, value: JsonObject) -> None:
-    for name, item in value.items():
-        existing = earlier.get(name)
-        if isinstance(item, dict) and isinstance(existing, dict):
-            _merge_into(existing, item)
-        else:
-            earlier[name] = item
 
 
 def may_have_duplicate_keys(data: bytes, encoded: bytes) -> bool:
