@@ -391,13 +391,14 @@ class MemoryStore:
         self._append(bucket, "MODIFIED", stored, current)
         return StoreWriteResult(stored, current, True)
 
-    async def delete(self, group_resource: GroupResource, key: str, check: Callable[[Any], None]) -> StoreWriteResult:
-        bucket = self.get_bucket(group_resource)
-        current: StoredObject | None = bucket.objects.get(key)
-        if current is None:
-            raise KeyNotFoundError(key)
-        check(current)
-        return self._remove(bucket, current)
+    async def delete(
+        self, group_resource: GroupResource, key: str, check: Callable[[StoredObject], None]
+    ) -> StoreWriteResult:
+        def check_and_remove(current: StoredObject) -> RemoveMarker:
+            check(current)
+            return RemoveMarker()
+
+        return await self.update(group_resource, key, check_and_remove)
 
     async def replace(
         self, group_resource: GroupResource, key: str, check: Callable[[StoredObject], None], obj: JsonObject

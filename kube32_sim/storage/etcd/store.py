@@ -295,15 +295,6 @@ class EtcdStore(WatchCache):
             if await self._try_put(write, current):
                 return StoreWriteResult(write.stored, current, True)
 
-    async def delete(
-        self, group_resource: GroupResource, key: str, check: Callable[[StoredObject], None]
-    ) -> StoreWriteResult:
-        def check_and_remove(current: StoredObject) -> RemoveMarker:
-            check(current)
-            return RemoveMarker()
-
-        return await self.update(group_resource, key, check_and_remove)
-
     async def replace(
         self, group_resource: GroupResource, key: str, check: Callable[[StoredObject], None], obj: JsonObject
     ) -> StoreWriteResult:

@@ -164,10 +164,6 @@ class SqliteStore(MemoryStore):
         self.journal.ensure_writable()
         return await super().update(group_resource, key, updater, force=force)
 
-    async def delete(self, group_resource: GroupResource, key: str, check: Callable[[Any], None]) -> StoreWriteResult:
-        self.journal.ensure_writable()
-        return await super().delete(group_resource, key, check)
-
     def create_heartbeat_writer(
         self, group_resource: GroupResource, key: str, revision: int, heartbeat: Heartbeat
     ) -> MemoryHeartbeatWriter | None:
