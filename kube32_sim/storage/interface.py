@@ -136,9 +136,6 @@ class Store(Protocol):
     def list_events_since(self, group_resource: GroupResource, revision: int) -> Sequence[Event]:
         """Return a type's events after `revision`, oldest first. Raise `CompactedError` if `revision` is too old."""
 
-    def get_oldest_revision(self, group_resource: GroupResource) -> int:
-        """Return the earliest revision that a watch of this type may start from."""
-
     def compact(self, revision: int) -> None:
         """Discard all events up to and including `revision`."""
 

@@ -303,9 +303,6 @@ class MemoryStore:
     def get_by_uid(self, uid: str) -> StoredObject | None:
         return self._uids.get(uid)
 
-    def get_oldest_revision(self, group_resource: GroupResource) -> int:
-        return self.get_bucket(group_resource).oldest_revision
-
     def iter_at_revision(
         self, group_resource: GroupResource, namespace: str, revision: int, after: str | None = None
     ) -> Iterator[StoredObject]:

@@ -20,7 +20,7 @@ def dump_store(store: MemoryStore) -> dict[str, Any]:
     used = {
         resource
         for resource in store.list_group_resources()
-        if store.count(resource) or store.get_oldest_revision(resource)
+        if store.count(resource) or store.get_bucket(resource).oldest_revision
     }
     resources = sorted(used | {("", "pods"), ("", "configmaps")})
     return {
@@ -29,10 +29,10 @@ def dump_store(store: MemoryStore) -> dict[str, Any]:
         "indexes": {resource: _indexes(store, resource) for resource in resources},
         "owned": {uid: sorted(owned) for uid, owned in store._owned.items()},
         "events": {
-            resource: list(map(_event, store.list_events_since(resource, store.get_oldest_revision(resource))))
+            resource: list(map(_event, store.list_events_since(resource, store.get_bucket(resource).oldest_revision)))
             for resource in resources
         },
-        "oldest": {resource: store.get_oldest_revision(resource) for resource in resources},
+        "oldest": {resource: store.get_bucket(resource).oldest_revision for resource in resources},
         "order": [event.revision for event in store._log],
         "bytes": store._log_bytes,
     }

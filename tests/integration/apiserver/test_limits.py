@@ -41,7 +41,7 @@ async def test_watch_history_respects_count_and_age_limits() -> None:
         for number in range(10):
             await cluster.client.create(MAPS, "default", {"metadata": {"name": f"c{number}"}})
         retained = cluster.store.list_events_since(
-            ("", "configmaps"), cluster.store.get_oldest_revision(("", "configmaps"))
+            ("", "configmaps"), cluster.store.get_bucket(("", "configmaps")).oldest_revision
         )
         assert [event.stored.name for event in retained] == ["c5", "c6", "c7", "c8", "c9"]
         await cluster.advance(61)

@@ -108,7 +108,7 @@ async def test_history_size_limit_counts_deleted_objects(harness: WatchHarness) 
         check_consistency(store)
     retained = {
         id(s): len(s.raw)
-        for e in store.list_events_since(MAPS, store.get_oldest_revision(MAPS))
+        for e in store.list_events_since(MAPS, store.get_bucket(MAPS).oldest_revision)
         for s in (e.stored, e.previous)
         if s
     }

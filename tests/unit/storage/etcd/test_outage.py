@@ -69,7 +69,7 @@ async def test_restarted_watch_delivers_missed_writes(stores: Stores) -> None:
         await other.create(MAPS, f"a/{number}", config_map(str(number)))
     one._watcher.start()
     await stores.wait_until_all_synced()
-    assert [e.stored.key for e in one.list_events_since(MAPS, 0 + one.get_oldest_revision(MAPS))] == [
+    assert [e.stored.key for e in one.list_events_since(MAPS, 0 + one.get_bucket(MAPS).oldest_revision)] == [
         f"a/{n}" for n in range(10)
     ]
 

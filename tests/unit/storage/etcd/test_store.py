@@ -67,7 +67,7 @@ async def test_writer_and_replica_match_reference_model(stores: Stores, seed: in
     late = await stores.open()
     check_consistency(late)
     assert [s.raw for s in late.list(PODS)] == [s.raw for s in store.list(PODS)]
-    assert late.get_oldest_revision(PODS) == late.revision
+    assert late.get_bucket(PODS).oldest_revision == late.revision
 
 
 async def test_store_reads_its_own_writes(stores: Stores) -> None:

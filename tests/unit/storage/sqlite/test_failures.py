@@ -338,6 +338,7 @@ async def test_watch_resumes_after_compaction_to_rolled_back_revision(harness: S
     await harness.create("b")
     harness.store.compact(rolled_back)
     assert [
-        event.stored.name for event in harness.store.list_events_since(MAPS, harness.store.get_oldest_revision(MAPS))
+        event.stored.name
+        for event in harness.store.list_events_since(MAPS, harness.store.get_bucket(MAPS).oldest_revision)
     ] == ["b"]
     await harness.store.close()
