@@ -7,10 +7,10 @@ Child tasks inherit both contexts. Single-process stores ignore them.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager
 from contextvars import ContextVar
 
+from kube32_sim.apimachinery.util.context_variables import set_temporarily
 from kube32_sim.storage.interface import StoreUnavailableError
 
 CURRENT_TERM: ContextVar[str] = ContextVar("current_term", default="")  # empty if writes are not fenced
@@ -24,24 +24,14 @@ class LeadershipLostError(StoreUnavailableError):
         super().__init__(f"this process is no longer the leader (its term was {term!r}); nothing was written")
 
 
-@contextmanager
-def fence_writes(term: str) -> Iterator[None]:
+def fence_writes(term: str) -> AbstractContextManager[None]:
     """Make etcd object writes in this context raise `LeadershipLostError` unless `term` is still current."""
-    token = CURRENT_TERM.set(term)
-    try:
-        yield
-    finally:
-        CURRENT_TERM.reset(token)
+    return set_temporarily(CURRENT_TERM, term)
 
 
-@contextmanager
-def acquire_term(term: str) -> Iterator[None]:
+def acquire_term(term: str) -> AbstractContextManager[None]:
     """Store `term` as the current leader term, atomically with each create or update in this context.
 
     A new leader wraps its Lease write in this context.
     """
-    token = ACQUIRING_TERM.set(term)
-    try:
-        yield
-    finally:
-        ACQUIRING_TERM.reset(token)
+    return set_temporarily(ACQUIRING_TERM, term)

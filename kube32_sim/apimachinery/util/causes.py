@@ -6,13 +6,14 @@ pod during its create request calls `record_placement`.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
+from contextlib import AbstractContextManager
 from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.context_variables import set_temporarily
 
 
 class ObjectRef(NamedTuple):
@@ -75,14 +76,9 @@ _CURRENT_PLACEMENT: ContextVar[dict[str, Placement]] = ContextVar("current_place
 """The placement of the pod that this task is creating, by UID."""
 
 
-@contextmanager
-def attribute_writes_to(cause: Cause | None) -> Iterator[None]:
+def attribute_writes_to(cause: Cause | None) -> AbstractContextManager[None]:
     """Attribute the current task's writes within the block to `cause`."""
-    token = CURRENT_CAUSE.set(cause)
-    try:
-        yield
-    finally:
-        CURRENT_CAUSE.reset(token)
+    return set_temporarily(CURRENT_CAUSE, cause)
 
 
 def record_placement(pod: JsonObject, placement: Placement) -> None:

@@ -27,6 +27,7 @@ from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, cancel_and_wait
+from kube32_sim.apimachinery.util.context_variables import set_temporarily
 from kube32_sim.apimachinery.util.offload import run_on_event_loop
 from kube32_sim.apis.apiextensions.naming import FINALIZER, UsedNames, build_terminating_status, compute_status
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
@@ -199,11 +200,8 @@ class CRDController:
             yield
             return
         async with self._store.guard(f"definitions/{group}"):
-            token = _HOLDS_NAMING_LOCK.set(True)
-            try:
+            with set_temporarily(_HOLDS_NAMING_LOCK, True):
                 yield
-            finally:
-                _HOLDS_NAMING_LOCK.reset(token)
 
     def _collect_names_used_by_others(self, group: str, name: str) -> UsedNames:
         """Return the names that the other CRDs in an API group use.

@@ -12,6 +12,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from contextvars import ContextVar
 from weakref import WeakValueDictionary
 
+from kube32_sim.apimachinery.util.context_variables import set_temporarily
 from kube32_sim.storage.etcd.connection import REQUEST_TIMEOUT
 from kube32_sim.storage.etcd.keys import KeyLayout
 from kube32_sim.storage.interface import StoreUnavailableError
@@ -75,12 +76,11 @@ class GuardManager:
                 stack.callback(lock.release)
             scope = GuardScope({})
             self.refresh(scope, map(self._keys.build_guard_key, ordered))
-            token = _CURRENT_SCOPE.set(scope)
             try:
-                yield
+                with set_temporarily(_CURRENT_SCOPE, scope):
+                    yield
             finally:
                 scope.open = False
-                _CURRENT_SCOPE.reset(token)
 
     @asynccontextmanager
     async def invalidate_guards(self, subjects: Iterable[str]) -> AsyncIterator[None]:
@@ -89,12 +89,11 @@ class GuardManager:
         This implements `Store.invalidate_guards` and takes no lock.
         """
         scope = GuardScope(dict.fromkeys(map(self._keys.build_guard_key, subjects), 0), conditional=False)
-        token = _CURRENT_SCOPE.set(scope)
         try:
-            yield
+            with set_temporarily(_CURRENT_SCOPE, scope):
+                yield
         finally:
             scope.open = False
-            _CURRENT_SCOPE.reset(token)
 
     def refresh(self, scope: GuardScope, names: Iterable[bytes] | None = None) -> None:
         """Set a scope's guard revisions to the latest known ones. If given, `names` replaces the scope's guard keys."""

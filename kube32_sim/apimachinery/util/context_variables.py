@@ -1,0 +1,20 @@
+"""Set a context variable for a block, which `ContextVar.set` itself supports only from Python 3.14."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import TypeVar
+
+T = TypeVar("T")
+
+
+@contextmanager
+def set_temporarily(variable: ContextVar[T], value: T) -> Iterator[None]:
+    """Give the variable a value within the block, and in the tasks that the block creates."""
+    token = variable.set(value)
+    try:
+        yield
+    finally:
+        variable.reset(token)
