@@ -10,7 +10,6 @@ import base64
 import binascii
 import logging
 import os
-import tempfile
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -19,6 +18,7 @@ from urllib.parse import unquote
 
 from kube32_sim.apimachinery.serializer import yamltext
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.atomic_files import open_atomically
 from kube32_sim.apimachinery.util.special_files import describe_special_file
 from kube32_sim.client.exec_credentials import ExecPlugin
 from kube32_sim.options import KUBECONFIG, CommandError, OptionError
@@ -115,16 +115,8 @@ def save_kubeconfig(path: Path, document: JsonObject) -> None:
     text = yaml.dump(document, Dumper=dumper, sort_keys=False)
     try:
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        # Write a temporary file (mode 0600) and rename it, so that readers never see a partial kubeconfig.
-        target = Path(os.path.realpath(path))  # do not replace a symlink
-        handle, temporary = tempfile.mkstemp(dir=target.parent, prefix=f".{target.name}.")
-        try:
-            with os.fdopen(handle, "w", encoding="utf-8") as file:
-                file.write(text)
-            os.replace(temporary, target)
-        except BaseException:
-            os.unlink(temporary)
-            raise
+        with open_atomically(path) as file:
+            file.write(text.encode())
     except OSError as error:
         raise KubeconfigError(
             f"cannot write the kubeconfig {path}: {error.strerror}; choose another with --kubeconfig"

@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 import gzip
-import os
 import sys
-import tempfile
 import zlib
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from io import BytesIO
 from pathlib import Path
 from typing import IO, BinaryIO, Protocol
 
 import orjson
 
+from kube32_sim.apimachinery.util.atomic_files import open_atomically
 from kube32_sim.apimachinery.util.special_files import describe_special_file, open_for_writing
 from kube32_sim.options import CommandError
 
@@ -69,7 +69,7 @@ def open_writer(file: str) -> Iterator[ObjectWriter]:
         yield ObjectWriter(sys.stdout.buffer, as_yaml=False)
         sys.stdout.buffer.flush()
         return
-    open_file = _open_direct if is_stream(file) else _open_atomic
+    open_file = open_for_writing if is_stream(file) else partial(open_atomically, sync=True)
     try:
         with open_file(_resolve_path(file)) as stream, _compress_if_needed(stream, compress=base_name != file) as sink:
             yield ObjectWriter(sink, as_yaml=as_yaml)
@@ -84,29 +84,6 @@ def is_stream(file: str) -> bool:
 
 def _resolve_path(file: str) -> Path:
     return Path(file).expanduser().absolute()
-
-
-@contextmanager
-def _open_direct(path: Path) -> Iterator[BinaryIO]:
-    with open_for_writing(path) as stream:
-        yield stream
-
-
-@contextmanager
-def _open_atomic(path: Path) -> Iterator[BinaryIO]:
-    """Open a temporary file that replaces `path` (or its symlink target) if the block succeeds."""
-    path = Path(os.path.realpath(path))
-    # mkstemp uses mode 0600, which protects the Secrets in the snapshot.
-    handle, temporary = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")
-    try:
-        with os.fdopen(handle, "wb") as stream:
-            yield stream
-            stream.flush()
-            os.fsync(stream.fileno())
-        os.replace(temporary, path)
-    except BaseException:
-        os.unlink(temporary)
-        raise
 
 
 @contextmanager
