@@ -6,12 +6,11 @@ Only apiVersion, kind and name are checked here.
 from __future__ import annotations
 
 import os
-import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from textwrap import dedent
-from typing import Any, BinaryIO
+from typing import Any
 
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.resources import ResourceType
@@ -21,6 +20,7 @@ from kube32_sim.apimachinery.util.usage_errors import UsageTypeError, UsageValue
 from kube32_sim.client.documents import parse_documents
 from kube32_sim.client.models import Model, convert_models, infer_type_meta, is_model
 from kube32_sim.options import CommandError
+from kube32_sim.options.stdin import read_stdin
 
 EXTENSIONS = (".json", ".yaml", ".yml")  # only used to filter the files in a directory
 
@@ -75,19 +75,16 @@ class Manifest:
         return f"{self.source} ({self.kind} {self.name})"
 
 
-def read_manifests(
-    paths: Sequence[str], default_namespace: str = "default", stdin: BinaryIO | None = None
-) -> list[Manifest]:
+def read_manifests(paths: Sequence[str], default_namespace: str = "default") -> list[Manifest]:
     """Read manifests in order, flattening lists and skipping empty documents.
 
     Args:
         paths: Files, directories (not searched recursively), or `-` for standard input.
-        stdin: A stream to read instead of standard input.
 
     Raises:
         ManifestError: Some input is unreadable or invalid. The message has one line per problem.
     """
-    reader = _ManifestReader(default_namespace, stdin)
+    reader = _ManifestReader(default_namespace)
     for path in paths:
         reader.add_path(path)
     if reader.problems:
@@ -97,7 +94,7 @@ def read_manifests(
 
 def decode_manifests(display_name: str, data: bytes) -> list[Manifest]:
     """Build manifests from the content of one file, with the same checks as `read_manifests`."""
-    reader = _ManifestReader("default", None)
+    reader = _ManifestReader("default")
     reader.add_documents(display_name, data)
     if reader.problems:
         raise ManifestError("\n".join(reader.problems))
@@ -106,7 +103,7 @@ def decode_manifests(display_name: str, data: bytes) -> list[Manifest]:
 
 def parse_manifests(values: Iterable[tuple[Any, str]]) -> list[Manifest]:
     """Build manifests from parsed (value, source) pairs, with the same checks as `read_manifests`."""
-    reader = _ManifestReader("default", None)
+    reader = _ManifestReader("default")
     for value, source in values:
         reader.add_value(value, source)
     if reader.problems:
@@ -135,7 +132,6 @@ class _ManifestReader:
     """Collector of manifests and errors across several inputs."""
 
     namespace: str
-    stdin: BinaryIO | None
     stdin_read: bool = False
     manifests: list[Manifest] = field(default_factory=list)
     problems: list[str] = field(default_factory=list)
@@ -162,9 +158,7 @@ class _ManifestReader:
         if self.stdin_read:
             raise ValueError("can be read only once")
         self.stdin_read = True
-        if self.stdin is None and sys.stdin is None:
-            raise ManifestError("standard input is closed")
-        return (self.stdin or sys.stdin.buffer).read()
+        return read_stdin()
 
     def add_documents(self, display_name: str, data: bytes) -> None:
         for number, document in enumerate(parse_documents(data), 1):

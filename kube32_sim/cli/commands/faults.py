@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import sys
 from collections.abc import Callable, Coroutine
 from pathlib import Path
 
@@ -20,6 +19,7 @@ from kube32_sim.client.kubeconfig import Access, find_access
 from kube32_sim.fault_kinds import NODE_FAULT_SYNTAX, POD_FAULT_SYNTAX
 from kube32_sim.features.faults.inject import FaultError, inject_node_fault, inject_pod_fault
 from kube32_sim.options import CommandError, OptionError
+from kube32_sim.options.stdin import read_stdin
 
 NAME = "cluster"
 NONE = "none"
@@ -97,7 +97,7 @@ def _load_scenario(file: str) -> JsonObject:
     from kube32_sim.features.faults.scenario import decode_scenario, format_error, parse_spec
 
     try:
-        data = _read_stdin() if file == "-" else read_with_timeout(Path(file).expanduser())
+        data = read_stdin() if file == "-" else read_with_timeout(Path(file).expanduser())
         obj = decode_scenario(data)
         field_errors = parse_spec(obj.get("spec") or {})[1]
         if field_errors:
@@ -108,12 +108,6 @@ def _load_scenario(file: str) -> JsonObject:
         raise OptionError(f"argument FILE: {file}: {format_error(error)}") from error
     metadata = {"name": NAME} | (obj.get("metadata") or {})
     return {"apiVersion": API_VERSION, "kind": "FaultScenario", "metadata": metadata, "spec": obj["spec"]}
-
-
-def _read_stdin() -> bytes:
-    if sys.stdin is None:
-        raise CommandError("standard input is closed")
-    return sys.stdin.buffer.read()
 
 
 def _build_show_scenario_call(parsed: argparse.Namespace) -> ClientCall:

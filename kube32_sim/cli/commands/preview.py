@@ -17,6 +17,7 @@ from kube32_sim.cli.commands.output import write_stdout
 from kube32_sim.cli.progress import show_progress_bar
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.options import OptionError
+from kube32_sim.options.stdin import read_stdin
 
 MAX_INT_DIGITS = 100_000  # in an operations file; parsing an integer takes quadratic time
 ALLOCATIONS_PER_COLLECTION = 50_000
@@ -154,7 +155,8 @@ def read_operations(path: str) -> list[Any]:
     """Read a JSON list from a file, or from standard input if `path` is `-`."""
     sys.set_int_max_str_digits(MAX_INT_DIGITS)
     try:
-        operations = json.loads(_read_file_or_stdin(path))
+        data = read_stdin() if path == "-" else Path(path).read_bytes()
+        operations = json.loads(data.decode())
     except OSError as error:
         raise PreviewError(f"cannot read {path}: {error.strerror}") from None
     except UnicodeDecodeError:
@@ -169,14 +171,6 @@ def read_operations(path: str) -> list[Any]:
     if not isinstance(operations, list):
         raise PreviewError(f'{path}: must be a JSON list of operations, such as [["pending"]]')
     return operations
-
-
-def _read_file_or_stdin(path: str) -> str:
-    if path != "-":
-        return Path(path).read_text(encoding="utf-8")
-    if sys.stdin is None:
-        raise PreviewError("standard input is closed")
-    return sys.stdin.buffer.read().decode("utf-8")
 
 
 def run_preview(parsed: argparse.Namespace) -> int:

@@ -17,6 +17,7 @@ import orjson
 from kube32_sim.apimachinery.util.atomic_files import open_atomically
 from kube32_sim.apimachinery.util.special_files import describe_special_file, open_for_writing
 from kube32_sim.options import CommandError
+from kube32_sim.options.stdin import read_stdin
 
 STDIO = "-"
 _GZIP_MAGIC = b"\x1f\x8b"
@@ -99,12 +100,7 @@ def read_file(file: str) -> bytes:
     """Return the contents of a file, decompressed if necessary. Raises CommandError on failure."""
     display_name = "stdin" if file == STDIO else file
     try:
-        if file == STDIO:
-            if sys.stdin is None:
-                raise CommandError("cannot read the snapshot: standard input is closed")
-            data = sys.stdin.buffer.read()
-        else:
-            data = Path(file).expanduser().read_bytes()
+        data = read_stdin() if file == STDIO else Path(file).expanduser().read_bytes()
     except (OSError, ValueError) as error:  # ValueError: the path contains NUL.
         raise CommandError(f"{display_name}: {getattr(error, 'strerror', None) or error}") from None
     return _decompress(data, display_name) if data.startswith(_GZIP_MAGIC) else data

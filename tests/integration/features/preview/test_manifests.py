@@ -58,10 +58,11 @@ def test_a_directory_without_manifests_is_an_error(tmp_path):
     ]
 
 
-def test_dash_reads_standard_input_once(tmp_path):
-    (manifest,) = read_manifests(["-"], stdin=io.BytesIO(POD.format("a").encode()))
+def test_dash_reads_standard_input_once(monkeypatch, tmp_path):
+    monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(POD.format("a").encode())))
+    (manifest,) = read_manifests(["-"])
     assert manifest.source == "standard input, document 1"
-    assert problems("-", "-", stdin=io.BytesIO(b"")) == ["standard input: can be read only once"]
+    assert problems("-", "-") == ["standard input: can be read only once"]
 
 
 def test_all_errors_are_reported_together(tmp_path):
