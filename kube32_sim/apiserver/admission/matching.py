@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.selectors import LabelSelector, compile_label_selec
 from kube32_sim.apimachinery.strategy import ObjectReader
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import run_on_event_loop
-from kube32_sim.apiserver.admission.request import AdmissionRequest
+from kube32_sim.apiserver.admission.request import AdmissionRequest, get_namespace_name
 
 EXEMPT_RESOURCES = frozenset(
     ("admissionregistration.k8s.io", plural)
@@ -177,11 +177,6 @@ class RequestMatcher(NamedTuple):
         if is_namespace and not request.subresource and request.operation in ("CREATE", "UPDATE"):
             return _selector_matches(self.namespace_selector, request.obj)
         return _selector_matches(self.namespace_selector, get_namespace(request, cluster))
-
-
-def get_namespace_name(request: AdmissionRequest) -> str:
-    """Return the request's namespace for admission. For a Namespace object, this is its own name."""
-    return request.namespace or (request.name if request.resource_type.group_resource == NAMESPACES else "")
 
 
 def get_namespace(request: AdmissionRequest, cluster: ObjectReader) -> JsonObject:

@@ -152,3 +152,31 @@ def build_group_version_kind(resource_type: ResourceType) -> JsonObject:
 
 def build_group_version_resource(resource_type: ResourceType) -> JsonObject:
     return {"group": resource_type.group, "version": resource_type.version, "resource": resource_type.plural}
+
+
+def get_namespace_name(request: AdmissionRequest) -> str:
+    """Return the request's namespace for admission. For a Namespace object, this is its own name."""
+    return request.namespace or (request.name if request.resource_type.group_resource == NAMESPACES else "")
+
+
+def build_request_fields(request: AdmissionRequest, resource_type: ResourceType) -> JsonObject:
+    """Build an `admission.k8s.io` AdmissionRequest without its UID, objects and empty fields."""
+    kind = request.get_object_type(resource_type)
+    request_kind = request.get_object_type()
+    fields: JsonObject = {
+        "kind": build_group_version_kind(kind),
+        "resource": build_group_version_resource(resource_type),
+        "requestKind": build_group_version_kind(request_kind),
+        "requestResource": build_group_version_resource(request.resource_type),
+        "operation": request.operation,
+        "userInfo": request.user.to_user_info(),
+        "dryRun": request.dry_run,
+    }
+    optional = {
+        "subResource": request.subresource,
+        "requestSubResource": request.subresource,
+        "name": request.name,
+        "namespace": get_namespace_name(request),
+        "options": request.options,
+    }
+    return fields | {name: value for name, value in optional.items() if value}

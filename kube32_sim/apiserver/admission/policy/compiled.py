@@ -21,10 +21,9 @@ from kube32_sim.apiserver.admission.matching import (
     EquivalentResourceMapper,
     RequestMatcher,
     build_policy_matcher,
-    get_namespace_name,
 )
 from kube32_sim.apiserver.admission.policy.evaluation import MatchConditions
-from kube32_sim.apiserver.admission.request import AdmissionRequest
+from kube32_sim.apiserver.admission.request import AdmissionRequest, get_namespace_name
 
 
 class PolicyConfigurationError(ValueError):

@@ -27,11 +27,10 @@ from kube32_sim.apis.cel.types import BOOL
 from kube32_sim.apis.cel.values import (
     LazyObject,
 )
-from kube32_sim.apiserver.admission.matching import get_namespace_name
 from kube32_sim.apiserver.admission.request import (
     AdmissionRequest,
-    build_group_version_kind,
-    build_group_version_resource,
+    build_request_fields,
+    get_namespace_name,
 )
 
 if TYPE_CHECKING:
@@ -45,34 +44,11 @@ def build_request_variables(request: AdmissionRequest, resource_type: ResourceTy
     return {
         "object": request.get_versioned_object(resource_type),
         "oldObject": request.get_versioned_old_object(resource_type),
-        "request": _build_request(request, resource_type),
+        "request": build_request_fields(request, resource_type),
         "namespaceObject": None
         if request.resource_type.group_resource == NAMESPACES
         else _build_namespace_object(request),
     }
-
-
-def _build_request(request: AdmissionRequest, resource_type: ResourceType) -> JsonObject:
-    """Build an `admission.k8s.io` AdmissionRequest without its UID, objects and empty fields."""
-    kind = request.get_object_type(resource_type)
-    request_kind = request.get_object_type()
-    fields: JsonObject = {
-        "kind": build_group_version_kind(kind),
-        "resource": build_group_version_resource(resource_type),
-        "requestKind": build_group_version_kind(request_kind),
-        "requestResource": build_group_version_resource(request.resource_type),
-        "operation": request.operation,
-        "userInfo": request.user.to_user_info(),
-        "dryRun": request.dry_run,
-    }
-    optional = {
-        "subResource": request.subresource,
-        "requestSubResource": request.subresource,
-        "name": request.name,
-        "namespace": get_namespace_name(request),
-        "options": request.options,
-    }
-    return fields | {name: value for name, value in optional.items() if value}
 
 
 def _build_namespace_object(request: AdmissionRequest) -> JsonObject | None:

@@ -11,15 +11,13 @@ import orjson
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError, format_go_value
-from kube32_sim.apimachinery.group_resources import NAMESPACES
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import jsontext
 from kube32_sim.apimachinery.serializer.decode.diagnose import get_json_type_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.request import (
     AdmissionRequest,
-    build_group_version_kind,
-    build_group_version_resource,
+    build_request_fields,
 )
 
 GROUP = "admission.k8s.io"
@@ -46,27 +44,13 @@ class AdmissionResponse(NamedTuple):
 
 def build_review(uid: str, version: str, request: AdmissionRequest, resource_type: ResourceType) -> JsonObject:
     """Build the AdmissionReview for a request, with its objects in the version of `resource_type`."""
-    object_type = request.get_object_type(resource_type)
-    requested_type = request.get_object_type()
-    body: JsonObject = {
+    body = {
         "uid": uid,
-        "kind": build_group_version_kind(object_type),
-        "resource": build_group_version_resource(resource_type),
-        "requestKind": build_group_version_kind(requested_type),
-        "requestResource": build_group_version_resource(request.resource_type),
-        "operation": request.operation,
-        "userInfo": request.user.to_user_info(),
+        **build_request_fields(request, resource_type),
         "object": request.get_versioned_object(resource_type),
         "oldObject": request.get_versioned_old_object(resource_type),
-        "dryRun": request.dry_run,
         "options": request.options,
     }
-    if request.subresource:
-        body["subResource"] = body["requestSubResource"] = request.subresource
-    namespace = request.name if request.resource_type.group_resource == NAMESPACES else request.namespace
-    for name, value in (("name", request.name), ("namespace", namespace)):
-        if value:
-            body[name] = value
     return {"kind": KIND, "apiVersion": f"{GROUP}/{version}", "request": body}
 
 
