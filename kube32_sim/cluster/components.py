@@ -24,7 +24,6 @@ from kube32_sim.cluster.handler_factory import build_handlers
 from kube32_sim.cluster.profile import Profile
 from kube32_sim.cluster.wiring import (
     ExclusiveRunner,
-    SimApiDependencies,
     Stoppable,
     load_faults,
     register_virtual_resources,
@@ -93,18 +92,16 @@ def build_components(
     runtime = _build_runtime(options, profile, deps, registry)
     executor = ContainerExecutor(runtime)
     clock_resource = register_virtual_resources(
-        SimApiDependencies(
-            control_plane_factory=partial(_create_preview_control_plane, options),
-            options=options,
-            registry=registry,
-            scheduler=backend.scheduler,
-            run_exclusive=callbacks.run_exclusive,
-            faults=faults,
-            journal=deps.journal,
-            runtime=runtime,
-            external_kubelets=external_kubelets,
-            create_forecast=callbacks.create_forecast,
-        )
+        control_plane_factory=partial(_create_preview_control_plane, options),
+        options=options,
+        registry=registry,
+        scheduler=backend.scheduler,
+        run_exclusive=callbacks.run_exclusive,
+        faults=faults,
+        journal=deps.journal,
+        runtime=runtime,
+        external_kubelets=external_kubelets,
+        create_forecast=callbacks.create_forecast,
     )
     missing_logs = MissingLogs(registry, options.election, callbacks.is_leader)
     handler, non_resource_handler = build_handlers(

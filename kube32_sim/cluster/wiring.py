@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass, replace
-from functools import partial
+from dataclasses import replace
+from functools import cache, partial
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from kube32_controllers.common.scheduler import Scheduler
@@ -55,22 +55,6 @@ class ExclusiveRunner(Protocol):
     """A callable that runs `work`, pausing the leader's controllers if leader election is enabled."""
 
     async def __call__(self, work: Callable[[], Awaitable[T]]) -> T: ...
-
-
-@dataclass(frozen=True, slots=True)
-class SimApiDependencies:
-    """The components that the `sim.kube32.io` resources use. `scheduler` is None if scheduling is disabled."""
-
-    options: ServeOptions
-    registry: Registry
-    scheduler: Scheduler | None
-    run_exclusive: ExclusiveRunner
-    faults: FaultScenarioResource
-    journal: Journal
-    control_plane_factory: ControlPlaneFactory
-    runtime: ContainerRuntime
-    external_kubelets: ExternalKubelets
-    create_forecast: Callable[[], Forecast | None]
 
 
 def build_admission_config(options: ServeOptions) -> AdmissionConfig:
@@ -163,27 +147,87 @@ class FaultMiddleware:
             self._open_streams.discard(context)
 
 
-def register_virtual_resources(deps: SimApiDependencies) -> ClockResource:
+def register_virtual_resources(
+    *,
+    options: ServeOptions,
+    registry: Registry,
+    scheduler: Scheduler | None,
+    run_exclusive: ExclusiveRunner,
+    faults: FaultScenarioResource,
+    journal: Journal,
+    control_plane_factory: ControlPlaneFactory,
+    runtime: ContainerRuntime,
+    external_kubelets: ExternalKubelets,
+    create_forecast: Callable[[], Forecast | None],
+) -> ClockResource:
     """Register the `sim.kube32.io` resources, and return the clock's, which must stop with the server.
 
     Most clusters never use these resources, so the larger implementations are imported on first use.
     """
-    registry = deps.registry
-    profile = resolve_profile(deps.options)
+    profile = resolve_profile(options)
+
+    @cache
+    def load_snapshots() -> SnapshotResource:
+        # A late import saves about 10 ms for clusters that load no snapshot.
+        from kube32_sim.features.snapshot.importer.resource import SnapshotResource
+
+        return SnapshotResource(
+            registry,
+            run_exclusive,
+            computed=COMPUTED_RESOURCES if profile.api.computed_endpoints else (),
+            simulated_nodes=[name for name, _ in list_local_nodes(options, registry.store)],
+            max_bytes=options.limits.max_object_bytes,
+            profile=profile.name,
+            keep_replica_sets=profile.replica_sets,
+        )
+
+    @cache
+    def load_previews() -> PreviewResource:
+        # A late import saves about 90 ms for clusters that run no preview.
+        from kube32_sim.features.preview.resource import PreviewResource
+
+        return PreviewResource(
+            registry=registry,
+            profile=profile.name,
+            scheduler_profile=profile.scheduler,
+            scheduler_config=options.scheduler_config,
+            strict=options.strict,
+            admission=build_admission_config(options),
+            control_plane_factory=control_plane_factory,
+        )
+
+    async def explain(request: WriteRequest, obj: JsonObject) -> JsonObject:
+        # A late import saves about 10 ms for clusters that are not asked for explanations.
+        from kube32_sim.features.why.resource import ExplanationResource
+
+        explanations = ExplanationResource(
+            registry=registry,
+            journal=journal,
+            scheduler=scheduler,
+            runtime=runtime,
+            profile=options.profile,
+            forecast=create_forecast(),
+        )
+        return explanations.explain(request, obj)
+
     clocks = ClockResource(
         registry.clock,
         registry.ids,
-        kubelets=deps.external_kubelets,
+        kubelets=external_kubelets,
         persist=registry.store.persist_time,
         profile=profile.name,
         scheduler=profile.scheduler,
-        annotations=publish_options(deps.options),
+        annotations=publish_options(options),
     )
     registry.virtual.register(CLOCKS.group, CLOCKS.plural, clocks)
-    registry.virtual.register_post_handler(GROUP, "snapshots", _LazySnapshotResource(deps).post)
-    registry.virtual.register_post_handler(GROUP, "schedulingpreviews", _LazyPreviewResource(deps).post)
-    registry.virtual.register_post_handler(GROUP, "explanations", _LazyExplanationResource(deps).post)
-    registry.virtual.register(GROUP, resource.PLURAL, deps.faults)
+    registry.virtual.register_post_handler(
+        GROUP, "snapshots", lambda request, obj: load_snapshots().post(request, obj=obj)
+    )
+    registry.virtual.register_post_handler(
+        GROUP, "schedulingpreviews", lambda request, obj: load_previews().preview(request, obj=obj)
+    )
+    registry.virtual.register_post_handler(GROUP, "explanations", explain)
+    registry.virtual.register(GROUP, resource.PLURAL, faults)
     return clocks
 
 
@@ -192,71 +236,3 @@ def register_metrics_api(registry: Registry, metrics: ResourceMetrics, *, upload
     for served in (replace(NODE_METRICS, upload_subresource="" if uploads else None), POD_METRICS):
         registry.table.add(served)
         registry.virtual.register_source(served.group, served.plural, partial(metrics.list, ("", served.plural)))
-
-
-class _LazySnapshotResource:
-    def __init__(self, deps: SimApiDependencies) -> None:
-        self._dependencies = deps
-        self._snapshots: SnapshotResource | None = None
-
-    async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
-        if self._snapshots is None:
-            # A late import saves about 10 ms for clusters that load no snapshot.
-            from kube32_sim.features.snapshot.importer.resource import SnapshotResource
-
-            deps = self._dependencies
-            profile = resolve_profile(deps.options)
-            self._snapshots = SnapshotResource(
-                deps.registry,
-                deps.run_exclusive,
-                computed=COMPUTED_RESOURCES if profile.api.computed_endpoints else (),
-                simulated_nodes=[name for name, _ in list_local_nodes(deps.options, deps.registry.store)],
-                max_bytes=deps.options.limits.max_object_bytes,
-                profile=profile.name,
-                keep_replica_sets=profile.replica_sets,
-            )
-        return await self._snapshots.post(request, obj)
-
-
-class _LazyExplanationResource:
-    def __init__(self, deps: SimApiDependencies) -> None:
-        self._dependencies = deps
-
-    async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
-        # A late import saves about 10 ms for clusters that are not asked for explanations.
-        from kube32_sim.features.why.resource import ExplanationResource
-
-        deps = self._dependencies
-        explanations = ExplanationResource(
-            registry=deps.registry,
-            journal=deps.journal,
-            scheduler=deps.scheduler,
-            runtime=deps.runtime,
-            profile=deps.options.profile,
-            forecast=deps.create_forecast(),
-        )
-        return explanations.explain(request, obj)
-
-
-class _LazyPreviewResource:
-    def __init__(self, deps: SimApiDependencies) -> None:
-        self._dependencies = deps
-        self._previews: PreviewResource | None = None
-
-    async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
-        if self._previews is None:
-            # A late import saves about 90 ms for clusters that run no preview.
-            from kube32_sim.features.preview.resource import PreviewResource
-
-            deps = self._dependencies
-            profile = resolve_profile(deps.options)
-            self._previews = PreviewResource(
-                registry=deps.registry,
-                profile=profile.name,
-                scheduler_profile=profile.scheduler,
-                scheduler_config=deps.options.scheduler_config,
-                strict=deps.options.strict,
-                admission=build_admission_config(deps.options),
-                control_plane_factory=deps.control_plane_factory,
-            )
-        return await self._previews.preview(request, obj)

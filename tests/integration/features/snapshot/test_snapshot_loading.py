@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
+from inspect import getclosurevars
 from typing import Any
 
 import pytest
@@ -287,7 +288,8 @@ async def test_oldest_staged_load_is_evicted(cluster: Cluster) -> None:
 async def test_idle_staged_load_expires(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(resource, "SESSION_TIMEOUT", 0.05)
     await post(cluster, "one", part=0, more=True, lines=LINE % "a")
-    staged = cluster.registry.virtual._post_handlers[GROUP, "snapshots"].__self__._snapshots
+    handler = cluster.registry.virtual._post_handlers[GROUP, "snapshots"]
+    staged = getclosurevars(handler).nonlocals["load_snapshots"]()
     await eventually(lambda: not staged._sessions, "the staged load expires")
     with pytest.raises(ApiError, match="restart from part 0"):
         await post(cluster, "one", part=1, lines=LINE % "b")
