@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import AsyncExitStack
 from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
@@ -12,6 +13,7 @@ from kube32_controllers.common.node_monitor import NodeMonitorBase
 
 from kube32_sim.apimachinery.group_resources import CLUSTER_ROLES
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apimachinery.util.clock import cancel_and_wait
 from kube32_sim.apimachinery.util.durations import to_seconds
 from kube32_sim.apimachinery.util.hosts import format_url_host, get_client_host
 from kube32_sim.apimachinery.util.usage_errors import UsageValueError
@@ -31,7 +33,7 @@ from kube32_sim.client.references import DEFAULT_NAMESPACE
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.cluster.behavior_file import apply_behaviors, read_behavior_file
 from kube32_sim.cluster.components import ClusterCallbacks, Components, build_components
-from kube32_sim.cluster.controller_manager import ControllerManager
+from kube32_sim.cluster.controller_manager import ControllerManager, create_recorder
 from kube32_sim.cluster.copy_options import derive_copy_options
 from kube32_sim.cluster.dependencies import ClusterDependencies, build_dependencies, copy_dependencies
 from kube32_sim.cluster.leadership import LeaderCandidate, LocalKubelets
@@ -215,9 +217,7 @@ class Cluster:
                 ids=self.ids,
                 recorder=self.recorder,
                 port=self.port,
-                on_start=self._on_started_leading,
-                background=self._components.crd_controller.recovery.run,
-                factory=self._create_controllers,
+                start_term=self._start_term,
             )
             self.candidate.start()
             self._stop_stack.append(self.candidate)
@@ -279,6 +279,20 @@ class Cluster:
 
     def _is_leader(self) -> bool | None:
         return None if self.candidate is None else self.candidate.elector.is_leader
+
+    async def _start_term(self, stack: AsyncExitStack) -> None:
+        """Start what runs only while this replica is the leader. Closing `stack` stops it in reverse order."""
+        recorder = create_recorder(self.client, self.clock)
+        manager, kubelets = self._create_controllers(recorder)
+        await self._on_started_leading()
+        recorder.start()
+        stack.push_async_callback(recorder.stop)
+        recovery = self.clock.spawn(self._components.crd_controller.recovery.run(), "leader background work")
+        stack.push_async_callback(cancel_and_wait, recovery)
+        stack.push_async_callback(manager.stop)
+        manager.start()
+        stack.push_async_callback(kubelets.stop)
+        await kubelets.start()
 
     async def _on_started_leading(self) -> None:
         self.runtime.volumes.forget_all()

@@ -10,12 +10,11 @@ import asyncio
 import logging
 import socket
 from collections.abc import Awaitable, Callable
-from contextlib import AsyncExitStack
 from contextvars import Context, copy_context
 from typing import TypeVar
 
 from kube32_sim.apimachinery.group_resources import NODES
-from kube32_sim.apimachinery.types import JsonObject, Work
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import build_node_user
 from kube32_sim.apimachinery.util.clock import Clock, cancel_and_wait
 from kube32_sim.apimachinery.util.ids import IdGenerator
@@ -23,9 +22,8 @@ from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.client import LEASES
 from kube32_sim.client.runtime.controller import Emit
-from kube32_sim.client.runtime.leader_election import BORROWER_SUFFIX, LeaderElectionConfig, LeaderElector
+from kube32_sim.client.runtime.leader_election import BORROWER_SUFFIX, LeaderElectionConfig, LeaderElector, TermStarter
 from kube32_sim.client.runtime.recorder import EventRecorder
-from kube32_sim.cluster.controller_manager import ControllerManager, create_recorder
 from kube32_sim.cluster.profile import Profile
 from kube32_sim.kubelet.node.heartbeats import LeaseRenewer
 from kube32_sim.kubelet.process import PROGRAM as KUBELET
@@ -39,7 +37,6 @@ from kube32_sim.storage.objects import Event, StoredObject
 log = logging.getLogger(__name__)
 
 T = TypeVar("T")
-StartHook = Callable[[], Awaitable[None]]
 
 _RUNS_AS = RUNS_AS.encode()
 COMPONENT = "kube32-sim"  # field manager of the Lease, and source of leader election events
@@ -144,43 +141,6 @@ def _has_runs_as_annotation(stored: StoredObject) -> bool:
     return _RUNS_AS in stored.raw
 
 
-class LeaderTerm:
-    """The controllers, kubelets and event recorder that run during one leadership term."""
-
-    def __init__(
-        self,
-        manager: ControllerManager,
-        kubelets: LocalKubelets,
-        recorder: EventRecorder,
-        on_start: StartHook,
-        background: Work,
-        clock: Clock,
-    ) -> None:
-        """Create a term that awaits `on_start` first and runs `background` alongside the controllers."""
-        self._controllers = manager
-        self._kubelets = kubelets
-        self._recorder = recorder
-        self._clock = clock
-        self._on_start = on_start
-        self._background = background
-        self._background_task: asyncio.Task[None] | None = None
-
-    async def start(self) -> None:
-        await self._on_start()
-        self._recorder.start()
-        self._background_task = self._clock.spawn(self._background(), "leader background work")
-        self._controllers.start()
-        await self._kubelets.start()
-
-    async def stop(self) -> None:
-        """Stop every component, even if stopping another one raises."""
-        async with AsyncExitStack() as stack:  # last in, first out
-            stack.push_async_callback(self._recorder.stop)
-            stack.push_async_callback(cancel_and_wait, self._background_task)
-            stack.push_async_callback(self._controllers.stop)
-            stack.push_async_callback(self._kubelets.stop)
-
-
 def build_election_config(election: LeaderElectionOptions) -> LeaderElectionConfig:
     return LeaderElectionConfig(
         namespace=election.leader_elect_resource_namespace,
@@ -203,27 +163,22 @@ class LeaderCandidate:
         ids: IdGenerator,
         recorder: EventRecorder,
         port: int,
-        on_start: StartHook,
-        background: Work,
-        factory: Callable[[EventRecorder], tuple[ControllerManager, LocalKubelets]],
+        start_term: TermStarter,
     ) -> None:
         """Create a candidate.
 
-        `recorder` receives election events, and `port` becomes part of the holder identity. `on_start`, `background`
-        and `factory` are used to build each `LeaderTerm`.
+        `recorder` receives election events, and `port` becomes part of the holder identity.
         """
         self._store = store
         self._client = client
         self._clock = clock
         self._recorder = recorder
         self._ids = ids
-        self._on_start = on_start
-        self._background = background
-        self._factory = factory
+        self._start_term = start_term
         self._config = build_election_config(election)
         identity = f"{socket.gethostname()}:{port}_{ids.generate_uid()}"
         self.elector = LeaderElector(
-            client.with_identity(COMPONENT), clock, ids, self._config, identity, self._create_term, self._record_event
+            client.with_identity(COMPONENT), clock, ids, self._config, identity, self._start_term, self._record_event
         )
         self._unsubscribe: Callable[[], None] = lambda: None
 
@@ -242,24 +197,12 @@ class LeaderCandidate:
         """
         identity = f"{self.elector.identity}_{self._ids.generate_suffix()}{BORROWER_SUFFIX}"
         client = self._client.with_identity(COMPONENT)
-        borrower = LeaderElector(client, self._clock, self._ids, self._config, identity, self._create_term)
+        borrower = LeaderElector(client, self._clock, self._ids, self._config, identity, self._start_term)
         return await borrower.run_with_lease(work)
 
     def _on_event(self, event: Event) -> None:
         if event.stored.key == f"{self._config.namespace}/{self._config.name}":
             self.elector.handle_lease_update(event.stored.get_object())
-
-    async def _create_term(self) -> LeaderTerm:
-        recorder = create_recorder(self._client, self._clock)
-        manager, kubelets = self._factory(recorder)
-        return LeaderTerm(
-            manager=manager,
-            kubelets=kubelets,
-            recorder=recorder,
-            on_start=self._on_start,
-            background=self._background,
-            clock=self._clock,
-        )
 
     def _record_event(self, message: str) -> None:
         """Log a leadership change and record an event for the Lease, as client-go does."""

@@ -14,9 +14,9 @@ import asyncio
 import logging
 import math
 from collections.abc import Awaitable, Callable, Coroutine
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, AsyncExitStack, nullcontext
 from dataclasses import dataclass, replace
-from typing import Any, Protocol, TypeVar
+from typing import Any, TypeVar
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
@@ -87,12 +87,8 @@ class LeaderElectionRecord:
 EMPTY_RECORD = LeaderElectionRecord("", 0, "", "", 0)
 
 
-class LeaderCallbacks(Protocol):
-    """The work that only the leader runs. Each term gets a new instance."""
-
-    async def start(self) -> None: ...
-
-    async def stop(self) -> None: ...
+TermStarter = Callable[[AsyncExitStack], Awaitable[None]]
+"""Starts the work that only the leader runs, and pushes onto the stack the callbacks that stop it."""
 
 
 class LeaderElector:
@@ -100,7 +96,7 @@ class LeaderElector:
 
     Args:
         identity: A holder identity that no other candidate ever uses.
-        callbacks_factory: Creates the callbacks for each term.
+        start_term: Creates the callbacks for each term.
         report: Receives a message when this replica starts or stops leading.
     """
 
@@ -111,7 +107,7 @@ class LeaderElector:
         ids: IdGenerator,
         config: LeaderElectionConfig,
         identity: str,
-        callbacks_factory: Callable[[], Awaitable[LeaderCallbacks]],
+        start_term: TermStarter,
         report: Callable[[str], None] = log.info,
     ) -> None:
         self._client = client
@@ -121,7 +117,7 @@ class LeaderElector:
         self.identity = identity
         self._borrower = identity.endswith(BORROWER_SUFFIX)
         self._error_logged = False
-        self._callbacks_factory = callbacks_factory
+        self._start_term = start_term
         self._report = report
         self._observed_record = EMPTY_RECORD
         self._observed_time = clock.monotonic()
@@ -250,10 +246,9 @@ class LeaderElector:
 
     async def _run_callbacks(self) -> None:
         """Start the leader's callbacks, and stop them on cancellation or failure."""
-        callbacks: LeaderCallbacks | None = None
+        stack = AsyncExitStack()
         try:
-            callbacks = await self._callbacks_factory()
-            await callbacks.start()
+            await self._start_term(stack)
             self._failures = 0
             await self._clock.new_signal().wait()
         except ApiError as error:
@@ -263,12 +258,11 @@ class LeaderElector:
             self._failures += 1
             log.exception("unexpected error while holding the lease %s", self._config.name)
         finally:
-            if callbacks is not None:
-                await self._stop_callbacks(callbacks)
+            await self._stop_callbacks(stack)
 
-    async def _stop_callbacks(self, callbacks: LeaderCallbacks) -> None:
+    async def _stop_callbacks(self, stack: AsyncExitStack) -> None:
         try:
-            await callbacks.stop()
+            await stack.aclose()
         except Exception:
             log.exception("failed to stop the leader callbacks for the lease %s", self._config.name)
 

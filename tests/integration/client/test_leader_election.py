@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack
 from typing import Any
 
 import pytest
@@ -16,11 +17,9 @@ from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.client import LEASES
 from kube32_sim.client.runtime.leader_election import (
     BORROWER_SUFFIX,
-    LeaderCallbacks,
     LeaderElectionConfig,
     LeaderElector,
 )
-from kube32_sim.cluster import leadership
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.fencing import CURRENT_TERM
@@ -92,12 +91,12 @@ class Election:
         self._started: list[LeaderElector] = []
 
     async def candidate(self, identity: str, client: FlakyClient | None = None) -> LeaderElector:
-        async def make_callbacks() -> LeaderCallbacks:
-            return RecordingCallbacks(self.terms, identity)
+        async def start_term(stack: AsyncExitStack) -> None:
+            await _start_component(stack, RecordingCallbacks(self.terms, identity))
 
         client = self.clients[identity] = client or FlakyClient(self.cluster.client)
         clock, ids = self.cluster.clock, IdGenerator(len(self._started))
-        elector = LeaderElector(client, clock, ids, CONFIG, identity, make_callbacks, self.events.append)
+        elector = LeaderElector(client, clock, ids, CONFIG, identity, start_term, self.events.append)
         elector.start()
         self._started.append(elector)
         await clock.settle()
@@ -179,7 +178,12 @@ async def test_lease_acquired_during_shutdown_is_released(election: Election) ->
     assert "holderIdentity" not in await election.lease()
 
 
-async def _unexpected_callbacks() -> LeaderCallbacks:
+async def _start_component(stack: AsyncExitStack, component: Any) -> None:
+    stack.push_async_callback(component.stop)
+    await component.start()
+
+
+async def _unexpected_callbacks(stack: AsyncExitStack) -> None:
     raise AssertionError("the term must not start")
 
 
@@ -276,15 +280,13 @@ async def test_failed_term_start_is_retried(election: Election, stage: str) -> N
                 raise OSError("no")
             await super().start()
 
-    async def make_callbacks() -> LeaderCallbacks:
+    async def start_term(stack: AsyncExitStack) -> None:
         attempts.append(CURRENT_TERM.get())
         if stage == "make" and len(attempts) < 3:
             raise ApiError(503, "ServiceUnavailable", "etcd does not answer")
-        return FailingCallbacks(election.terms, "it")
+        await _start_component(stack, FailingCallbacks(election.terms, "it"))
 
-    elector = LeaderElector(
-        election.cluster.client, election.cluster.clock, IdGenerator(0), CONFIG, "it", make_callbacks
-    )
+    elector = LeaderElector(election.cluster.client, election.cluster.clock, IdGenerator(0), CONFIG, "it", start_term)
     elector.start()
     await election.cluster.advance(4 * MAX_RETRY_DELAY)
     assert (list(election.terms), len(attempts)) == (["it"], 3)
@@ -296,13 +298,11 @@ async def test_failed_term_start_is_retried(election: Election, stage: str) -> N
 async def test_repeatedly_failing_leader_yields_to_another_candidate(election: Election) -> None:
     attempts: list[str] = []
 
-    async def make_callbacks() -> LeaderCallbacks:
+    async def start_term(stack: AsyncExitStack) -> None:
         attempts.append(CURRENT_TERM.get())
         raise OSError("no")
 
-    elector = LeaderElector(
-        election.cluster.client, election.cluster.clock, IdGenerator(0), CONFIG, "it", make_callbacks
-    )
+    elector = LeaderElector(election.cluster.client, election.cluster.clock, IdGenerator(0), CONFIG, "it", start_term)
     elector.start()
     await election.cluster.clock.settle()
     await election.candidate("other")
@@ -314,15 +314,13 @@ async def test_repeatedly_failing_leader_yields_to_another_candidate(election: E
 async def test_repeatedly_failing_leader_retries_without_other_candidates(election: Election) -> None:
     attempts: list[str] = []
 
-    async def make_callbacks() -> LeaderCallbacks:
+    async def start_term(stack: AsyncExitStack) -> None:
         attempts.append(CURRENT_TERM.get())
         if len(attempts) <= 3:
             raise OSError("no")
-        return RecordingCallbacks(election.terms, "it")
+        await _start_component(stack, RecordingCallbacks(election.terms, "it"))
 
-    elector = LeaderElector(
-        election.cluster.client, election.cluster.clock, IdGenerator(0), CONFIG, "it", make_callbacks
-    )
+    elector = LeaderElector(election.cluster.client, election.cluster.clock, IdGenerator(0), CONFIG, "it", start_term)
     elector.start()
     await election.cluster.advance(3 * CONFIG.retry_period)
     assert (len(attempts), (await election.lease()).get("holderIdentity")) == (3, None)
@@ -332,7 +330,7 @@ async def test_repeatedly_failing_leader_retries_without_other_candidates(electi
 
 
 async def test_term_stops_all_components_even_if_one_fails(
-    election: Election, caplog: pytest.LogCaptureFixture
+    election: Election, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     class FakeComponent:
         def __init__(self, name: str, *, fails: bool = False) -> None:
@@ -348,23 +346,17 @@ async def test_term_stops_all_components_even_if_one_fails(
             if self.fails:
                 raise OSError("no")
 
-    async def noop() -> None:
-        return
-
     stopped: list[str] = []
     controllers, kubelets, recorder = (
         FakeComponent("loops"),
         FakeComponent("boards", fails=True),
         FakeComponent("recorder"),
     )
-    args: Any = (noop, noop, election.cluster.clock)
 
-    async def make_callbacks() -> LeaderCallbacks:
-        return leadership.LeaderTerm(controllers, kubelets, recorder, *args)  # type: ignore[arg-type]
-
-    elector = LeaderElector(
-        election.cluster.client, election.cluster.clock, IdGenerator(0), CONFIG, "it", make_callbacks
-    )
+    cluster = election.cluster
+    monkeypatch.setattr("kube32_sim.cluster.cluster.create_recorder", lambda *_: recorder)
+    monkeypatch.setattr(cluster, "_create_controllers", lambda _: (controllers, kubelets))
+    elector = LeaderElector(cluster.client, cluster.clock, IdGenerator(0), CONFIG, "it", cluster._start_term)
     elector.start()
     await election.cluster.clock.settle()
     await elector.stop()
@@ -373,7 +365,7 @@ async def test_term_stops_all_components_even_if_one_fails(
 
 
 def make_borrower(election: Election, identity: str) -> LeaderElector:
-    async def make_callbacks() -> LeaderCallbacks:
+    async def start_term(stack: AsyncExitStack) -> None:
         raise AssertionError("a borrower must not run leader callbacks")
 
     return LeaderElector(
@@ -382,7 +374,7 @@ def make_borrower(election: Election, identity: str) -> LeaderElector:
         IdGenerator(7),
         CONFIG,
         identity + BORROWER_SUFFIX,
-        make_callbacks,
+        start_term,
     )
 
 
