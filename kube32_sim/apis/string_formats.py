@@ -6,11 +6,13 @@ import re
 import unicodedata
 from collections.abc import Callable
 from datetime import date
-from functools import cache
+from functools import cache, partial
+from typing import Any
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.validation.names import PLAIN_LABEL, count_utf8_bytes
 from kube32_sim.apis.ip_validation import parse_cidr_sloppy, parse_ip_sloppy
+from kube32_sim.apis.urls import parse_url
 
 _ATOM = r"[A-Za-z0-9!#$%&'*+\-/=?^_`{|}~\u0080-\U0010ffff]++"
 _QUOTED = r'"(?:[^"\\\x00-\x08\x0a-\x1f\x7f]|\\[\x21-\x7e \t\u0080-\U0010ffff])*"'
@@ -31,44 +33,13 @@ def is_email_address(text: str) -> bool:
     return _get_address_pattern().fullmatch(text) is not None
 
 
-_SCHEME = re.compile(r"([a-zA-Z][a-zA-Z0-9+.-]*):")
-_BAD_ESCAPE = re.compile("%(?![0-9a-fA-F]{2})")
-_PORT = re.compile(r":[0-9]*")
-URL_USER_INFO = re.compile(r"[A-Za-z0-9\-._:~!$&'()*+,;=%@]*")
-_HOST_FORBIDDEN = re.compile(r'[\x00-\x20"<>\\^`{|}#/?@]')
-_HOST_ESCAPES = re.compile("%(?!25)[0-7]")
-
-
-def is_request_uri(text: str) -> bool:
-    """Return whether `text` is an absolute URI, an absolute path or `*`."""
-    if not text or any(ord(char) < 0x20 or ord(char) == 0x7F for char in text):
+def can_parse(parse: Callable[..., object], *args: Any) -> bool:
+    """Return whether `parse` accepts the arguments without raising `ValueError`."""
+    try:
+        parse(*args)
+    except ValueError:
         return False
-    if text == "*":
-        return True
-    scheme = _SCHEME.match(text)
-    if scheme is None and (text[0] == ":" or not text.startswith("/")):
-        return False
-    rest = text[scheme.end() :] if scheme else text
-    rest = rest.partition("?")[0]
-    if scheme and not rest.startswith("/"):
-        return True  # opaque, as in mailto:someone
-    if rest.startswith("//") and (scheme or not rest.startswith("///")):
-        authority, slash, path = rest[2:].partition("/")
-        return _is_authority(authority) and not _BAD_ESCAPE.search(slash + path)
-    return not _BAD_ESCAPE.search(rest)
-
-
-def _is_authority(text: str) -> bool:
-    user, separator, host = text.rpartition("@")
-    if separator and (not URL_USER_INFO.fullmatch(user) or _BAD_ESCAPE.search(user)):
-        return False
-    if host.startswith("["):
-        inside, bracket, port = host.rpartition("]")
-        return bool(bracket and inside) and (not port or _PORT.fullmatch(port) is not None)
-    colon = host.rfind(":")
-    if colon >= 0 and not _PORT.fullmatch(host[colon:]):
-        return False
-    return not (_HOST_FORBIDDEN.search(host) or _BAD_ESCAPE.search(host) or _HOST_ESCAPES.search(host))
+    return True
 
 
 _UUID = "[0-9a-fA-F]{8}-?[0-9a-fA-F]{4}-?%s[0-9a-fA-F]{3}-?%s[0-9a-fA-F]{3}-?[0-9a-fA-F]{12}"
@@ -200,7 +171,7 @@ def _limit_length(maximum: int, check: Callable[[str], bool]) -> Callable[[str],
 
 _CHECKS: dict[str, Callable[[str], bool]] = {
     "bsonobjectid": _build_matcher("[0-9a-fA-F]{24}"),
-    "uri": is_request_uri,
+    "uri": partial(can_parse, parse_url),
     "email": is_email_address,
     "hostname": _is_hostname,
     "ipv4": _is_ipv4,

@@ -9,9 +9,10 @@ from collections.abc import Callable
 from kube32_sim.apimachinery.errors import format_go_value
 from kube32_sim.apimachinery.util.hosts import Address
 from kube32_sim.apimachinery.util.integers import parse_clamped
-from kube32_sim.apis.cel.functions.declarations import CIDR, IP, Overload, can_parse, declare_function, declare_method
+from kube32_sim.apis.cel.functions.declarations import CIDR, IP, Overload, declare_function, declare_method
 from kube32_sim.apis.cel.values import OpaqueValue
 from kube32_sim.apis.ip_validation import is_link_local_multicast
+from kube32_sim.apis.string_formats import can_parse
 
 _PREFIX_LENGTH_RE = re.compile(r"0|[1-9][0-9]{0,2}")
 

@@ -49,12 +49,3 @@ def declare_builtin(name: str, args: tuple[str, ...], impl: Callable[..., Any]) 
 
 def build_conversion_error(target: str) -> ValueError:
     return ValueError(f"type conversion error from 'string' to '{target}'")
-
-
-def can_parse(parse: Callable[..., object], *args: Any) -> bool:
-    """Return whether `parse` accepts the arguments without raising `ValueError`."""
-    try:
-        parse(*args)
-    except ValueError:
-        return False
-    return True

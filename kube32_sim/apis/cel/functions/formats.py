@@ -6,14 +6,14 @@ from collections.abc import Callable
 
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.cel.functions.declarations import FORMAT, Overload, declare_function, declare_method
-from kube32_sim.apis.cel.functions.urls import parse_request_uri
 from kube32_sim.apis.cel.values import NONE, OpaqueValue, OptionalValue
 from kube32_sim.apis.string_formats import get_format_checker
+from kube32_sim.apis.urls import parse_url
 
 
 def _validate_uri(text: str) -> list[str]:
     try:
-        parse_request_uri(text)
+        parse_url(text)
     except ValueError as error:
         return [str(error)]
     return []

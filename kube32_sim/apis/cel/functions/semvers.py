@@ -7,8 +7,9 @@ from functools import partial
 
 from kube32_sim.apimachinery.errors import format_go_value
 from kube32_sim.apimachinery.util.integers import MAX_UINT64, parse_clamped
-from kube32_sim.apis.cel.functions.declarations import SEMVER, Overload, can_parse, declare_function, declare_method
+from kube32_sim.apis.cel.functions.declarations import SEMVER, Overload, declare_function, declare_method
 from kube32_sim.apis.cel.values import OpaqueValue
+from kube32_sim.apis.string_formats import can_parse
 
 _DIGITS = re.compile(r"[0-9]+")
 _WORD = re.compile(r"[0-9A-Za-z-]+")
