@@ -5,11 +5,13 @@ from __future__ import annotations
 import re
 import unicodedata
 from collections.abc import Callable
+from contextlib import suppress
 from datetime import date
 from functools import cache, partial
 from typing import Any
 
 from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.gotime import parse_go_duration
 from kube32_sim.apimachinery.validation.names import PLAIN_LABEL, count_utf8_bytes
 from kube32_sim.apis.ip_validation import parse_cidr_sloppy, parse_ip_sloppy
 from kube32_sim.apis.urls import parse_url
@@ -58,11 +60,19 @@ As in upstream, a single-label name allows a dash only in second position.
 _BASE64 = "(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=|[A-Za-z0-9+/]{4})"
 _TIME = re.compile("([0-9]{2}):([0-9]{2}):([0-9]{2})(?:.[0-9]+)?(?:z|[+-][0-9]{2}:[0-9]{2})", re.ASCII)
 _DATE = re.compile("([0-9]{4})-([0-9]{2})-([0-9]{2})")
-_GO_DURATION = re.compile(r"[-+]?(?:0|(?:(?:[0-9]++\.?[0-9]*+|\.[0-9]++)(?:ns|us|µs|μs|ms|s|m|h))+)")
 _DURATION = re.compile(r"[\t\n\f\r ]*(?:[0-9]++[\t\n\f\r ]*+[A-Za-zµ]++[\t\n\f\r ]*+)+")
-_DURATION_PART = re.compile(r"[0-9]+[\t\n\f\r ]*([A-Za-zµ]+)")
-_UNITS = frozenset(("ns", "us", "µs", "ms", "s", "m", "h", "hr", "d", "w", "wk"))
-_UNIT_WORDS = ("nano", "micro", "milli", "sec", "min", "hour", "day", "week")
+_DURATION_PART = re.compile(r"([0-9]+)[\t\n\f\r ]*([A-Za-zµ]+)")
+# The spellings of each unit, and its length in nanoseconds.
+_UNITS = {
+    "ns|nano.*": 1,
+    "us|µs|micro.*": 10**3,
+    "ms|milli.*": 10**6,
+    "s|sec.*": 10**9,
+    "m|min.*": 60 * 10**9,
+    "h|hr|hour.*": 3600 * 10**9,
+    "d|day.*": 86400 * 10**9,
+    "w|wk|week.*": 604800 * 10**9,
+}
 _NOT_DIGITS = re.compile("[^0-9]+")
 _SEPARATORS = re.compile(r"[\t\n\f\r -]+")
 _MAC = re.compile("[0-9a-fA-F]{2}(?:([:-])[0-9a-fA-F]{2})(?:\\1[0-9a-fA-F]{2})*")
@@ -155,14 +165,21 @@ def _is_date_time(text: str) -> bool:
     return match is not None and int(match[1]) <= 23 and int(match[2]) <= 59 and int(match[3]) <= 59
 
 
-def _is_duration(text: str) -> bool:
-    """Return whether `text` is a Go duration (`1h30m`) or a duration with unit words (`3 days`)."""
-    if _GO_DURATION.fullmatch(text):
-        return True
-    if not _DURATION.fullmatch(text):
-        return False
-    units = [match[1].lower() for match in _DURATION_PART.finditer(text)]
-    return any(unit in _UNITS or unit.startswith(_UNIT_WORDS) for unit in units)
+def parse_duration_format(text: str) -> int:
+    """Return the nanoseconds of a Go duration (`1h30m`) or one with unit words (`3 days`), or raise `ValueError`."""
+    with suppress(ValueError):
+        return parse_go_duration(text)
+    parts = _DURATION_PART.findall(text) if _DURATION.fullmatch(text) else ()
+    # Like upstream, ignore the parts whose unit is unknown.
+    known = [
+        int(amount) * nanos
+        for amount, word in parts
+        for unit, nanos in _UNITS.items()
+        if re.fullmatch(unit, word.lower())
+    ]
+    if not known:
+        raise ValueError(f"unable to parse {text} as duration")
+    return sum(known)
 
 
 def _limit_length(maximum: int, check: Callable[[str], bool]) -> Callable[[str], bool]:
@@ -193,7 +210,7 @@ _CHECKS: dict[str, Callable[[str], bool]] = {
     "password": lambda _: True,
     "date": _is_valid_date,
     "datetime": _is_date_time,
-    "duration": _is_duration,
+    "duration": partial(can_parse, parse_duration_format),
     "quantity": quantity.is_quantity,
     "k8sshortname": _limit_length(63, _build_matcher(PLAIN_LABEL)),
     "k8slongname": _limit_length(253, _build_matcher(rf"{PLAIN_LABEL}(?:\.{PLAIN_LABEL})*")),

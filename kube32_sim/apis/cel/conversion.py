@@ -17,13 +17,13 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.cel.functions.times import from_datetime
 from kube32_sim.apis.cel.types import escape_property_name
 from kube32_sim.apis.cel.values import (
-    NANOS_PER_SECOND,
     Duration,
     SchemaMap,
     SchemaObject,
     Timestamp,
     UnorderedList,
 )
+from kube32_sim.apis.string_formats import parse_duration_format
 
 _JSON_TYPES: dict[str, tuple[tuple[type, ...], str]] = {
     "object": ((dict,), "expected a map for the provided schema with type=object"),
@@ -35,10 +35,6 @@ _JSON_TYPES: dict[str, tuple[tuple[type, ...], str]] = {
     "int-or-string": ((int, str), "expected XIntOrString value to be either a string or integer"),
 }
 """The Python types that each schema type allows, and upstream's message for any other."""
-
-_DURATION_PART = re.compile(r"([0-9]*\.?[0-9]+)\s*([a-zA-Zµμ]+)")
-_SECONDS_PER_UNIT = {"ns": 1e-9, "us": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0, "d": 86400.0, "w": 604800.0}
-_UNIT_ALIASES = {"µs": "us", "μs": "us", "hr": "h"}
 
 
 def to_cel_value(schema: JsonObject, value: Any) -> Any:
@@ -99,27 +95,9 @@ def _parse_date(text: str) -> Timestamp:
     return from_datetime(datetime.strptime(text, "%Y-%m-%d").replace(tzinfo=UTC))
 
 
-def _parse_duration(text: str) -> Duration:
-    """Parse a duration in Go syntax (`1h30m`) or with spelled-out units (`3 days`)."""
-    nanos = 0
-    for amount, word in _DURATION_PART.findall(text):
-        nanos += round(float(amount) * _SECONDS_PER_UNIT[_parse_unit(word)] * NANOS_PER_SECOND)
-    return Duration(-nanos if text.startswith("-") else nanos)
-
-
-def _parse_unit(word: str) -> str:
-    word = _UNIT_ALIASES.get(word, word.lower())
-    if word in _SECONDS_PER_UNIT:
-        return word
-    for start, unit in (("milli", "ms"), ("micro", "us"), ("nano", "ns")):
-        if word.startswith(start):
-            return unit
-    return word[0] if word[0] in _SECONDS_PER_UNIT else "s"
-
-
 _PARSERS: dict[str, Callable[[str], Any]] = {
     "date-time": _parse_date_time,
     "date": _parse_date,
-    "duration": _parse_duration,
+    "duration": lambda text: Duration(parse_duration_format(text)),
     "byte": partial(base64.b64decode, validate=True),
 }
