@@ -3,6 +3,7 @@
 import { RESOURCES, formatAmount } from "./quantities.js";
 
 const READY = { True: "Ready", False: "Not ready", Unknown: "Unreachable" };
+// A test keeps these names equal to the faults that silence a node, in fault_kinds.py.
 const OUTAGES = new Map([["stopped", "Powered off"], ["partitioned", "Disconnected"]]);
 
 export function pluralize(count, noun) {
