@@ -5,7 +5,6 @@ Follows `schema/cel/validation.go` in apiextensions-apiserver.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable
 from contextlib import suppress
 from functools import cache, lru_cache, partial
@@ -23,6 +22,7 @@ from kube32_sim.apimachinery.errors import (
 from kube32_sim.apimachinery.schema import RULES
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import report_work
+from kube32_sim.apis.apiextensions.field_paths import normalize_field_path
 from kube32_sim.apis.apiextensions.structural.correlation import CorrelatedObject
 from kube32_sim.apis.cel.budget import OUT_OF_BUDGET_MSG, EvaluationBudget
 from kube32_sim.apis.cel.conversion import to_cel_value
@@ -36,39 +36,6 @@ from kube32_sim.apis.cel.environment import (
 )
 from kube32_sim.apis.cel.messages import LIMIT_EXCEEDED
 from kube32_sim.apis.cel.types import DYN, build_optional_type
-
-_STEP = re.compile(r"\.([^.\[\]]+)|\['((?:\\.|[^'\\])*)'\]", re.DOTALL)
-_ESCAPED = re.compile(r"\\(.)", re.DOTALL)
-_ESCAPES = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v"}
-
-
-def normalize_field_path(path: str, schema: dict[str, Any]) -> str:
-    """Convert a rule's `fieldPath` to an error path, or return "" if it is not in the schema.
-
-    `.labels['a.b']` becomes `labels[a.b]` if `labels` is a map, and `labels.a.b` if it is an object.
-    """
-    normalized = ""
-    position = 0
-    while position < len(path):
-        step = _STEP.match(path, position)
-        if step is None:
-            return ""
-        position = step.end()
-        name = step[1] or _ESCAPED.sub(lambda match: _ESCAPES.get(match[1], match[1]), step[2])
-        properties = schema.get("properties")
-        values = schema.get("additionalProperties")
-        if properties:
-            if name not in properties:
-                return ""
-            normalized = f"{normalized}.{name}" if normalized else name
-            schema = properties[name]
-        elif isinstance(values, dict):
-            normalized = f"{normalized}[{name}]"
-            schema = values
-        else:
-            return ""
-    return normalized
-
 
 # Rules were type-checked when the CRD was stored. Declaring `self` as `dyn` here lets CRDs share compiled programs.
 _DEFAULT_ENV = Environment({"self": DYN, "oldSelf": DYN}, typed=True)

@@ -5,7 +5,7 @@ Unlike upstream, schemas nested more than 100 levels deep are rejected.
 
     definition   the spec and status, except for schemas     schemas      all checks of one openAPIV3Schema, in order
     structural   whether a schema is structural              openapi      constraints on every schema
-    selectable   selectableFields and paths into schemas     expressions  types and cost of CEL rules
+    selectable   selectableFields                            expressions  types and cost of CEL rules
     nodes        schema traversal                            formatting   values as Go prints them
 """
 

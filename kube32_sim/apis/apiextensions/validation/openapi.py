@@ -8,6 +8,7 @@ from typing import NamedTuple
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value, not_supported, required
 from kube32_sim.apimachinery.schema import EMBEDDED, PRESERVE_UNKNOWN_FIELDS, RULES
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.apiextensions.field_paths import normalize_field_path
 from kube32_sim.apis.apiextensions.validation.nodes import (
     COMBINATORS,
     LIST_TYPE,
@@ -16,7 +17,6 @@ from kube32_sim.apis.apiextensions.validation.nodes import (
     MAX_DEPTH,
     is_trivial,
 )
-from kube32_sim.apis.apiextensions.validation.selectable import is_field_path
 from kube32_sim.apis.validation import validate_optional_enum
 
 _ATOMIC_MSG = "must be atomic as item of a list with x-kubernetes-list-type=set"
@@ -188,7 +188,7 @@ def _validate_field_path(schema: JsonObject, text: str, path: str) -> list[Field
         reasons.append("must be non-empty if specified")
     if _has_newline(text):
         reasons.append("must not contain line breaks")
-    if not _find_conversion_error(schema) and not is_field_path(text, schema):
+    if not _find_conversion_error(schema) and not normalize_field_path(text, schema):
         reasons.append("must be a valid path")
     return [invalid_value(path, text, reason) for reason in reasons]
 

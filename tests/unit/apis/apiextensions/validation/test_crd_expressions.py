@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.apiextensions.field_paths import normalize_field_path
 from kube32_sim.apis.apiextensions.validation.expressions import check_schema_rules
-from kube32_sim.apis.cel.rules import normalize_field_path
 
 _INT = {"type": "integer"}
 
