@@ -50,19 +50,41 @@ class CronField(NamedTuple):
     wildcard: bool
 
 
+def split_time_zone(schedule: str, default: str = "") -> tuple[str, str]:
+    """Return the time zone of a legacy `TZ=` prefix and the rest. Raise `ValueError` if the zone is unknown."""
+    if not schedule.startswith(("TZ=", "CRON_TZ=")):
+        return default, schedule
+    zone, _, rest = schedule.partition("=")[2].partition(" ")
+    if not _is_known_time_zone(zone):
+        raise ValueError(f"provided bad location {zone}: unknown time zone {zone}")
+    return zone, rest.strip()
+
+
+def parse_period(schedule: str) -> int | None:
+    """Return the whole seconds of `@every`, at least 1, or None for another schedule. Raise `ValueError` if invalid."""
+    if not schedule.startswith("@every "):
+        return None
+    try:
+        return max(1, parse_go_duration(schedule.removeprefix("@every ")) // 10**9)
+    except ValueError as error:
+        raise ValueError(f"failed to parse duration {schedule}: {error}") from None
+
+
 def expand_fields(schedule: str) -> list[CronField]:
-    """Return the five fields of a valid schedule that has neither a time zone nor `@every`."""
+    """Return the five fields of a schedule that has neither a time zone nor `@every`, or raise `ValueError`."""
+    if schedule.startswith("@") and schedule not in _DESCRIPTORS:
+        raise ValueError(f"unrecognized descriptor: {schedule}")
+    texts = _DESCRIPTORS.get(schedule, schedule).split()
+    if len(texts) != 5:
+        raise ValueError(f"expected exactly 5 fields, found {len(texts)}: [{' '.join(texts)}]")
     fields = []
-    for text, (low, high, names) in zip(_DESCRIPTORS.get(schedule, schedule).split(), _FIELD_RANGES, strict=True):
+    for text, (low, high, names) in zip(texts, _FIELD_RANGES, strict=True):
         values = set[int]()
         wildcard = False
         for part in _split_items(text):
-            span, _, step_text = part.partition("/")
-            star = span[0] in "*?"
-            step = parse_clamped(step_text or "1")
-            ends = [low, high] if star else [_parse_number(end, names)[0] for end in span.split("-")]
-            values.update(range(ends[0], (high if step_text and len(ends) == 1 else ends[-1]) + 1, step))
-            wildcard |= star and step == 1
+            matched = _parse_item(part, low, high, names)
+            values.update(matched)
+            wildcard |= part[0] in "*?" and matched.step == 1
         fields.append(CronField(values, wildcard))
     return fields
 
@@ -77,8 +99,13 @@ def validate_schedule(schedule: str, zone: str | None, *, allow_inline_zone: boo
 
     The legacy `TZ=` prefix is valid only if `allow_inline_zone` is true and `zone`, the `spec.timeZone`, is None.
     """
-    syntax_error = _find_schedule_error(schedule)
-    errors = [syntax_error] if syntax_error else []
+    errors = []
+    try:
+        _, rest = split_time_zone(schedule)
+        if parse_period(rest) is None:
+            expand_fields(rest)
+    except ValueError as error:
+        errors.append(str(error))
     if "TZ" in schedule:
         if not allow_inline_zone:
             errors.append("cannot use TZ or CRON_TZ in schedule, use timeZone field instead")
@@ -87,86 +114,46 @@ def validate_schedule(schedule: str, zone: str | None, *, allow_inline_zone: boo
     return errors
 
 
-def _find_schedule_error(schedule: str) -> str:
-    if schedule.startswith(("TZ=", "CRON_TZ=")):
-        zone, _, schedule = schedule.partition("=")[2].partition(" ")
-        if not _is_known_time_zone(zone):
-            return f"provided bad location {zone}: unknown time zone {zone}"
-        schedule = schedule.strip()
-    if schedule.startswith("@"):
-        return _find_descriptor_error(schedule)
-    fields = schedule.split()
-    if len(fields) != 5:
-        return f"expected exactly 5 fields, found {len(fields)}: [{' '.join(fields)}]"
-    for text, (low, high, names) in zip(fields, _FIELD_RANGES, strict=True):
-        for part in _split_items(text):
-            if reason := _find_list_item_error(part, low, high, names):
-                return reason
-    return ""
-
-
-def _find_descriptor_error(schedule: str) -> str:
-    if schedule in _DESCRIPTORS:
-        return ""
-    every = "@every "
-    if not schedule.startswith(every):
-        return f"unrecognized descriptor: {schedule}"
-    try:
-        parse_go_duration(schedule.removeprefix(every))
-    except ValueError as error:
-        return f"failed to parse duration {schedule}: {error}"
-    return ""
-
-
-def _find_list_item_error(part: str, low: int, high: int, names: dict[str, int]) -> str:
-    """Return the error message for one comma-separated item of a cron field, or "" if the item is valid.
-
-    An item is `N`, `N-M`, `*` or `?`, optionally followed by `/STEP`.
-    """
+def _parse_item(part: str, low: int, high: int, names: dict[str, int]) -> range:
+    """Return the values of one item of a field: `N`, `N-M`, `*` or `?`, optionally followed by `/STEP`."""
     pieces = part.split("/")
     ends = pieces[0].split("-")
     start = low
     end = high
     if ends[0] not in ("*", "?"):
-        start, reason = _parse_number(ends[0], names)
-        if reason or len(ends) > 2:
-            return reason or f"too many hyphens: {part}"
-        end, reason = _parse_number(ends[1], names) if len(ends) > 1 else (start, "")
-        if reason:
-            return reason
+        start = _parse_number(ends[0], names)
+        if len(ends) > 2:
+            raise ValueError(f"too many hyphens: {part}")
+        end = _parse_number(ends[1], names) if len(ends) > 1 else start
     if len(pieces) > 2:
-        return f"too many slashes: {part}"
+        raise ValueError(f"too many slashes: {part}")
     step = 1
     if len(pieces) > 1:
-        step, reason = _parse_number(pieces[1], {})
-        if reason:
-            return reason
+        step = _parse_number(pieces[1], {})
         end = high if len(ends) == 1 else end
-    return _find_range_error(start, end, low, high, part) or (
-        "" if step else f"step of range should be a positive number: {part}"
-    )
-
-
-def _find_range_error(start: int, end: int, low: int, high: int, part: str) -> str:
     if start < low:
-        return f"beginning of range ({start}) below minimum ({low}): {part}"
+        raise ValueError(f"beginning of range ({start}) below minimum ({low}): {part}")
     if end > high:
-        return f"end of range ({end}) above maximum ({high}): {part}"
+        raise ValueError(f"end of range ({end}) above maximum ({high}): {part}")
     if start > end:
-        return f"beginning of range ({start}) beyond end of range ({end}): {part}"
-    return ""
+        raise ValueError(f"beginning of range ({start}) beyond end of range ({end}): {part}")
+    if not step:
+        raise ValueError(f"step of range should be a positive number: {part}")
+    return range(start, end + 1, step)
 
 
-def _parse_number(text: str, names: dict[str, int]) -> tuple[int, str]:
+def _parse_number(text: str, names: dict[str, int]) -> int:
     if text.lower() in names:
-        return names[text.lower()], ""
+        return names[text.lower()]
     digits = text[1:] if text[:1] in ("-", "+") else text
     if not digits.isascii() or not digits.isdigit():
-        return 0, _format_atoi_error(text, "invalid syntax")
+        raise ValueError(_format_atoi_error(text, "invalid syntax"))
     number = parse_clamped(text)
     if abs(number) > MAX_INT64:
-        return 0, _format_atoi_error(text, "value out of range")
-    return number, f"negative number ({number}) not allowed: {text}" if number < 0 else ""
+        raise ValueError(_format_atoi_error(text, "value out of range"))
+    if number < 0:
+        raise ValueError(f"negative number ({number}) not allowed: {text}")
+    return number
 
 
 def _format_atoi_error(text: str, reason: str) -> str:

@@ -10,8 +10,7 @@ from math import floor, inf
 from zoneinfo import ZoneInfo
 
 from kube32_sim.apimachinery.util.clock import to_datetime
-from kube32_sim.apimachinery.util.durations import parse_duration
-from kube32_sim.apis.batch.cron import CronField, expand_fields
+from kube32_sim.apis.batch.cron import CronField, expand_fields, parse_period, split_time_zone
 
 Schedule = Callable[[float], float]
 """Returns the first scheduled Unix time after the given one, or infinity if there is none."""
@@ -28,14 +27,8 @@ def parse_schedule(text: str, zone: str = "") -> Schedule:
 
     The default time zone is UTC, regardless of the host's time zone.
     """
-    if text.startswith(("TZ=", "CRON_TZ=")):
-        _, _, rest = text.partition("=")
-        zone, _, text = rest.partition(" ")
-        text = text.strip()
-    if text.startswith("@every "):
-        duration = text.removeprefix("@every ").removeprefix("+")
-        # robfig/cron truncates the period to whole seconds, with a minimum of one.
-        period = 1 if duration.startswith("-") else max(1, floor(parse_duration(duration)))
+    zone, text = split_time_zone(text, default=zone)
+    if (period := parse_period(text)) is not None:
         return lambda after: floor(after) + period
     return partial(_find_next_time, expand_fields(text), load_time_zone(zone))
 
