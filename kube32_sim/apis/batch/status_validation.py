@@ -5,12 +5,13 @@ Most rules apply only to changed fields, so an already invalid status does not b
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.errors import FieldError, duplicate, invalid_value, required
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.batch.validation import count_indexes, parse_intervals
+from kube32_sim.apis.batch.indexes import parse_indexes
+from kube32_sim.apis.batch.validation import count_indexes
 from kube32_sim.apis.validation import validate_non_negative
 
 _COUNTER_FIELDS = ("active", "succeeded", "failed", "ready", "terminating")
@@ -168,30 +169,15 @@ def _validate_indexes(update: _StatusUpdate) -> Iterator[FieldError]:
         reason = "cannot set non-null failedIndexes when backoffLimitPerIndex is null"
         yield invalid_value("status.failedIndexes", failed, reason)
     if completions is not None and failed is not None and update.has_field_changed("failedIndexes", "completedIndexes"):
-        common = _find_first_overlap(parse_intervals(completed, completions), parse_intervals(failed, completions))
-        if common is not None:
-            reason = f"failedIndexes and completedIndexes overlap at index: {common}"
+        common = parse_indexes(completed, completions) & parse_indexes(failed, completions)
+        if common:
+            reason = f"failedIndexes and completedIndexes overlap at index: {common.intervals[0][0]}"
             yield invalid_value("status.failedIndexes", failed, reason)
 
 
 def _validate_index_format(field: str, text: str, completions: int) -> list[FieldError]:
     _, problem = count_indexes(text, completions)
     return [invalid_value(f"status.{field}", text, f"error parsing {field}: {problem}")] if problem else []
-
-
-def _find_first_overlap(left: Sequence[tuple[int, int]], right: Sequence[tuple[int, int]]) -> int | None:
-    """Return the lowest number that two sorted lists of intervals have in common, or None."""
-    i = j = 0
-    while i < len(left) and j < len(right):
-        first = max(left[i][0], right[j][0])
-        last = min(left[i][1], right[j][1])
-        if first <= last:
-            return first
-        if left[i][0] <= right[j][0]:
-            i += 1
-        else:
-            j += 1
-    return None
 
 
 def _validate_pod_counts(update: _StatusUpdate) -> Iterator[FieldError]:

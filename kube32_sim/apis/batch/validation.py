@@ -186,12 +186,6 @@ def count_indexes(text: str, completions: int) -> tuple[int, str]:
     return total, ""
 
 
-def parse_intervals(text: str, completions: int) -> list[tuple[int, int]]:
-    """Parse a list such as `0-2,5` into inclusive `(first, last)` intervals, skipping invalid ones."""
-    parsed = [_parse_interval(part, completions) for part in text.split(",")] if text else []
-    return [interval for interval in parsed if not isinstance(interval, str)]
-
-
 def _parse_interval(part: str, completions: int) -> tuple[int, int] | str:
     """Parse `N` or `N-M` into `(first, last)`, or return an error message."""
     ends = part.split("-")

@@ -2,7 +2,6 @@
 
 import pytest
 from kube32_controllers.common.job.controller import JobController, reconcile_job
-from kube32_controllers.common.job.indexes import parse_indexes, to_index_set
 from kube32_controllers.common.util.pod_control import (
     BURST,
     CreationBudget,
@@ -12,6 +11,7 @@ from kube32_controllers.common.util.pod_control import (
 from kube32_controllers.upstream.replicaset import ReplicaSetController
 
 from kube32_sim.apimachinery.util.clock import format_rfc3339
+from kube32_sim.apis.batch.indexes import parse_indexes, to_index_set
 from kube32_sim.client import PODS, REPLICA_SETS
 from kube32_sim.client.runtime.controller import Create, Delete, Emit, Patch
 from tests.support.workload_objects import (

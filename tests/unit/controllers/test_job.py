@@ -2,11 +2,11 @@
 
 import pytest
 from kube32_controllers.common.job.controller import JobController, reconcile_job
-from kube32_controllers.common.job.indexes import format_indexes, parse_indexes, to_index_set
 from kube32_controllers.common.job.pods import INDEX_ANNOTATION, TRACKING_FINALIZER
 from kube32_controllers.upstream.ttl_after_finished import reconcile_ttl
 
 from kube32_sim.apimachinery.util.clock import format_rfc3339
+from kube32_sim.apis.batch.indexes import format_indexes, parse_indexes, to_index_set
 from kube32_sim.client import JOBS, PODS
 from kube32_sim.client.runtime.controller import Create, Delete, Emit, Patch
 from tests.support.workload_objects import NOW, FakeLister, template

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from kube32_controllers.common.job.indexes import NO_INDEXES, IndexSet, format_indexes, parse_indexes, to_index_set
 from kube32_controllers.common.job.pods import JobPods, get_completion_index, is_indexed
 from kube32_controllers.common.job.policies import (
     find_fail_job_message,
@@ -15,6 +14,7 @@ from kube32_controllers.common.job.policies import (
 )
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
+from kube32_sim.apis.batch.indexes import NO_INDEXES, IndexSet, format_indexes, parse_indexes, to_index_set
 
 # The (reason, message) of each outcome.
 COMPLETIONS_REACHED = ("CompletionsReached", "Reached expected number of succeeded pods")

@@ -17,7 +17,6 @@ from kube32_controllers.common.job.completion import (
     determine_outcome,
     find_true_condition,
 )
-from kube32_controllers.common.job.indexes import IndexSet, to_index_set
 from kube32_controllers.common.job.pods import (
     COMPONENT,
     JobPods,
@@ -61,6 +60,7 @@ from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339
+from kube32_sim.apis.batch.indexes import IndexSet, to_index_set
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.client import JOBS, PODS, Resource
 from kube32_sim.client.runtime.controller import (

@@ -9,7 +9,6 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import islice
 
-from kube32_controllers.common.job.indexes import IndexSet
 from kube32_controllers.common.util.pod_control import (
     BURST,
     build_pod_deletion,
@@ -20,6 +19,7 @@ from kube32_controllers.common.util.pod_control import (
 from kube32_sim.apimachinery.meta import parse_int_annotation
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause
+from kube32_sim.apis.batch.indexes import IndexSet
 from kube32_sim.apis.core.pod.state import is_active, is_finished, is_ready, is_terminating
 from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Action, Patch

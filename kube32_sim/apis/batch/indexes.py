@@ -8,6 +8,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from math import inf
 
 Interval = tuple[int, int]  # (first, last), inclusive
 
@@ -75,14 +76,14 @@ def to_index_set(numbers: Iterable[int | None]) -> IndexSet:
     return _merge_intervals((number, number) for number in numbers if number is not None)
 
 
-def parse_indexes(text: str) -> IndexSet:
-    """Parse a list of indexes such as `0-2,5`, skipping invalid entries."""
+def parse_indexes(text: str, limit: float = inf) -> IndexSet:
+    """Parse a list of indexes such as `0-2,5`, skipping entries that are invalid or reach `limit`."""
     intervals: list[Interval] = []
     for part in text.split(","):
         first, dash, last = part.partition("-")
         if not dash:
             last = first
-        if _is_index(first) and _is_index(last) and int(first) <= int(last):
+        if _is_index(first) and _is_index(last) and int(first) <= int(last) < limit:
             intervals.append((int(first), int(last)))
     return _merge_intervals(intervals)
 
