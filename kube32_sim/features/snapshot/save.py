@@ -15,6 +15,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock, format_rfc3339
 from kube32_sim.apis import sim
 from kube32_sim.client import CLOCKS, ENDPOINT_SLICES, ENDPOINTS, Resource, UnreachableError
+from kube32_sim.client.http import build_path
 from kube32_sim.options import DEFAULT_PROFILE
 
 PAGE_SIZE = 500
@@ -49,13 +50,6 @@ class DiscoveredResource:
 
     resource: Resource
     kind: str
-
-    @property
-    def path(self) -> str:
-        group = self.resource.group
-        version = self.resource.version
-        plural = self.resource.plural
-        return f"/apis/{group}/{version}/{plural}" if group else f"/api/{version}/{plural}"
 
     @property
     def api_version(self) -> str:
@@ -102,7 +96,7 @@ class SnapshotSaver:
     async def _get_clock(self) -> JsonObject | None:
         """Return the Clock, or None if the server is not a simulator."""
         try:
-            return await self._client.request("GET", f"/apis/{CLOCKS.group}/{CLOCKS.version}/{CLOCKS.plural}/cluster")
+            return await self._client.request("GET", build_path(CLOCKS, name="cluster"))
         except ApiError:
             return None
 
@@ -120,7 +114,7 @@ class SnapshotSaver:
 
     async def _get_page(self, discovered: DiscoveredResource, query: Mapping[str, str]) -> JsonObject:
         try:
-            return await self._client.request("GET", discovered.path, query)
+            return await self._client.request("GET", build_path(discovered.resource), query)
         except ApiError as error:
             if error.code == 410:
                 raise RevisionExpiredError from error
