@@ -4,15 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.leniency import BOARD_DOMAINS
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import get_simulated_node_type, reports_free_resources
 from kube32_sim.apis.core.pod.state import is_ready
-from kube32_sim.apis.kube32.peripherals import PSRAM
-from kube32_sim.kubelet.node_types import KIB, detect_node_type
+from kube32_sim.kubelet.node.objects import format_amount
+from kube32_sim.kubelet.node_types import detect_node_type
 from kube32_sim.scheduler.kube32.model import compute_pod_request, index_amounts_by_name, read_node
 from kube32_sim.storage.interface import Store
 
@@ -46,8 +45,8 @@ def explain_oversized_pod(nodes: Store | Sequence[JsonObject], spec: JsonObject,
     if profile == "kubernetes" or _uses_hardware(spec):
         remedy = "ask for less, or add a larger board with --nodes or --board-file"
     return (
-        f"the nodes are ESP32 microcontrollers, and the {name} {field} of {_format_amount(name, amount)} "
-        f"is more than any board has (largest: {_format_amount(name, most)}); {remedy}"
+        f"the nodes are ESP32 microcontrollers, and the {name} {field} of {format_amount(name, amount)} "
+        f"is more than any board has (largest: {format_amount(name, most)}); {remedy}"
     )
 
 
@@ -87,9 +86,3 @@ def _list_resources(spec: JsonObject, field: str) -> list[JsonObject]:
 def _uses_hardware(spec: JsonObject) -> bool:
     declared = _list_resources(spec, "requests") + _list_resources(spec, "limits")
     return any(name.startswith(BOARD_DOMAINS) for resources in declared for name in resources)
-
-
-def _format_amount(name: str, amount: int) -> str:
-    if name in ("memory", PSRAM) and amount % KIB == 0:
-        return quantity.canonicalize(f"{amount // KIB}Ki")
-    return str(amount)

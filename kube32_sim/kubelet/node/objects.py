@@ -202,11 +202,11 @@ def _get_transition_time(before: JsonObject | None, status: str, now: float) -> 
 
 def format_amounts(values: Mapping[str, int]) -> dict[str, str]:
     """Format amounts as quantities, using binary suffixes for bytes."""
-    return {name: _format_amount(name, value) for name, value in values.items()}
+    return {name: format_amount(name, value) for name, value in values.items()}
 
 
 @lru_cache(maxsize=1024)
-def _format_amount(name: str, value: int) -> str:
+def format_amount(name: str, value: int) -> str:
     notation = quantity.BINARY_SI if name in BYTE_RESOURCES else quantity.DECIMAL_SI
     return quantity.from_nanos(value * quantity.NANO, notation).text
 
