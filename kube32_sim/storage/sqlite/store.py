@@ -404,9 +404,7 @@ class _LogLoader:
         bucket.objects = SortedDict(loading.objects)
         for stored in loading.objects.values():
             self._ledger.retain(stored)
-            store._uids[stored.uid] = stored
-            for uid in stored.owners:
-                store._owned.setdefault(uid, {})[stored.group_resource, stored.key] = stored
+            store._index(stored, None)
             for field in bucket.resource_type.indexed_fields:
                 bucket.indexes.setdefault((field, stored.get_field_value(field)), {})[stored.key] = stored
 
