@@ -29,18 +29,17 @@ def _find_latest_timestamp(*timestamps: str | None) -> float:
 
 
 class EventTTLController(Controller):
-    """Deletes each Event `ttl` seconds after it was last observed.
+    """Deletes each Event `TTL` seconds after it was last observed.
 
     Events are numerous, so those that expire in the same namespace and second share the reconcile key
-    `NAMESPACE/UNIX_TIME`. An Event with a timestamp in the future is deleted at most `ttl` seconds after the last write
+    `NAMESPACE/UNIX_TIME`. An Event with a timestamp in the future is deleted at most `TTL` seconds after the last write
     to any Event that shares its key.
     """
 
     watches: tuple[Resource, ...] = (EVENTS,)
     is_housekeeping = True
 
-    def __init__(self, ttl: float = TTL) -> None:
-        self._ttl = ttl
+    def __init__(self) -> None:
         self._expiring: dict[str, dict[str, str]] = {}  # key -> Event name -> UID
         self._early_deadlines: dict[str, float] = {}  # for the keys of future-dated Events
 
@@ -60,13 +59,13 @@ class EventTTLController(Controller):
         return (key,)
 
     def _build_expiry_key(self, event: JsonObject) -> str:
-        return f"{event['metadata'].get('namespace', '')}/{ceil(get_last_observed_time(event) + self._ttl)}"
+        return f"{event['metadata'].get('namespace', '')}/{ceil(get_last_observed_time(event) + TTL)}"
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, expiry = key.partition("/")
         events = self._expiring.get(key, {})
         deadline = self._early_deadlines.pop(key, int(expiry))
-        due = min(deadline, now + self._ttl)
+        due = min(deadline, now + TTL)
         if events and due < int(expiry):  # The Events are dated in the future.
             self._early_deadlines[key] = due
         if events and now < due:
