@@ -53,7 +53,11 @@ class ClockDriver:
         return True
 
     async def skip(self, seconds: float, is_done: Callable[[], bool] = lambda: False) -> None:
-        """Move the clock at once, but stop at a ceiling or when `is_done`. Other drivers get a turn between timers."""
+        """Move the clock at once, but stop at a ceiling or when `is_done`. Other drivers get a turn between timers.
+
+        Exploration needs this instead of a speed. A speed applies to real time, but exploration leaves out the time in
+        which clients waited for a CPU, and knows how much that was only afterwards.
+        """
         until = self._clock.now() + seconds
         while not is_done() and await self._clock.step(until, skip_idle=self._skip_idle):
             pass
