@@ -6,7 +6,7 @@ and cached until any role or binding changes.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.authorization import (
@@ -235,6 +235,14 @@ class RbacAuthorizer:
         if decision is not None:
             return decision
         return Decision(False, f"RBAC: {format_aggregate(grants.errors)}") if grants.errors else NO_OPINION
+
+    def capture_permissions(self, user: User, namespace: str) -> Callable[[AuthorizationAttributes], bool]:
+        """Return a check of what a user may do now in one namespace or cluster-wide, which ignores later changes."""
+        grants = {
+            scope: self._grants.get((user.name, user.groups, scope)) or self._cache_index(user, scope)
+            for scope in ("", namespace)
+        }
+        return lambda action: grants.get(action.namespace, grants[""]).decide(action) is not None
 
     @run_on_event_loop
     def _cache_index(self, user: User, namespace: str) -> GrantIndex:

@@ -6,7 +6,16 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import ASSUME_SECRETS
-from kube32_sim.client import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, NAMESPACES, PODS, SECRETS, SERVICE_ACCOUNTS
+from kube32_sim.client import (
+    CLUSTER_ROLE_BINDINGS,
+    CLUSTER_ROLES,
+    NAMESPACES,
+    PODS,
+    ROLE_BINDINGS,
+    SECRETS,
+    SERVICE_ACCOUNTS,
+    Resource,
+)
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
 
 
@@ -67,3 +76,36 @@ async def test_waiting_pod_names_a_skipped_program_that_has_permission(
     assert [f'"{secret}", which pod kube-public/operator' in text for text in await list_notices(pods)] == [
         True
     ] * count
+
+
+@pytest.mark.parametrize(
+    ("namespace", "is_cluster_wide", "restart_policy", "count"),
+    [
+        ("default", False, "OnFailure", 1),
+        ("kube-public", True, "Never", 1),
+        ("kube-public", False, "Never", 0),
+        ("default", False, "Always", 0),
+    ],
+)
+async def test_waiting_pod_names_a_hook_that_was_deleted_with_its_role(
+    pods: PodCluster, namespace: str, is_cluster_wide: bool, restart_policy: str, count: int
+) -> None:
+    spec = {"serviceAccountName": "hook", "restartPolicy": restart_policy, "containers": [container(command=["setup"])]}
+    objects: dict[tuple[Resource, str], JsonObject] = {
+        (SERVICE_ACCOUNTS, namespace): {},
+        (CLUSTER_ROLES, ""): {"rules": [{"apiGroups": [""], "resources": ["configmaps"], "verbs": ["create"]}]},
+        (CLUSTER_ROLE_BINDINGS, "") if is_cluster_wide else (ROLE_BINDINGS, namespace): {
+            "roleRef": {"kind": "ClusterRole", "name": "hook"},
+            "subjects": [{"kind": "ServiceAccount", "name": "hook", "namespace": namespace}],
+        },
+        (PODS, namespace): {"spec": spec},
+    }
+    for (resource, scope), fields in objects.items():
+        await pods.client.create(resource, scope, {"metadata": {"name": "hook"}, **fields})
+    await pods.advance(5)
+    for resource, scope in objects:
+        await pods.client.delete(resource, scope, "hook")
+
+    await pods.create(container(envFrom=[{"configMapRef": {"name": "absent"}}]))
+    assert await pods.get_state() == "CreateContainerConfigError"
+    assert sum(f'"absent", which pod {namespace}/hook' in text for text in await list_notices(pods)) == count
