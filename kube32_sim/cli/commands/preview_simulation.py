@@ -138,7 +138,7 @@ async def _count_pods(parsed: argparse.Namespace, cluster: ClusterCopy, manifest
     survival = None
     with show_progress_bar(MAX_PODS, "pods") as progress:
         analysis = CapacityAnalysis(cluster, progress)
-        await analysis.prepare(manifests, dict(parsed.count))
+        problems = await analysis.prepare(manifests, dict(parsed.count))
         cluster.on_pod_created = progress
         estimate, planner = await analysis.estimate(mix=bool(parsed.count))
         if parsed.survive:
@@ -146,7 +146,7 @@ async def _count_pods(parsed: argparse.Namespace, cluster: ClusterCopy, manifest
     cluster.warnings.extend(planner.scheduler.warnings)
     text, document = capacity.render(parsed.profile, estimate, survival, wide=parsed.output == "wide")
     is_no = estimate.rounds == 0 or (survival is not None and not survival.rounds and not survival.unbounded)
-    return Answer(text, document, "no" if is_no else "number", cluster.warnings)
+    return Answer(text, document, "no" if is_no else "number", cluster.warnings, problems)
 
 
 async def _explain(

@@ -35,10 +35,15 @@ def report_outages(cluster: ClusterCopy) -> None:
             cluster.warnings.add("InternalServiceInterrupted", backend.name.removeprefix("Service "))
 
 
-def iter_service_failures(cluster: ClusterCopy) -> Iterator[str]:
-    """Yield a failure for each Service that was up, and that a changed selector or pod label takes down."""
+def iter_service_failures(cluster: ClusterCopy, new_pods: Sequence[JsonObject] = ()) -> Iterator[str]:
+    """Yield a failure for each Service that was up, and that a changed selector or pod label takes down.
+
+    `new_pods` are not in the copy yet, but are expected to become ready.
+    """
     for backend in _iter_outages(cluster):
-        if not cluster.backends.is_available(backend) and _is_disconnected(cluster, backend):
+        labels = (get_labels(pod) for pod in new_pods if get_nested(pod, "metadata.namespace") == backend.namespace)
+        is_served = cluster.backends.is_available(backend) or any(map(backend.selects, labels))
+        if not is_served and _is_disconnected(cluster, backend):
             selector = ",".join(f"{key}={value}" for key, value in backend.selector.items())
             yield f"no ready pod would remain for {backend}: check its selector {selector} against the pods' labels"
 

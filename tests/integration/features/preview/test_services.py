@@ -318,3 +318,10 @@ def test_service_port_is_named_if_a_change_leaves_its_target_port_unmatched(prev
     before, after = (updated(service("api"), "spec", ports=[{"port": 80, "targetPort": name}]) for name in targets)
     code, _, err = preview_files([*NODES, *old, before], [after, new[0]])
     assert (code, re.findall(r"Service ports would have no endpoints,? (\w+) .* default/api:80", err)) == (0, expected)
+
+
+@pytest.mark.parametrize(("app", "is_down"), [("typo", True), ("new", False)])
+def test_how_many_fails_if_a_changed_selector_misses_the_counted_pods_too(preview_files, app, is_down):
+    existing = [*NODES, *running("api", "a"), service("api")]
+    code, _, err = preview_files(existing, [service("api", app), workload("new")], "--how-many")
+    assert (code, DOWN in err) == (int(is_down), is_down)

@@ -127,6 +127,7 @@ class Application:
         """See `Audit` for `expects_room` and `is_partial`."""
         self._cluster = cluster
         self._audit = Audit(cluster, expects_room=expects_room, is_partial=is_partial)
+        self._is_partial = is_partial
         self._manifests = manifests
         self._applier = Applier(cluster)
         self._bystanders = BystanderCheck(cluster, self._applier, manifests)
@@ -179,7 +180,7 @@ class Application:
         check_applied_objects(cluster, applier.applied, placements, [item.manifest for item in updated])
         check_placements(cluster, placements, workloads)
         check_unready_pods(cluster, outcomes)
-        failures = [*self._hook_failures, *iter_service_failures(cluster)]
+        failures = [*self._hook_failures, *(() if self._is_partial else iter_service_failures(cluster))]
         if not cluster.experiment.is_settled:
             failures.append("the change would not finish")
         # A controller that keeps failing may not have created all its pods, so the placements could wrongly look

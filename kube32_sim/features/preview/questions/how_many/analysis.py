@@ -15,6 +15,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.accounting.audit import Audit
 from kube32_sim.features.preview.accounting.census import take_census
+from kube32_sim.features.preview.accounting.services import iter_service_failures
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import get_scale_target, list_autoscalers
 from kube32_sim.features.preview.output.warnings import format_warnings
@@ -58,10 +59,10 @@ class CapacityAnalysis:
         # These are the warnings of the answer, even while `cluster.warnings` are those of a trial.
         self._warnings = cluster.warnings
 
-    async def prepare(self, manifests: Sequence[Manifest], counts: Mapping[str, int]) -> None:
+    async def prepare(self, manifests: Sequence[Manifest], counts: Mapping[str, int]) -> list[str]:
         """Apply the manifests other than workloads, and create one pod of each workload to see it admitted.
 
-        `counts` overrides replicas by NAME or KIND/NAME.
+        `counts` overrides replicas by NAME or KIND/NAME. Return the problems that make the answer no, whatever fits.
 
         Raises:
             PreviewError: A manifest is rejected or creates no pods, or `counts` is invalid.
@@ -84,6 +85,7 @@ class CapacityAnalysis:
             self._templates.append(Template(_get_template_name(manifest), await self._create_sample(manifest), count))
         self._has_other_limits |= any(self._cluster.state.objects.get(kind) for kind in DYNAMIC_ADMISSION_KINDS)
         self._has_other_limits |= bool(self._audit.new_pod_checks.small_cidrs)
+        return list(iter_service_failures(self._cluster, [template.pod.obj for template in self._templates]))
 
     def _warn_about_autoscalers(self, manifests: Sequence[Manifest]) -> None:
         for workload in filter(is_workload, manifests):
