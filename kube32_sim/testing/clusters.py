@@ -74,7 +74,8 @@ def start_cluster(
         context = "" if template is None else f"cannot start a copy of {TEMPLATE_FIXTURE}: "
         raise pytest.UsageError(context + replace_flags(str(error), fixture)) from None
     ensure_isolation(config).allow(cluster)
-    cluster.operations.reword_hints = partial(reword_hints, fixture=fixture)
+    # A marker cannot change the profile of a copy, so suggest the settings, which configure its template.
+    cluster.operations.reword_hints = partial(reword_hints, fixture=fixture if template is None else SESSION_FIXTURE)
     title = f'kind cluster "{kind_name}"' if kind_name else f"cluster of the {fixture} fixture"
     config.stash.setdefault(CLUSTERS, []).append(FixtureCluster(fixture, cluster, title))
     return cluster

@@ -23,12 +23,13 @@ import pytest
 
 from kube32_sim.testing import ApiWarning, Kube32Factory
 from kube32_sim.testing.clusters import CLUSTERS, raise_background_errors, start_cluster
-from kube32_sim.testing.isolation import ensure_isolation
+from kube32_sim.testing.isolation import ensure_isolation, find_template_users
 from kube32_sim.testing.options import (
     ACCEPT_MARKER,
     FIXTURE,
     KIND_PLUGIN,
     RUN_PLUGIN,
+    SESSION_FIXTURE,
     SETTINGS,
     SUITE_PLUGIN,
     TEMPLATE_FIXTURE,
@@ -220,6 +221,22 @@ def _close_cluster(cluster: BlockingCluster) -> None:
     raise_background_errors(cluster)
 
 
+async def _warn_about_template_clients(item: Any, template: BlockingCluster, after: int, copy: BlockingCluster) -> None:
+    """Warn if a test that asked only for a copy has used its template, as a module-scoped client does.
+
+    This is not an error, because the template's fixture may have left a client running on purpose.
+    """
+    if find_template_users(item) - {FIXTURE} or {SESSION_FIXTURE, TEMPLATE_FIXTURE} & {*item._fixtureinfo.argnames}:
+        return
+    # The template's local programs keep running, but they have tokens of their own.
+    if requests := template.cluster.log_requests().list_requests(after, token=template.cluster.access.token):
+        text = (
+            f"this request went to {TEMPLATE_FIXTURE} and not to the test's copy, so this test may pass falsely and "
+            f"change later ones; create the client in a function-scoped fixture that depends on {FIXTURE}"
+        )
+        copy.cluster.log_requests().add_warning(str(requests[0]), text)
+
+
 @pytest.fixture(scope="session")
 def _kube32_loop() -> Iterator[None]:
     """Share one event loop thread among the clusters of all tests."""
@@ -250,9 +267,12 @@ def kube32(
     The clock is ticking by default. Set options with `@pytest.mark.kube32(...)`.
     """
     cluster = _start_cluster(request, _read_marker_options(request), tmp_path / "kubeconfig", kube32_template)
+    earlier_requests = kube32_template.cluster.log_requests().count if kube32_template else 0
     try:
         with ensure_isolation(request.config).use_cluster(cluster, monkeypatch):
             yield cluster
+        if kube32_template is not None and not kube32_template.is_closed:
+            kube32_template.run(_warn_about_template_clients(request.node, kube32_template, earlier_requests, cluster))
     finally:
         _close_cluster(cluster)
 

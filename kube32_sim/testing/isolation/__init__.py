@@ -42,12 +42,16 @@ def _awaits_copy(request: Any) -> bool:
     """Return whether a test's copy has yet to start, and none of its function fixtures asks for the template itself."""
     if getattr(request.node, "funcargs", {}).get(TEMPLATE_FIXTURE) is None or FIXTURE in request._fixture_defs:
         return False
-    template_users = {
+    return find_template_users(request.node) == {FIXTURE}
+
+
+def find_template_users(item: Any) -> set[str]:
+    """Return the names of a test's function-scoped fixtures that ask for the template, as `kube32` does."""
+    return {
         name
-        for name, (*_, fixture) in request.node._fixtureinfo.name2fixturedefs.items()
+        for name, (*_, fixture) in item._fixtureinfo.name2fixturedefs.items()
         if fixture.scope == "function" and {SESSION_FIXTURE, TEMPLATE_FIXTURE}.intersection(fixture.argnames)
     }
-    return template_users == {FIXTURE}
 
 
 class Isolation:

@@ -50,6 +50,30 @@ def test_other_profile(kube32): ...
 @pytest.mark.parametrize("kube32_template", ["text"])
 def test_wrong_value(kube32): ...
 """
+STALE_CLIENT = """
+import os, subprocess
+
+@pytest.fixture(scope="module")
+def kubectl():
+    command = ["kubectl", "--kubeconfig", os.environ["KUBECONFIG"]]
+    subprocess.run([*command, "get", "nodes"], check=True)
+    return lambda *words: subprocess.run([*command, *words], check=True, capture_output=True, text=True).stdout
+
+@pytest.fixture(scope="module")
+def token(kubectl):
+    kubectl("create", "serviceaccount", "operator")
+    return kubectl("create", "token", "operator").strip()
+
+def test_mistake(kubectl, kube32):
+    kubectl("get", "secrets")
+    subprocess.run(["kubectl", "rollout", "history", "deployment/web"], check=True)
+
+def test_on_purpose(kubectl, kube32, kube32_session):
+    kubectl("get", "pods")
+
+def test_program_of_the_template(kubectl, token, kube32):
+    kubectl("auth", "whoami", "--token", token)
+"""
 EXPLORED = """
 import urllib.request
 
@@ -81,3 +105,13 @@ def test_exploration_injects_faults_into_the_copy(suite: Suite) -> None:
     suite.write(test_it=EXAMPLE + EXPLORED)
     result = suite.run("-v", "-k", "test_explored", "--kube32-explore", "--kube32-explore-max-runs=2")
     result.stdout.fnmatch_lines(["*test_explored: 2 faults*", "*delete*deployments*"])
+
+
+@pytest.mark.slow
+def test_client_of_the_template_causes_a_warning(suite: Suite) -> None:
+    suite.write(test_it=EXAMPLE + STALE_CLIENT)
+    result = suite.run("-o", "kube32_tls_self_signed=true")
+    result.assert_outcomes(passed=5)
+    [warning] = [line for line in result.outlines if "went to kube32_template" in line]
+    assert "ApiWarning: list secrets in default" in warning
+    result.stdout.fnmatch_lines(["*no rollout history*use the pytest setting kube32_profile = kubernetes*"])
