@@ -93,6 +93,7 @@ def build_handlers(
         has_crashed=lambda: deps.clock.crashes.has_crashed,
     )
     fault_middleware = FaultMiddleware(faults, registry.store)
+    hints = KubectlHints(registry, runtime, has_kube32_workloads=profile.api.lenient and profile.has_controllers)
     handler = ApiHandler(
         registry=registry,
         broadcaster=broadcaster,
@@ -103,19 +104,16 @@ def build_handlers(
         request_metrics=request_metrics,
         inflight=inflight,
         commands=commands,
-        middleware=[*_list_middleware(profile, registry, fault_middleware, runtime), missing_logs.wrap],
-        inner_middleware=_list_inner_middleware(profile, deps.store, external_kubelets, record_event),
+        middleware=[*_list_middleware(profile, registry, fault_middleware), missing_logs.wrap],
+        inner_middleware=[*_list_inner_middleware(profile, deps.store, external_kubelets, record_event), hints.wrap],
         request_filter=StrictFilter(registry, non_resource_handler) if profile.api.strict else None,
         intercept_non_resource=fault_middleware.intercept_non_resource,
     )
     return handler, non_resource_handler
 
 
-def _list_middleware(
-    profile: Profile, registry: Registry, faults: FaultMiddleware, runtime: ContainerRuntime
-) -> list[Middleware]:
-    hints = KubectlHints(registry, runtime, has_kube32_workloads=profile.api.lenient and profile.has_controllers)
-    middleware: list[Middleware] = [faults.wrap, hints.wrap]
+def _list_middleware(profile: Profile, registry: Registry, faults: FaultMiddleware) -> list[Middleware]:
+    middleware: list[Middleware] = [faults.wrap]
     if profile.api.warn_about_boards:
         middleware.append(partial(wrap_with_warnings, registry.blobs))
     return middleware

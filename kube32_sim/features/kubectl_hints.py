@@ -12,12 +12,14 @@ import orjson
 from aiohttp import web
 
 from kube32_sim.apimachinery import errors, quantity
-from kube32_sim.apimachinery.group_resources import NODES
+from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
+from kube32_sim.apimachinery.serializer.negotiation import get_body_encoding
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import reports_free_resources
+from kube32_sim.apiserver.endpoints.bodies import decode_untyped
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
 from kube32_sim.apiserver.endpoints.responses import build_warning_header
 from kube32_sim.apiserver.registry import logs
@@ -46,6 +48,9 @@ class KubectlHints:
             command = context.request.headers.get("Kubectl-Command", "").partition(" ")[2]
             if command in ("attach", "debug", "exec", "logs") and context.info.name:
                 self._check_container_request(command, context)
+            elif (command, endpoint.verb) == ("debug", "create"):
+                encoding = get_body_encoding(context.request.content_type)
+                self._check_debugging_copy(decode_untyped(await context.request.read(), encoding, ("v1", "Pod")))
             response = await handler(context, accept)
             if (
                 command
@@ -61,7 +66,18 @@ class KubectlHints:
             "ephemeralcontainers",
             "exec",
         )
-        return handle if is_relevant else handler
+        creates_pod = (endpoint.verb, target.resource_type.group_resource) == ("create", PODS)
+        return handle if is_relevant or creates_pod else handler
+
+    def _check_debugging_copy(self, pod: JsonObject) -> None:
+        """Reject `kubectl debug -i --copy-to` on boards, because kubectl would wait forever for the added container."""
+        match get_nested(pod, "spec.containers"):
+            case [{"name": first}, *_, {"stdin": True}] if all(
+                reports_free_resources(node.get_object()) for node in self.registry.store.list(NODES)
+            ):
+                raise errors.bad_request(
+                    f"a board runs only a pod's first container; debug that one with -c {first}, or {_USE_KUBERNETES}"
+                )
 
     def _check_container_request(self, command: str, context: RequestContext) -> None:
         """Reject a request for a container that a board will not start, and explain an empty log."""
@@ -106,7 +122,7 @@ class KubectlHints:
                 return f"kube32 has no StatefulSet controller, so this rollout will not finish; {_USE_KUBERNETES}"
             case ["top", _], _ if context.info.group == "metrics.k8s.io" and _shows_only_zeros(response.body):
                 return (
-                    "simulated usage follows the containers' requests, and kubectl top shows less than 1Mi as 0Mi; set "
+                    "simulated memory usage follows the requests, and kubectl top shows less than 1Mi as 0Mi; set "
                     "requests, a ContainerBehavior's usage, or the annotations sim.kube32.io/cpu-usage and "
                     "sim.kube32.io/memory-usage, and run `kubectl get podmetrics` for exact values"
                 )
