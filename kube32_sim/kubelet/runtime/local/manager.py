@@ -5,12 +5,13 @@ from __future__ import annotations
 import asyncio
 import socket
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from functools import partial
 
 from kube32_sim.apimachinery.group_resources import CONFIG_MAPS, PODS, SECRETS, SERVICES
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.apimachinery.util.clock import Clock, RealClock
 from kube32_sim.apimachinery.util.dialers import Dialer
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.client.kubeconfig import Access
@@ -42,6 +43,9 @@ from kube32_sim.storage.objects import Event
 
 # One cluster may run at most this many local programs at the same time.
 MAX_PROGRAMS = 64
+# For this much real time after a restart, a webhook call waits for its program to listen again.
+RESTART_SECONDS = 30.0
+_RETRY_SECONDS = 0.05
 
 
 class LocalPrograms:
@@ -69,6 +73,7 @@ class LocalPrograms:
         self.namespace_obstacle = find_namespace_obstacle()
         self.host_network = HostNetwork()
         self._clock = clock
+        self._restart_ends = RealClock().monotonic() + RESTART_SECONDS
         self._store = store
         self._find_record = find_record
         self._record_event = record_event
@@ -182,7 +187,24 @@ class LocalPrograms:
 
     def find_dialer(self, pod: JsonObject) -> Dialer | None:
         """Return a function that connects to a pod's ports, or None if all of the pod's servers are simulated."""
-        return partial(self.connect, pod["metadata"]["uid"]) if self._list_server_rules(pod) else None
+        return partial(self._connect_when_restarted, pod) if self._list_server_rules(pod) else None
+
+    async def _connect_when_restarted(self, pod: JsonObject, port: int) -> socket.socket:
+        """Connect to a ready pod's port, and first wait for it to open if the pod's program is starting again.
+
+        After a restart, and so in each copy of a template, such a pod stays Ready, so a test has nothing to wait for.
+        """
+        while RealClock().monotonic() < self._restart_ends and self._has_inherited_program(pod):
+            with suppress(ConnectionRefusedError):
+                return await self.connect(pod["metadata"]["uid"], port)
+            await RealClock().sleep(_RETRY_SECONDS)
+        return await self.connect(pod["metadata"]["uid"], port)
+
+    def _has_inherited_program(self, pod: JsonObject) -> bool:
+        """Return whether a ready pod runs an attempt that an earlier server began, or has yet to be taken over."""
+        attempts = (self._find_record(pod) or PodRecord()).attempts.values()
+        running = (each for each in attempts if each.local_rule and each.exit is None and each.given_up_at is None)
+        return not attempts or any(each.lacks_history for each in running)
 
     def list_services(self) -> list[LocalService]:
         """Return the Services that select local programs."""

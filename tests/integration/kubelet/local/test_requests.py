@@ -13,12 +13,13 @@ from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_ready
-from kube32_sim.kubelet.runtime.local import program
+from kube32_sim.kubelet.runtime.local import manager, program
 from kube32_sim.kubelet.runtime.local.host_network import connect_socket
 from kube32_sim.kubelet.runtime.local.probes import Prober
 from kube32_sim.testing import Kube32
 from tests.support.local_programs import (
     IMAGE,
+    OPTIONS,
     build_deployment,
     build_local_pod,
     build_object,
@@ -143,6 +144,23 @@ def test_webhook_reaches_only_a_ready_program_that_its_service_selects(
     cluster.patch("service/hook", {"spec": {"selector": {"app": "unready"}}})
     with pytest.raises(ApiError, match=r'no endpoints available for service "hook"$'):
         cluster.create(secret)
+
+
+@pytest.mark.slow
+def test_webhook_call_waits_for_a_program_that_starts_again(
+    port: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(manager, "RESTART_SECONDS", NEVER)
+    rules = tmp_path / "rules.yaml"
+    rules.write_text(f"- match: {{image: '{IMAGE}'}}")
+    options = Cluster(**OPTIONS, store=f"sqlite:{tmp_path / 'db'}", local_programs=rules).options
+    with Cluster(options) as cluster:
+        pod = install_webhook(cluster, port, tmp_path)
+        pod["spec"]["restartPolicy"] = "Always"
+        cluster.create(pod)
+        cluster.wait_for("pod/hook", "condition=Ready")
+    with Cluster(options) as cluster, pytest.raises(ApiError, match="hook says no"):
+        cluster.create(build_object("Secret", "s"))
 
 
 @pytest.mark.parametrize(("is_declared", "image"), [(True, IMAGE), (False, IMAGE), (False, "example.com/renamed")])
