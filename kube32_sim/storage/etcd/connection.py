@@ -141,6 +141,8 @@ class EtcdConnection:
             member = self.current
             try:
                 return await getattr(self._members[member].kv, method)(request, timeout=self.timeout)
+            except grpc.aio.UsageError as error:  # A background task has outlived `close`.
+                raise StoreUnavailableError(f"etcd at {self.name}: {error}") from None
             except rpc.AioRpcError as error:
                 last_error = error
                 if error.code() in _FAILOVER_CODES:

@@ -224,6 +224,14 @@ async def test_concurrent_failures_of_one_endpoint_fail_over_once(own_etcd: Etcd
         await connection.close()
 
 
+async def test_request_after_close_reports_an_unavailable_store() -> None:
+    connection = EtcdConnection([("127.0.0.1", 1)])
+    connection.open()
+    await connection.close()
+    with pytest.raises(StoreUnavailableError, match="closed"):
+        await connection.get_range(requests.build_key_request(b"x"))
+
+
 async def test_open_fails_if_no_endpoint_is_reachable(tmp_path: Path) -> None:
     with pytest.raises(StoreError, match=r"--store: etcd at 127\.0\.0\.1:1, \[::1\]:1 cannot be reached: "):
         await EtcdStore.open(build_builtin_table(), RealClock(), [("127.0.0.1", 1), ("::1", 1)], "/x")
