@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from contextlib import suppress
+from functools import partial
 
 from kube32_sim.apimachinery.group_resources import IP_ADDRESSES, SERVICES
 from kube32_sim.apimachinery.types import JsonObject
@@ -126,27 +127,30 @@ class IPAddressManager:
         """Create missing IPAddress objects and delete orphaned ones, in case a process exited between writes."""
         for key in [service.key for service in self._store.list(SERVICES)]:
             await self._repair_service(key, now)
-        await self._delete_orphans([stored.name for stored in self._store.list(IP_ADDRESSES)])
+        await self._delete_orphans(list(self._store.list(IP_ADDRESSES)))
 
     def release(self, names: Iterable[str]) -> None:
         """Start a background task that deletes the named IPAddress objects if they are allocator-managed and unused."""
-        self._clock.spawn(self._release(tuple(sorted(names))), "release IP addresses")
+        addresses = [stored for name in sorted(names) if (stored := self._store.get(IP_ADDRESSES, name))]
+        self._clock.spawn(self._release(addresses), "release IP addresses")
 
-    async def _release(self, names: Iterable[str]) -> None:
+    async def _release(self, addresses: Iterable[StoredObject]) -> None:
         with suppress(StoreUnavailableError):  # the next repair deletes them
             async with self._store.guard(SERVICES[1]):  # wait for Service creates, which store the IPAddress first
-                await self._delete_orphans(names)
+                await self._delete_orphans(addresses)
 
-    async def _delete_orphans(self, names: Iterable[str]) -> None:
-        for name in names:
-            stored = self._store.get(IP_ADDRESSES, name)
-            if stored is not None and self._is_orphaned(stored):
-                with suppress(KeyNotFoundError):
-                    await self._store.delete(IP_ADDRESSES, name, self._check_orphaned)
+    async def _delete_orphans(self, addresses: Iterable[StoredObject]) -> None:
+        """Delete those of the addresses that no Service uses and that have not changed since they were read."""
+        for stored in addresses:
+            if self._store.get(IP_ADDRESSES, stored.name) is not None and self._is_orphaned(stored):
+                with suppress(KeyNotFoundError, TransactionConflictError):
+                    await self._store.delete(IP_ADDRESSES, stored.name, partial(self._check_orphaned, stored.revision))
 
-    def _check_orphaned(self, stored: StoredObject) -> None:
-        if not self._is_orphaned(stored):
-            raise KeyNotFoundError(stored.key)
+    def _check_orphaned(self, revision: int, stored: StoredObject) -> None:
+        # An address that another replica has reserved again looks orphaned until its Service is stored. Retrying for
+        # each new reservation would hold the guard until this replica's own writes, and so its startup, time out.
+        if stored.revision != revision or not self._is_orphaned(stored):
+            raise TransactionConflictError
 
     def _is_orphaned(self, stored: StoredObject) -> bool:
         return is_allocator_managed(stored.get_object()) and not self._is_in_use(stored)

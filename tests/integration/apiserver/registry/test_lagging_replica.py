@@ -145,3 +145,14 @@ async def test_repair_of_addresses_survives_another_replicas_write(writer: Clust
     await writer.client.create(SERVICES, "default", build_service("b", second))
     await await_after_resume(paused, replica.registry.service_allocation.repair(NOW))
     assert {first, second} <= {stored.name for stored in replica.store.list(IP_ADDRESSES)}
+
+
+async def test_release_leaves_an_address_that_another_replica_reserved_again(writer: Cluster, replica: Cluster) -> None:
+    name = str(writer.options.service_network[50])
+    await replica.store.create(IP_ADDRESSES, name, build_ip_address(name, build_service("old", name), "uid", NOW))
+    await writer.store.catch_up()
+    paused = PausedWatch(replica.store)
+    service = build_service("new", name) | {"spec": {"clusterIPs": [name]}}
+    await writer.registry.service_allocation.addresses.reserve(service, None, NOW)
+    await await_after_resume(paused, replica.registry.service_allocation.repair(NOW))
+    assert replica.store.get(IP_ADDRESSES, name) is not None
