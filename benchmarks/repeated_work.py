@@ -7,7 +7,9 @@ from __future__ import annotations
 
 import itertools
 import time
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable
+from functools import partial
+from statistics import median
 from typing import Literal
 
 import yaml
@@ -18,6 +20,8 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cluster.sync.operations import ClusterOperations
 
 Profile = Literal["kube32", "kubernetes"]
+Pair = tuple[float, float]  # the CPU seconds of a workload and of its baseline
+PAIRS = 5
 PROFILES: tuple[Profile, ...] = ("kube32", "kubernetes")
 HALF_A_NODE = {"kube32": "600Ki", "kubernetes": "6Gi"}  # memory requests of which two fit on a node
 NOT_RECONCILED = {("kube32", "cronjob"), ("kube32", "statefulset")}
@@ -38,11 +42,17 @@ async def time_cpu(*steps: Awaitable[object]) -> float:
     return time.process_time() - start
 
 
-def compare(
-    name: str, title: str, profile: Profile, seconds: float, baseline: float, goal: float | None
-) -> Measurement:
-    note = f"{1000 * seconds:.1f} ms over {1000 * baseline:.1f} ms of CPU"
-    return Measurement(f"{name}-{profile}", f"{title}, {profile}", seconds / baseline, "x", goal, note=note)
+async def repeat_pair(bench: Bench, measure: Callable[[int], Awaitable[float]], sizes: tuple[int, int]) -> list[Pair]:
+    """Measure the two `sizes` alternately, because a shared machine's speed changes from one second to the next."""
+    return [(await measure(sizes[0]), await measure(sizes[1])) for _ in range(1 if bench.quick else PAIRS)]
+
+
+def compare(name: str, title: str, profile: Profile, pairs: list[Pair], goal: float | None) -> Measurement:
+    """Return the median ratio of the pairs."""
+    ratios = [seconds / baseline for seconds, baseline in pairs]
+    seconds, baseline = map(median, zip(*pairs, strict=True))
+    note = f"{min(ratios):.2f} to {max(ratios):.2f}; {1000 * seconds:.1f} ms over {1000 * baseline:.1f} ms of CPU"
+    return Measurement(f"{name}-{profile}", f"{title}, {profile}", median(ratios), "x", goal, note=note)
 
 
 def build_template(
@@ -93,10 +103,13 @@ async def measure_repeated_crds(bench: Bench) -> list[Measurement]:
     """Compare applying 12 large CRDs to a second cluster with applying them to the first."""
     results = []
     for profile in PROFILES:
-        manifests = yaml.dump_all([build_large_crd() for _ in range(1 if bench.quick else 12)], Dumper=yaml.CSafeDumper)
-        first = await time_apply(profile, manifests)
-        later = await time_apply(profile, manifests)
-        results.append(compare("repeated-crds", "12 large CRDs, later over first test", profile, later, first, 0.3))
+        pairs = []
+        for _ in range(1 if bench.quick else PAIRS):
+            crds = [build_large_crd() for _ in range(1 if bench.quick else 12)]
+            manifests = yaml.dump_all(crds, Dumper=yaml.CSafeDumper)
+            first = await time_apply(profile, manifests)
+            pairs.append((await time_apply(profile, manifests), first))
+        results.append(compare("repeated-crds", "12 large CRDs, later over first test", profile, pairs, 0.3))
     return results
 
 
@@ -113,7 +126,7 @@ ACTIVITIES: dict[str, JsonObject] = {
 }
 
 
-async def time_activity(profile: Profile, nodes: int, activity: str, method: str, seconds: int) -> float:
+async def time_activity(profile: Profile, activity: str, method: str, seconds: int, nodes: int) -> float:
     """Return the CPU seconds for passing time with `advance`, or with `wait_for` on the fixture's ticking clock."""
     async with create_cluster(profile, nodes, "virtual" if method == "advance" else "ticking") as cluster:
         await cluster.advance("2h")  # The Events of the nodes' registration expire, which is a cost of starting them.
@@ -131,10 +144,10 @@ async def measure_idle_nodes(bench: Bench) -> list[Measurement]:
     for profile, activity, method in itertools.product(PROFILES, ACTIVITIES, ("advance", "wait_for")):
         if (profile, activity) in NOT_RECONCILED:
             continue
-        await time_activity(profile, 2, activity, method, 300)  # Keep imports out of the baseline.
-        large, small = [await time_activity(profile, nodes, activity, method, seconds) for nodes in (many, 2)]
+        await time_activity(profile, activity, method, 300, 2)  # Keep imports out of the baseline.
+        pairs = await repeat_pair(bench, partial(time_activity, profile, activity, method, seconds), (many, 2))
         title = f"3 hours of a {activity} with {method}, 200 over 2 nodes"
-        results.append(compare(f"idle-{activity}-{method}", title, profile, large, small, 1.5))
+        results.append(compare(f"idle-{activity}-{method}", title, profile, pairs, 1.5))
     return results
 
 
@@ -158,8 +171,8 @@ async def measure_queued_pods(bench: Bench) -> list[Measurement]:
     results = []
     for profile in PROFILES:
         await time_short_pods(profile, 5, 5)  # Keep imports out of the measurement.
-        queued, batched = [await time_short_pods(profile, count, batch) for batch in (count, 5)]
-        results.append(compare("queued-pods", "100 pods, queued over five at a time", profile, queued, batched, 1.5))
+        pairs = await repeat_pair(bench, partial(time_short_pods, profile, count), (count, 5))
+        results.append(compare("queued-pods", "100 pods, queued over five at a time", profile, pairs, 1.5))
     return results
 
 
@@ -209,7 +222,7 @@ async def measure_rollouts(bench: Bench) -> list[Measurement]:
         if (profile, name) in NOT_RECONCILED:
             continue
         await measure(profile, 2)  # Keep imports out of the measurement.
-        large, small = [await measure(profile, size) for size in ((4, 2) if bench.quick else sizes)]
+        pairs = await repeat_pair(bench, partial(measure, profile), (4, 2) if bench.quick else sizes)
         title = f"{subject}, among {sizes[0]:,} over {sizes[1]}"
-        results.append(compare(f"rollout-{name}", title, profile, large, small, goal))
+        results.append(compare(f"rollout-{name}", title, profile, pairs, goal))
     return results
