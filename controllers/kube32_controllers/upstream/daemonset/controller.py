@@ -127,8 +127,7 @@ class _DaemonSetSync:
         self._nodes, self._matching = nodes
         self._desired = [node for node, should_run in self._matching.items() if should_run]
         self._pods: dict[str, list[WorkloadPod]] = {node: [] for node in self._desired}
-        # If a node has several pods, the first is kept: a scheduled pod before an unscheduled one, then the oldest.
-        for pod in sorted(pods, key=lambda pod: (not pod.node, pod.created, pod.name)):
+        for pod in pods:
             if not (pod.is_terminating and pod.is_finished):
                 self._pods.setdefault(pod.target_node, []).append(pod)
         strategy = daemonset["spec"].get("updateStrategy", {})
@@ -146,6 +145,8 @@ class _DaemonSetSync:
         for node, pods in self._pods.items():
             # Nearly every node of a large DaemonSet has the one pod that it should have.
             if len(pods) != 1 or pods[0].is_terminating or pods[0].is_finished or node not in self._matching:
+                # Of several pods, the first is kept: a scheduled pod before an unscheduled one, then the oldest.
+                pods.sort(key=lambda pod: (not pod.node, pod.created, pod.name))
                 self._manage_node(node, pods)
         # Pending deletions would make the budget of the rollout wrong. They trigger another reconciliation.
         if self._rolling and not self._to_delete:
@@ -200,7 +201,9 @@ class _DaemonSetSync:
         # one. A pod that stays Terminating on an unreachable node therefore blocks a rollout with the default of 1.
         nodes = self._desired if self._max_surge else [node for node in self._pods if node in self._nodes]
         for node in nodes:
-            pods = [pod for pod in self._pods[node] if not pod.is_terminating]
+            pods = self._pods[node]
+            if len(pods) != 1 or pods[0].is_terminating:  # Copying every node's list would double the cost of the loop.
+                pods = [pod for pod in pods if not pod.is_terminating]
             is_outdated = len(pods) == 1 and pods[0].name not in self._updated
             if is_outdated and pods[0].name in self._available:
                 candidates.append(pods[0])
