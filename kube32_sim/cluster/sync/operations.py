@@ -64,6 +64,7 @@ from kube32_sim.features.strict import surface
 from kube32_sim.kubelet.runtime.exec_functions import ExecFunction
 from kube32_sim.kubelet.runtime.explain import list_local_program_hints
 from kube32_sim.options.serve import PathLike
+from kube32_sim.storage.gc_pause import pause_gc
 
 Objects = list[JsonObject]
 ClientRequests = list[ClientRequest]
@@ -190,9 +191,10 @@ class ClusterOperations:
         Returns:
             The stored objects.
         """
-        # Read everything first, so that a syntax error applies nothing.
-        objects = tuple(load_objects(manifests, self.cluster.registry.table))
-        return [await self._apply(obj, namespace) for obj in objects]
+        with pause_gc():  # With large CRDs, collections would take a fifth of the time and free nothing.
+            # Read everything first, so that a syntax error applies nothing.
+            objects = tuple(load_objects(manifests, self.cluster.registry.table))
+            return [await self._apply(obj, namespace) for obj in objects]
 
     async def _apply(self, obj: JsonObject, namespace: str) -> JsonObject:
         resource_type = self._resolve_resource_type(obj)
