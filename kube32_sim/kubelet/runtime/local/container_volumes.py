@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from importlib import resources
 from math import inf
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_nested
@@ -97,18 +97,32 @@ class ContainerVolumes:
                     self._warn(f'it does not see what the simulated container {writer} writes to the volume "{name}"')
                 self._writable[name] = join_inside(self._workspace.open_volume(location.volume), location.sub_path)
 
-    def check_mount_paths(self) -> None:
-        """Raise LaunchError if a program without namespaces would take the user's files for a writable volume."""
+    def check_mount_paths(self, stand_in: str | None) -> None:
+        """Raise LaunchError if the program would take the user's files for a writable volume.
+
+        `stand_in` is the host's directory in which the program runs instead of the container's `workingDir`, or None
+        if the user has chosen that directory, or the program runs in a volume.
+        """
         for mount in self._spec.get("volumeMounts") or ():
+            if mount["name"] not in self._writable or self._is_read_only(mount):
+                continue
             target = get_mount_target(mount)
-            is_writable = mount["name"] in self._writable and not self._is_read_only(mount)
             # Many manifests mount an emptyDir at /tmp, and programs expect to share that directory with others.
-            if is_writable and target != "/tmp" and os.path.lexists(target):
+            if not self._has_namespaces and target != "/tmp" and os.path.lexists(target):
                 raise LaunchError(
                     f'the volume "{mount["name"]}" cannot be mounted without namespaces, so the program would change '
                     f'the host\'s own "{target}"; enable namespaces, use another mountPath, or accept this with '
                     "`volumes: ignore` in the rule"
                 )
+            # With `workingDir: /app` and a volume at /app/data, a program expects ./data to be the volume.
+            working_dir = self._spec.get("workingDir")
+            if stand_in and working_dir and PurePosixPath(target).is_relative_to(working_dir):
+                relative = posixpath.relpath(target, working_dir)
+                if os.path.lexists(os.path.join(stand_in, relative)):
+                    raise LaunchError(
+                        f'the program runs in "{stand_in}", where "./{relative}" is the host\'s own and not the volume '
+                        f'"{mount["name"]}"; set the rule\'s working directory, or accept this with `volumes: ignore`'
+                    )
 
     def create_working_dir(self, mounts: Sequence[Mount], path: str) -> Path:
         """Create a directory in the innermost volume that contains it, as runc does. Return its path on the host."""

@@ -139,8 +139,9 @@ class LocalProgram:
                 self._owner, self._spec["name"], workspace, has_namespaces=self._has_namespaces
             )
             self.volumes.open(lambda spec: self._host.find_rule(self._owner.pod, spec) is not None)
-            if not self._has_namespaces and self._rule.volumes == "check":
-                self.volumes.check_mount_paths()
+            if self._rule.volumes == "check":
+                is_intended = self._rule.sets_working_dir or self._working_dir_in_volume
+                self.volumes.check_mount_paths(None if is_intended else self._rule.working_dir)
         except (LaunchError, OSError) as error:
             self._fail_to_start(str(error))
             return

@@ -42,6 +42,15 @@ def test_working_dir_in_a_volume_is_not_the_servers_directory(canary: Path, clus
     assert list(canary.parent.iterdir()) == [canary]
 
 
+@pytest.mark.usefixtures("any_system")
+def test_relative_path_to_a_volume_below_the_working_dir_is_not_the_users_file(canary: Path, cluster: Kube32) -> None:
+    pod = mount_empty_dir("rm -f ./canary", f"{MOUNT_PATH}/canary", workingDir=f"{MOUNT_PATH}/")
+    cluster.create(pod)
+    assert '"./canary" is the host\'s own and not the volume "work"' in wait_for_exit(cluster)["message"]
+    canary.unlink()  # This fails if the program has run.
+    run(cluster, pod | {"metadata": {"name": "second"}})
+
+
 def test_working_dir_of_the_rule_overrides_one_in_a_volume(canary: Path, cluster: Kube32) -> None:
     cluster.run_locally(image=IMAGE, working_dir=".")
     assert run(cluster, mount_empty_dir("ls", workingDir=MOUNT_PATH)) == "canary\n"
