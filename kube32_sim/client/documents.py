@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.serializer import field_validation, jsontext, yamltext
@@ -16,7 +16,8 @@ from kube32_sim.apimachinery.serializer.yamltext import UTF16_MARKS
 
 _UTF8_BOM = b"\xef\xbb\xbf"
 _LINE = re.compile(r"\bline (\d+)")
-_DOCUMENT_MARKER = re.compile(rb"(?:---|\.\.\.)(?=\s|$)")
+_DOCUMENT_MARKER = re.compile(rb"\n(?:---(?!\S)|\.\.\.(?!\S).*)")
+_CONTENT_LINE = re.compile(rb"^(?![#%])[^\S\n]*\S", re.MULTILINE)
 _SPACE = re.compile(r"\s*")
 _MAX_ALIAS_GROWTH = 10  # bytes that YAML aliases may add for each byte of a stream
 
@@ -78,33 +79,26 @@ def _skip_whitespace(text: str, offset: int) -> int:
 
 def _split_yaml_stream(data: bytes) -> Iterator[tuple[int, bytes]]:
     """Yield the line offset and the content of each document in a YAML stream."""
-    first_line = 0
-    lines = list[bytes]()
-    for number, line in enumerate(data.splitlines(keepends=True)):
-        if line[0] in b"-." and _DOCUMENT_MARKER.match(line):  # The first test is much faster.
-            yield first_line, _strip_directives(lines)
-            # Drop a "..." line, but keep a "---" line because content may follow the marker.
-            ends = line.startswith(b"...")
-            first_line = number + ends
-            lines = [] if ends else [line]
-        else:
-            lines.append(line)
-    yield first_line, _strip_directives(lines)
-
-
-def _strip_directives(lines: Sequence[bytes]) -> bytes:
-    """Join the lines of a YAML document, or return b"" if they hold only directives, comments and blanks.
-
-    Directives such as `%YAML` cannot be parsed without a document.
-    """
-    content = (line for line in lines if line.strip() and not line.startswith(b"#"))
-    return b"" if all(line.startswith(b"%") for line in content) else b"".join(lines)
+    first_line = start = 0
+    # A search for one literal byte is several times faster than one for `^`, which matters for megabytes of CRDs. The
+    # added newline lets a marker on the first line match, and makes `marker.start()` the marker's offset in `data`.
+    for marker in _DOCUMENT_MARKER.finditer(b"\n" + data):
+        yield first_line, data[start : marker.start()]
+        # Drop a "..." line, but keep a "---" line because content may follow the marker.
+        end = marker.start() if marker[0] == b"\n---" else marker.end()
+        first_line += data.count(b"\n", start, end)
+        start = end
+    yield first_line, data[start:]
 
 
 def _parse_yaml_stream(data: bytes) -> Iterator[Document]:
     # With a budget for each document, a stream of many small documents could still exhaust memory.
     alias_budget = yamltext.AliasBudget(yamltext.MAX_ALIASED_BYTES + _MAX_ALIAS_GROWTH * len(data))
+    if b"\r" in data:  # YAML treats all three kinds of line break alike.
+        data = data.replace(b"\r\n", b"\n").replace(b"\r", b"\n")
     for line, part in _split_yaml_stream(data):
+        if not _CONTENT_LINE.search(part):  # Directives such as `%YAML` cannot be parsed without a document.
+            continue
         try:
             value, repeated = yamltext.loads(part, alias_budget)
         except yamltext.YamlError as error:

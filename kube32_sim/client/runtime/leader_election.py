@@ -96,7 +96,7 @@ class LeaderElector:
 
     Args:
         identity: A holder identity that no other candidate ever uses.
-        start_term: Creates the callbacks for each term.
+        start_term: Starts the leader's work at the beginning of each term.
         report: Receives a message when this replica starts or stops leading.
     """
 
