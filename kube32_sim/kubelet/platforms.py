@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from kube32_sim.kubelet.board.platform import BoardPlatform
 from kube32_sim.kubelet.interface import Platform
-from kube32_sim.kubelet.linux.platform import LinuxPlatform
 from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.options import DEFAULT_KUBELET_RULES, KubeletRules
 
@@ -13,4 +12,7 @@ def select_platform(node_type: NodeType, rules: KubeletRules = DEFAULT_KUBELET_R
     """Return the platform of a node type, under a profile's kubelet rules."""
     if node_type.reports_free_resources:
         return BoardPlatform(node_type, rules)
+    # A late import saves about 15 ms for the default cluster, which has only boards.
+    from kube32_sim.kubelet.linux.platform import LinuxPlatform
+
     return LinuxPlatform(node_type, rules)
