@@ -153,6 +153,7 @@ class Cluster:
         self.client = components.backend.client
         self.recorder = components.backend.recorder
         self.logs = components.backend.registry.logs
+        self.missing_logs = components.missing_logs
         self.runtime = components.runtime
         self.executor = components.executor
         self.external_kubelets = components.external_kubelets
@@ -230,7 +231,7 @@ class Cluster:
     def _create_controllers(self, recorder: EventRecorder) -> tuple[ControllerManager, LocalKubelets]:
         """Create the controllers and kubelets without starting them. Each leadership term gets new ones."""
         if self.options.store_config.kind != "memory":
-            self._components.missing_logs.record_takeover()
+            self.missing_logs.record_takeover()
         kubelets = LocalKubelets(
             options=self.options,
             profile=self.profile,

@@ -11,7 +11,7 @@ from aiohttp import web
 
 from kube32_sim.apimachinery.group_resources import LEASES, PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_nested
-from kube32_sim.apimachinery.options import parse_log_options
+from kube32_sim.apimachinery.options import LogOptions, parse_log_options
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apis.sim.annotations import LOG
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
@@ -43,14 +43,16 @@ class MissingLogs:
 
     def wrap(self, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget) -> HandlerFunc:
         async def handle(context: RequestContext, accept: str) -> web.StreamResponse:
-            context.warnings += self._list_warnings(context)
+            options = parse_log_options(context.query, context.info.name)
+            context.warnings += self.list_warnings(context.info.namespace, context.info.name, options)
             return await handler(context, accept)
 
         return handle if (endpoint.subresource, endpoint.verb) == ("log", "get") else handler
 
-    def _list_warnings(self, context: RequestContext) -> list[str]:
+    def list_warnings(self, namespace: str, name: str, options: LogOptions) -> list[str]:
+        """Return why this server may lack a part of a pod's log, or an empty list if it has all of it."""
         store = self._registry.store
-        pod = store.get(PODS, f"{context.info.namespace}/{context.info.name}")
+        pod = store.get(PODS, f"{namespace}/{name}")
         if pod is not None and LOG in get_annotations(pod.get_object()):
             return []  # This log is part of the stored pod.
         if self._is_leader() is False:
@@ -60,6 +62,5 @@ class MissingLogs:
             return [f"this replica has only the logs that were uploaded to it; ask the leader ({address}) for others"]
         if pod is None or pod.uid not in self._earlier_pods:
             return []
-        options = parse_log_options(context.query, context.info.name)
         earlier = self._earlier_pods[pod.uid].get_object()
         return [LOST_WARNING] if logs.had_started(earlier, pod.get_object(), options) else []

@@ -562,6 +562,8 @@ class ClusterOperations:
                 wait = f'kube32.wait_for("pod/{request.name}", "jsonpath={{.status.phase}}=Succeeded")'
                 error.add_note(f"  hint: logs() does not wait; first call {wait}, or wait for Running")
             raise
+        warnings = self.cluster.missing_logs.list_warnings(namespace, request.name, options)
+        self._warn(request.resource_type, request.name, warnings)
         return b"".join(chunk.text for chunk in contents.chunks).decode(errors="replace") if contents else ""
 
     async def _find_pod(self, reference: str, namespace: str) -> JsonObject:

@@ -197,6 +197,7 @@ LAZY_MODULES = {
     "kube32_sim.apis.apiextensions.structural",
     "kube32_sim.apis.apiextensions.validation",
     *("cel_expr_python", "cryptography", "google.protobuf", "jwt", "prometheus_client", "re2", "rich", "tzdata"),
+    "kube32_sim.kubelet.linux",
     "kube32_sim.scheduler.kestrel",
     "kube32_controllers.upstream",
 }

@@ -40,6 +40,15 @@ async def test_only_logs_from_before_a_restart_are_reported_as_lost(tmp_path: Pa
         assert await read_log(cluster, "new") == ("hello\n", "")
 
 
+def test_logs_method_warns_about_a_lost_log(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    options = {"clock": "virtual", "store": f"sqlite:{tmp_path / 'store'}"}
+    with Cluster(**options) as cluster:
+        cluster.run(run_pod(cluster.cluster, "old"))
+    with Cluster(**options) as cluster:
+        cluster.logs("old")
+    assert f"pod/old: {LOST_WARNING}" in caplog.messages
+
+
 @pytest.mark.slow
 async def test_follower_names_the_leader_and_reports_the_loss_after_a_failover(etcd: Etcd) -> None:
     options = {"profile": "kubernetes", "store": f"{etcd.url}{fresh_prefix()}", "election": ELECTION}
