@@ -320,8 +320,10 @@ class Cluster:
         """Return a cluster that starts as a copy of this one, its template. `fields` override the template's options.
 
         The copy gets the objects, logs, time and rules for local programs that the template has when the copy starts.
-        It has its own port and credentials, and keeps its objects in memory. In all else, it is the template after a
-        restart of the server. Start both in the same way: with `with`, or with `async with` on one event loop.
+        It has its own port and credentials, and keeps its objects in memory. Otherwise, it behaves as the template
+        would after a restart of the server.
+
+        Start the template and the copy in the same way: both with `with`, or both with `async with` on one event loop.
 
         Raises:
             OptionError: An option is invalid, or a restart could not change it.
@@ -415,7 +417,7 @@ class Cluster:
         Args:
             quiet: Also wait for external clients: until every open watch has received its events, and no client has
                 sent a request for this long in real time, such as `"500ms"`. Lease renewals do not count.
-            timeout: The real time to wait for that. Defaults to 30 seconds more than `quiet`.
+            timeout: The real time to wait for clients to be quiet. Defaults to 30 seconds more than `quiet`.
 
         Raises:
             TimeoutError: Clients were not quiet in time. The message names the last request.
@@ -437,8 +439,8 @@ class Cluster:
     async def advance(self, duration: str | float | timedelta) -> None:
         """Advance a virtual or ticking clock and run all work that becomes due.
 
-        On a ticking clock, a jump past the heartbeat timeout of an external kubelet first waits for that kubelet's next
-        heartbeat, or until the timeout has passed in real time.
+        If you run your own kubelet on a ticking clock, a long advance first waits for its next heartbeat, so that a
+        healthy node does not fail. That wait lasts at most the node's heartbeat timeout, in real time.
 
         Args:
             duration: A Go duration such as `"330s"`, a number of seconds, or a timedelta.

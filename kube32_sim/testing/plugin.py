@@ -250,7 +250,7 @@ def _kube32_loop() -> Iterator[None]:
 
 @pytest.fixture(scope="session")
 def kube32_template() -> BlockingCluster | None:
-    """Return None. Override this fixture to return a prepared cluster, and `kube32` starts as a copy of it."""
+    """Override this fixture to return a prepared cluster. Each test's `kube32` then starts as a copy of it."""
     return None
 
 
@@ -299,7 +299,10 @@ def kube32_session(
 
 @pytest.fixture
 def kube32_factory(request: pytest.FixtureRequest, tmp_path: Path, _kube32_loop: None) -> Iterator[Kube32Factory]:
-    """Return a function that starts extra clusters, such as `kube32_factory(nodes=1)`. None becomes the default."""
+    """Return a function that starts extra clusters, such as `kube32_factory(nodes=1)`.
+
+    $KUBECONFIG does not point at these clusters. Connect to one with its `kubeconfig` attribute.
+    """
     clusters: list[BlockingCluster] = []
     cleanup = ExitStack()
 

@@ -126,7 +126,7 @@ class ClusterOperations:
         Args:
             quiet: Also wait for external clients: until every open watch has received its events, and no client has
                 sent a request for this long in real time, such as `"500ms"`. Lease renewals do not count.
-            timeout: The real time to wait for that. Defaults to 30 seconds more than `quiet`.
+            timeout: The real time to wait for clients to be quiet. Defaults to 30 seconds more than `quiet`.
 
         Raises:
             TimeoutError: Clients were not quiet in time. The message names the last request.
@@ -136,8 +136,8 @@ class ClusterOperations:
     async def advance(self, duration: str | float | timedelta) -> None:
         """Advance the clock by `"330s"`, a number of seconds or a timedelta, and run all due work.
 
-        On a ticking clock, a jump past the heartbeat timeout of an external kubelet first waits for that kubelet's next
-        heartbeat, or until the timeout has passed in real time.
+        If you run your own kubelet on a ticking clock, a long advance first waits for its next heartbeat, so that a
+        healthy node does not fail. That wait lasts at most the node's heartbeat timeout, in real time.
         """
         await self.cluster.advance(duration)
 
@@ -419,18 +419,33 @@ class ClusterOperations:
     ) -> None:
         """Disrupt the next matching request of an HTTP client, as in `api_fault("create", "pods", "lost-response")`.
 
-        This adds a rule to the FaultScenario. Durations are in real time.
+        This adds a rule to the FaultScenario. Besides an HTTP status, you can inject these faults:
+
+        - `conflict` returns HTTP 409. For a create, the error is a conflict over a ResourceQuota.
+        - `reset` resets the connection.
+        - `lost-response` applies the write, and then resets the connection.
+        - `slow:1s` delays the response.
+        - `outage:5s` ends all streams, and fails all requests for that long.
+
+        These faults apply to a watch, a followed log or an exec session:
+
+        - `close:0s` and `reset:2s` end the stream after that time.
+        - `silent:1h` sends nothing for that long, and then ends the stream.
+
+        These faults apply only to a watch:
+
+        - `late:1s` delays each event.
+        - `expire:1s` withholds events for that long, and then ends the watch with a 410 error.
+        - `close-before:3` closes the watch instead of sending its third event.
+        - `expire-before:DELETED` expires the watch instead of sending the first deletion. Both `-before` faults take
+          either an event's number or its type.
+
+        Durations are in real time. The durations shown are the defaults, except for `reset`.
 
         Args:
             verb: A verb such as `create` or `watch`, or `*`.
             resource: A plural name such as `pods`, a subresource such as `pods/log`, or `*`.
-            fault: An HTTP status such as 500; `conflict` (for a create, over a ResourceQuota); `reset` (the
-                connection); `lost-response` (the write is applied first); `slow:1s`; or `outage:5s` (all streams end,
-                and all requests fail for that long). For a watch, a followed log or an exec session, `close:0s` or
-                `reset:2s` ends the stream after that time, and `silent:1h` sends nothing for that long and then ends
-                it. For a watch, `late:1s` delays its events, and `expire:1s` withholds them for that long and then
-                expires it. `close-before:EVENT` and `expire-before:EVENT` wait for an event, such as `3` or `DELETED`,
-                and do not send it. Apart from that of `reset`, the durations shown are the defaults.
+            fault: An HTTP status such as 500, or one of the faults above.
             value: The part after the colon. Type checkers accept `"late", "2s"`, but not the equivalent `"late:2s"`.
             name: A glob pattern for the name in the request's URL.
             nth: Disrupt only the nth matching request from now on.
@@ -590,13 +605,10 @@ class ClusterOperations:
     ) -> Objects:
         """Wait for a condition, like `kubectl wait --for`, and return the matching objects.
 
-        As in kubectl, a status of an older generation does not meet `condition=`, and an object that is replaced by one
-        with another UID counts as deleted. Unlike kubectl, this waits for an object that does not exist yet, and
-        includes objects that come to match `labels` during the wait, except for `delete`.
+        Unlike kubectl, this also waits for an object that does not exist yet, or that matches `labels` only later.
 
-        A ticking or virtual clock is advanced only as far as necessary, and no faster than other programs can follow.
-        While another program, such as an operator or a kubelet script, could still change the outcome, a wait on a
-        ticking clock does not fail before its timeout or one minute, whichever is shorter, has passed in real time too.
+        A ticking or virtual clock is advanced until the condition holds. Your operator or kubelet script runs in real
+        time, so on a ticking clock it gets up to a real minute to react before the wait times out.
 
         Args:
             reference: An object such as `deployment/web`, or a type. For a type, all selected objects must meet the
@@ -604,15 +616,15 @@ class ClusterOperations:
                 as a dict, a model, or the result of `apply`.
             condition: `condition=Available`, `condition=Ready=False`, `jsonpath={.status.phase}=Running`, `delete`,
                 `create`, `rollout` (as in `kubectl rollout status`), or a predicate that takes the object. A
-                LookupError or TypeError in it counts as false.
-            timeout: Duration on the cluster's clock. Defaults to 10m, or to 30s on the real clock. The default also
-                ends after a local program has held the clock to real time for a minute.
+                predicate that raises LookupError or TypeError counts as false.
+            timeout: Duration on the cluster's clock. Defaults to 10m, or to 30s on the real clock. If a local program
+                keeps the clock from skipping ahead, the default wait ends after a real minute.
             labels: A label selector, used if `reference` is a type.
 
         Raises:
-            TimeoutError: The condition was not met. The message shows the last observed state and related events. This
-                is raised at once if a Job or pod has finished otherwise, and nothing is running that could recreate it.
-                It is also raised at once if a rollout exceeds its progress deadline, or its workload is deleted.
+            TimeoutError: The condition was not met. The message shows the last observed state and related events. The
+                wait fails early if it can no longer succeed, for example because the Job has failed or the rollout has
+                exceeded its progress deadline.
         """
         await self._wait_until_idle()
         _check_selectors(labels=labels)
