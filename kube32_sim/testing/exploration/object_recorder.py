@@ -19,6 +19,7 @@ from kube32_sim.testing.exploration.observer import TestObserver
 from kube32_sim.testing.exploration.outcome import (
     JOBS,
     PODS,
+    Author,
     FieldPath,
     Fields,
     FinalObject,
@@ -67,7 +68,7 @@ class ObjectRecorder:
         if prefix and stored.name[:-GENERATED_SUFFIX_LENGTH] == prefix[:_MAX_PREFIX_LENGTH]:
             self._generated_names.add(stored.name)
 
-    def record_write(self, event: Event) -> None:
+    def record_write(self, event: Event, author: Author) -> None:
         """Record the fields that a client has just changed."""
         stored = event.stored
         resource = qualify_resource(*stored.group_resource)
@@ -87,7 +88,9 @@ class ObjectRecorder:
         ordinal = ordinals.setdefault(stored.uid, len(ordinals))
         step = len(self._outcome.timeline)
         waited = sum(self._outcome.waits.values())
-        self._outcome.writes += [Write(resource, ordinal, path, value, step, waited) for path, value in changes.items()]
+        self._outcome.writes += [
+            Write(resource, ordinal, path, value, step, waited, author) for path, value in changes.items()
+        ]
 
     def take_final_state(self, resources: Collection[str]) -> None:
         """Store the contents of the recorded objects, and of all others of `resources`, in the outcome."""

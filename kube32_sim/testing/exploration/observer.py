@@ -24,7 +24,7 @@ import pytest
 from kube32_sim.cluster.sync import ClientRequest
 from kube32_sim.testing.exploration import errors
 from kube32_sim.testing.exploration.errors import get_package, is_in_client_library
-from kube32_sim.testing.exploration.outcome import AFTER_TEST, BEFORE_TEARDOWN, BEFORE_TEST, Failure
+from kube32_sim.testing.exploration.outcome import AFTER_TEST, BEFORE_TEARDOWN, BEFORE_TEST, Author, Failure
 
 Frames = Sequence[tuple[FrameType, int]]  # with their line numbers, outermost first
 
@@ -200,6 +200,31 @@ class TestObserver:
             frames = [frame for frame, _ in stack]
             if any(map(_is_sending_write, frames)):
                 self._writers.update(frame.f_code for frame in frames if frame.f_code is not self.code)
+
+    def identify_author(self) -> Author:
+        """Return who is sending the current write, judging by the stack of the thread that awaits its response.
+
+        A thread that runs only test code may still be the code under test, which can be defined in the test's file. So
+        it counts as the test only if it is a timer, or if the test is meanwhile calling code outside of its own files.
+        """
+        # Skip the server's own thread, whose aiohttp frames look like those of a client.
+        tops = (top for thread, top in sys._current_frames().items() if thread != threading.get_ident())
+        stacks = (list(traceback.walk_stack(top))[::-1] for top in tops)
+        senders = [stack for stack in stacks if any(_is_sending_write(frame) for frame, _ in stack)]
+        if len(senders) != 1:
+            return "unknown"
+        authors = self._list_authors(senders[0])
+        if any(frame.f_code is threading.Timer.run.__code__ for frame, _ in senders[0]):
+            return "unknown" if "code" in authors else "test"
+        if authors == {"test"} and self.is_in_body and "code" in self._list_authors(self._list_current_frames()):
+            return "test"
+        return "code" if authors == {"code"} else "unknown"
+
+    def _list_authors(self, frames: Frames) -> set[Author]:
+        """Return whose files a stack runs before it enters a client library."""
+        callers = takewhile(lambda frame: not is_in_client_library(frame), (frame for frame, _ in frames))
+        files = (frame.f_code.co_filename for frame in callers if not _is_tool(frame))
+        return {"test" if self.code and _is_test_file(file, self.code.co_filename) else "code" for file in files}
 
     def classify(self, error: BaseException, step: int) -> Failure:
         """Describe the exception that failed the test or one of its fixtures."""

@@ -146,6 +146,9 @@ class ObjectRecord:
         return next((change for change in self.history if change.state in states), None)
 
 
+Author = Literal["test", "code", "unknown"]
+
+
 class Write(NamedTuple):
     """A client's change of one field. The deletion of an object has an empty path.
 
@@ -153,6 +156,7 @@ class Write(NamedTuple):
         ordinal: Numbers the objects of a resource by their first write, because names can differ between runs.
         value: The new value, or None if the field was removed.
         waited: For how many seconds in total the test had been waiting by then.
+        author: Whether the test or the code under test sent the write.
     """
 
     resource: str
@@ -161,6 +165,7 @@ class Write(NamedTuple):
     value: str | None
     step: int = 0
     waited: float = 0.0
+    author: Author = "unknown"
 
     @property
     def change(self) -> tuple[object, ...]:

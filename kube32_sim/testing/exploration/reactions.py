@@ -96,10 +96,11 @@ def was_still_recovering(fault: Fault, baseline: Baseline, outcome: Outcome, fai
     # not step down when it could not renew its Lease, and that is a bug even if a later renewal succeeds.
     is_wait = has_timed_out(baseline, outcome, failure)
     steps = [request.retry_step for request in outcome.disrupted if is_wait or request.resource not in CHATTER]
-    # Code that never repeats a failed read is not recovering from it. A later write then has another source, such as a
-    # timer with which the test makes the change that the code should have waited for.
-    if not _requires_new_read(fault) or any(request.retry_step is not None for request in outcome.disrupted):
-        steps += [write.step for write in baseline.list_progress(outcome)]
+    # A later write may come from the test, which makes the change that the code should have waited for. Assume so for a
+    # write of unknown origin if the code has never repeated a failed read.
+    may_recover = not _requires_new_read(fault) or any(request.retry_step is not None for request in outcome.disrupted)
+    authors = ("code", "unknown") if may_recover else ("code",)
+    steps += [write.step for write in baseline.list_progress(outcome) if write.author in authors]
     return any(step is not None and step > failure.step for step in steps)
 
 
@@ -121,12 +122,18 @@ def is_injected_error(fault: Fault, outcome: Outcome, failure: Failure) -> bool:
     return failure.status == status or not has_retried(outcome, failure)
 
 
+def has_disrupted_test(outcome: Outcome) -> bool:
+    """Return whether the fault's target was the test's own request, or an outage failed one that was not repeated."""
+    lost = (request for request in outcome.disrupted if request.retry_step is None)
+    return any(request.is_own for request in (*outcome.disrupted[:1], *lost))
+
+
 def has_hit_own_request(fault: Fault, baseline: Baseline, outcome: Outcome, failure: Failure) -> bool:
     """Return whether the test failed because the fault disrupted one of its own requests.
 
     The test's request can also fail because of the code, as when it reads an object that the code has not created.
     """
-    if outcome.disrupted and outcome.disrupted[0].is_own:
+    if has_disrupted_test(outcome):
         return True
     if failure.kind != "own-request" or not outcome.disrupted:
         return False

@@ -215,15 +215,21 @@ class Recorder:
         """Return whether a request that no local program sent is known to come from the test itself."""
         if request.user_agent.lower().startswith(COMMAND_LINE_CLIENTS):
             return self.test.is_in_test_code() and self.test.is_running_command_line_client()
-        return bool(self._local_senders) and self.test.is_in_test_code()
+        return (bool(self._local_senders) and self.test.is_in_test_code()) or self._is_background_write(request)
+
+    def _is_background_write(self, request: ClientRequest) -> bool:
+        """Return whether a request is a write by the test's timer or thread, such as a change that the code awaits."""
+        return request.verb in WRITE_VERBS and self.test.identify_author() == "test"
 
     def _note_disruption(self, request: ClientRequest, record: RequestRecord) -> None:
         key = _identify_retry(request, record.is_local)
         if key not in self._disrupted:
             # A failed run is inconclusive if the fault hit a request of the test, as opposed to the code under test. If
             # there is a local program, that is the code under test. Otherwise it may be one of the test's own writes,
-            # such as a `kubectl apply`, so only the test's reads count.
-            is_own = record.is_own and (request.verb not in WRITE_VERBS or bool(self._local_senders))
+            # such as a `kubectl apply`, so only the test's reads and background writes count.
+            is_own = record.is_own and (
+                request.verb not in WRITE_VERBS or bool(self._local_senders) or self._is_background_write(request)
+            )
             self._disrupted[key] = DisruptedRequest(request.resource, is_own)
             self.outcome.disrupted.append(self._disrupted[key])
 
@@ -316,7 +322,8 @@ class Recorder:
             text = f"a Warning Event with the reason {stored.get_object().get('reason')}"
             self._errors.add(LoggedError(text, text))
         if is_client and plural not in CHATTER and self.test.get_line() != AFTER_TEST:
-            self.objects.record_write(event)
+            _, request = self._requests_by_task[asyncio.current_task()]
+            self.objects.record_write(event, "code" if request.is_local else self.test.identify_author())
         if (
             stored.uid in self._local_senders
             and event.previous

@@ -78,7 +78,7 @@ def _judge_passed_test(fault: Fault, baseline: Baseline, outcome: Outcome) -> De
     differences = damage.compare_final_state(baseline, outcome)
     report = reactions.find_final_report(fault, baseline, outcome)
     leak = damage.find_leak(baseline.first, outcome)
-    if (differences or leak) and outcome.disrupted and outcome.disrupted[0].is_own:
+    if (differences or leak) and reactions.has_disrupted_test(outcome):
         return Verdict.INCONCLUSIVE, "the fault hit a request of the test itself"
     if differences and not report:
         return Verdict.WRONG_RESULT, differences

@@ -1,14 +1,18 @@
-"""Test what an exploration records about pods and local programs."""
+"""Test what an exploration records about pods, writes and local programs."""
 
 from __future__ import annotations
 
+import asyncio
 import json
 import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from functools import partial
+from threading import Thread, Timer
 from typing import Any
 from unittest.mock import ANY, AsyncMock, Mock
 
+import httpx
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -120,3 +124,49 @@ async def test_write_is_attributed_to_the_regular_container_instead_of_its_sidec
         recorder.listener = listener = Mock(on_local_write=AsyncMock(), on_request=Mock(return_value=False))
         await run_until_crash(recorder.cluster, containers=[PROGRAM], initContainers=[sidecar], restartPolicy="Always")
         listener.on_local_write.assert_any_await("create-configmaps-1", ANY, "program")
+
+
+def wrap_in_files(function: Any, files: list[str]) -> Any:
+    """Return a callable that calls a function through a frame in each of the files."""
+    for file in reversed(files):
+        function = partial(exec, compile("function()", file, "exec"), {"function": function})
+    return function
+
+
+@pytest.mark.parametrize(
+    ("is_timer", "sender_files", "test_calls", "author"),
+    [
+        (True, [], [], "test"),
+        (True, [__file__], [], "test"),
+        (True, ["app.py"], [], "unknown"),
+        (False, ["app.py"], [], "code"),
+        (False, [], ["app.py"], "unknown"),
+        (False, [__file__], [], "unknown"),
+        (False, [__file__], ["app.py"], "test"),
+        (False, [__file__, "app.py"], ["app.py"], "unknown"),
+    ],
+)
+async def test_write_is_attributed_by_the_thread_that_sends_it(
+    is_timer: bool, sender_files: list[str], test_calls: list[str], author: str
+) -> None:
+    def run_test() -> None:
+        with (
+            httpx.Client(base_url=recorder.cluster.url, verify=False, timeout=None) as client,
+            recorder.test.observe_call(),
+        ):
+            client.headers["Authorization"] = f"Bearer {recorder.cluster.access.token}"
+            post = partial(client.post, "/api/v1/namespaces/default/configmaps", json={"metadata": {"name": "a"}})
+            send = wrap_in_files(post, sender_files)
+            thread = Timer(0, send) if is_timer else Thread(target=send)
+            wrap_in_files(partial(run_thread, thread), test_calls)()
+
+    def run_thread(thread: Thread) -> None:
+        thread.start()
+        thread.join()
+
+    async with recording() as recorder:
+        recorder.test.code = run_test.__code__
+        recorder.listener = Mock(on_request=Mock(return_value=True))
+        await asyncio.to_thread(run_test)
+        assert {write.author for write in recorder.outcome.writes} == {author}
+        assert [request.is_own for request in recorder.outcome.disrupted] == [author == "test"]

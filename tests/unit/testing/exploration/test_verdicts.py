@@ -13,6 +13,7 @@ from kube32_sim.testing.exploration.outcome import (
     AFTER_TEST,
     BEFORE_TEARDOWN,
     JOBS,
+    Author,
     DisruptedRequest,
     Fault,
     LoggedError,
@@ -93,6 +94,8 @@ def test_passed_test_is_judged_by_its_pods_after_an_api_fault(outcome: Outcome, 
         ({"failure": ERROR._replace(kind="skip")}, Verdict.INCONCLUSIVE),
         ({"failure": HANG, "simulator_error": "AttributeError"}, Verdict.INCONCLUSIVE),
         ({"failure": HANG}, Verdict.HANG),
+        ({"failure": HANG, "disrupted": [*RETRIED, DisruptedRequest("pods", is_own=True)]}, Verdict.INCONCLUSIVE),
+        ({"failure": HANG, "disrupted": [*RETRIED, DisruptedRequest("pods", is_own=True, retry_step=7)]}, Verdict.HANG),
         ({"failure": TIMEOUT, "errors": [LOGGED]}, Verdict.HANG),
         ({"failure": TIMEOUT, "errors": [LOGGED_CRASH]}, Verdict.CRASH),
         ({"failure": CHECK}, Verdict.WRONG_RESULT),
@@ -236,6 +239,16 @@ def test_later_write_is_no_recovery_from_a_read_that_was_never_repeated(
 ) -> None:
     outcome = run(failure=CHECK, disrupted=disrupted, writes=[write("phase", "Done", step=FAILURE_STEP + 1)])
     assert judge(fault, OPERATOR, outcome).verdict == verdict
+
+
+@pytest.mark.parametrize("disrupted", [RETRIED, NEVER_RETRIED])
+@pytest.mark.parametrize(("author", "verdict"), [("test", Verdict.WRONG_RESULT), ("code", Verdict.INCONCLUSIVE)])
+def test_known_author_of_a_later_write_decides_whether_it_is_recovery(
+    disrupted: list[DisruptedRequest], author: Author, verdict: Verdict
+) -> None:
+    later = write("phase", "Done", step=FAILURE_STEP + 1)._replace(author=author)
+    outcome = run(failure=CHECK, disrupted=disrupted, writes=[later])
+    assert judge(Fault("watch-pods-1", "close"), OPERATOR, outcome).verdict == verdict
 
 
 def test_what_the_code_also_says_without_faults_is_no_report() -> None:
