@@ -152,10 +152,10 @@ class ApiError(Exception):
     Attributes:
         code: HTTP status code.
         reason: Kubernetes StatusReason, or "".
-        details: `Status.details`. None omits the key, but `{}` is serialized.
+        details: The `details` field of the Status, or None to leave that field out.
         headers: Additional response headers, such as Retry-After.
         warnings: Messages to send in Warning headers.
-        limit: Name of the server limit that was reached, usually a flag, or "".
+        limit: If the request exceeded a server limit, the name of that limit, which is usually a flag. Otherwise "".
     """
 
     warnings: Sequence[str] = ()

@@ -167,7 +167,8 @@ class ListResult:
 class WatchEvent:
     """An event of type ADDED, MODIFIED, DELETED, BOOKMARK or ERROR. For ERROR, `object` is a Status.
 
-    The in-process client sets `reload`, which returns the store's own copy of the object, without apiVersion and kind.
+    You can ignore `reload`. The simulated kubelets call it to read the object again (without apiVersion and kind), so
+    that they need not keep a copy in memory.
     """
 
     type: str
@@ -225,7 +226,10 @@ class Client(Protocol):
     async def create(
         self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "", name: str = ""
     ) -> JsonObject:
-        """Create an object, or post `obj` to a subresource of the object `name`, and return the response."""
+        """Create an object, and return the server's response.
+
+        To post to a subresource, also name its object, as in `subresource="eviction", name="web"`.
+        """
 
     async def update(self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "") -> JsonObject:
         """Replace the object named in `obj`. A stale `metadata.resourceVersion` causes a 409."""

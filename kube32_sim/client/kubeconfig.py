@@ -37,8 +37,11 @@ class KubeconfigError(CommandError):
 class Access:
     """The URL, TLS settings and credentials for connecting to a server.
 
-    Certificates and keys are PEM-encoded. If `ca` is None, the system's CAs are used. `namespace` is the context's
-    default namespace, or "". Secrets are omitted from the repr.
+    Certificates and keys are PEM-encoded. Secrets are omitted from the repr.
+
+    Attributes:
+        ca: The CA bundle that verifies the server, or None to use the system's CAs.
+        namespace: The default namespace of the kubeconfig context, or "".
     """
 
     server: str
@@ -147,9 +150,15 @@ def find_access(
 ) -> Access:
     """Return the connection settings for the server that a command should use.
 
-    The order of precedence is `server`, `kubeconfig`, `$KUBECONFIG`, and the default kubeconfig that `serve` writes. If
-    `context` is set, the last step also searches `~/.kube/config`, and `server` overrides the context's address.
-    Raise KubeconfigError if the selected kubeconfig is missing or invalid.
+    The settings come from the first of these that is set: `server`, `kubeconfig` or `$KUBECONFIG`. If none is set, they
+    come from `~/.kube/kube32-sim`.
+
+    Args:
+        server: The server's URL. If you also pass `context`, this replaces only that context's address.
+        context: The kubeconfig context to use. If no kubeconfig is set, `~/.kube/config` is searched for it too.
+
+    Raises:
+        KubeconfigError: The selected kubeconfig is missing or invalid.
     """
     if server and not context:
         return _build_access_from_url(server if "://" in server else f"http://{server}")

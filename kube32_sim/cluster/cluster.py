@@ -58,14 +58,15 @@ T = TypeVar("T")
 class Cluster:
     """A simulated Kubernetes cluster.
 
-    Configure it with a `ServeOptions` or with that class's fields as keyword arguments. The `clock`, `store`,
-    `registry` and `client` attributes are available once it has started::
+    Use this class to run a cluster without pytest. Pass options as keyword arguments, or as a `ServeOptions`. The
+    `clock`, `store`, `registry` and `client` attributes are available once the cluster has started::
 
         async with Cluster(nodes=2, clock="virtual") as cluster:
             await cluster.advance("330s")
             pods = await cluster.client.list(PODS, "default")
 
-    A plain `with` statement runs the cluster in a background thread and returns a `BlockingCluster`.
+    In synchronous code, use a plain `with` statement. It runs the cluster in a background thread and returns a
+    `BlockingCluster`, which is the same class as `kube32_sim.testing.Kube32`.
     """
 
     def __init__(self, options: ServeOptions | None = None, **fields: Unpack[OptionKeywords]) -> None:
@@ -317,16 +318,17 @@ class Cluster:
             await ensure_endpoints(self.store, self.ids, now, self.options.host, self.port)
 
     def copy(self, **fields: Unpack[OptionKeywords]) -> Cluster:
-        """Return a cluster that starts as a copy of this one, its template. `fields` override the template's options.
+        """Return a new cluster that starts as a copy of this one. Keyword arguments override this cluster's options.
 
-        The copy gets the objects, logs, time and rules for local programs that the template has when the copy starts.
-        It has its own port and credentials, and keeps its objects in memory. Otherwise, it behaves as the template
-        would after a restart of the server.
+        Use this to prepare a cluster once and reuse it. When you start the copy, it takes the original's current
+        objects, logs, time and `run_locally` settings.
 
-        Start the template and the copy in the same way: both with `with`, or both with `async with` on one event loop.
+        The copy has its own port and credentials, and keeps its objects in memory.
+
+        Start the original and the copy in the same way: both with `with`, or both with `async with` on one event loop.
 
         Raises:
-            OptionError: An option is invalid, or a restart could not change it.
+            OptionError: An option is invalid, or is one that a copy cannot change, such as `profile`.
         """
         copy = Cluster(derive_copy_options(self.options, fields))
         copy._template = self
@@ -385,11 +387,14 @@ class Cluster:
         return len(streams) if group_resource is None else streams.count_streams(group_resource)
 
     def get_last_request_time(self) -> float:
-        """Return when the last HTTP request arrived, on the monotonic real clock, or -inf if none has."""
+        """Return the `time.monotonic()` at which the last HTTP request arrived, or -inf if there has been none."""
         return self._components.handler.last_request_time
 
     def create_forecast(self) -> Forecast | None:
-        """Return what is due next, such as evictions, or None if the controllers run on another replica."""
+        """Return the upcoming changes that `kube32-sim why` reports, such as evictions.
+
+        If several servers share an etcd, only the leader knows these changes. The others return None.
+        """
         # A late import saves about 10 ms for `serve`.
         from kube32_sim.features.why.upcoming import Forecast
 

@@ -32,7 +32,7 @@ class OperationError(Exception):
 
 
 def run(operations: Sequence[Any], progress: ProgressCallback | None = None) -> list[Any]:
-    """Run operations against a new, empty cluster.
+    """Run a list of Kestrel scheduling operations, starting from a cluster with no nodes or pods.
 
     Args:
         operations: Decoded JSON lists of the form `[name, *arguments]`. They are not modified.

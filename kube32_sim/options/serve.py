@@ -83,9 +83,10 @@ PathLike: TypeAlias = str | os.PathLike[str]
 class ServeOptions(OptionSet):
     """Options of a simulated cluster, named after the flags of `kube32-sim serve`.
 
-    Defaults match the command line, except that no kubeconfig is written. A duration can be given as a number of
-    seconds, a string such as `"500ms"` or a timedelta, and is stored in seconds. Unknown options and invalid values
-    raise OptionError.
+    Defaults match the command line, except that no kubeconfig is written. Unknown options and invalid values raise
+    OptionError.
+
+    Give a duration as a number of seconds, a string such as `"500ms"`, or a timedelta. It is stored in seconds.
     """
 
     host: str = Option(
@@ -243,8 +244,9 @@ class ServeOptions(OptionSet):
     ).field()
     on_unsimulated: str = Option(
         Choice(get_args(UnsimulatedMode), "MODE"),
-        help="What a container of a Job, a Helm test or a pod with restartPolicy Never does if its command is not "
-        "simulated: assume that it works, or fail with exit code 127. The pytest fixtures default to fail.",
+        help="What happens when the simulator cannot run a container's command: assume that it works, or fail with "
+        "exit code 127. Applies to Jobs, Helm tests and pods with restartPolicy Never. The pytest fixtures "
+        "default to fail.",
         default="assume",
         section=Section.SIMULATION,
     ).field()
@@ -299,8 +301,8 @@ class ServeOptions(OptionSet):
     ).field()
     not_ready_timeout: float | None = Option(
         Kube32Duration(),
-        help="Time without a heartbeat before a node is marked Unknown. With --profile kube32, a node's Lease "
-        "duration takes precedence, and this is the Lease duration of simulated nodes unless a Lease option is set.",
+        help="Time without a heartbeat before a node is marked Unknown. With --profile kube32, a node fails when its "
+        "Lease expires, so this sets the default Lease duration of simulated nodes.",
         default_text="15s, or 50s with --profile kubernetes",
         section=Section.NODE_FAILURE,
         common=True,

@@ -20,7 +20,7 @@ __all__ = ["ApiWarning", "ClientRequest", "ExecRequest", "ExecResult", "Kube32",
 
 
 class ApiWarning(UserWarning):
-    """A warning from the API server, or about a command that was not run, as shown in pytest's warnings summary."""
+    """The pytest warning that reports an API server's warning, or a container command that was not simulated."""
 
 
 class Kube32Factory(Protocol):

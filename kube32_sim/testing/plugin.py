@@ -264,7 +264,8 @@ def kube32(
 ) -> Iterator[BlockingCluster]:
     """Start a cluster for this test and point $KUBECONFIG at it.
 
-    The clock is ticking by default. Set options with `@pytest.mark.kube32(...)`.
+    By default, the cluster's clock runs in real time, and the test can also skip ahead. To change this or another
+    option, use `@pytest.mark.kube32(...)`.
     """
     cluster = _start_cluster(request, _read_marker_options(request), tmp_path / "kubeconfig", kube32_template)
     earlier_requests = kube32_template.cluster.log_requests().count if kube32_template else 0
@@ -283,8 +284,10 @@ def kube32_session(
 ) -> Iterator[BlockingCluster]:
     """Start one cluster for the whole session, configured by the pytest settings.
 
-    $KUBECONFIG points at this cluster in the tests that use it, unless they also use the `kube32` fixture. With
-    `--kube32-cluster`, this is the cluster that the option has started.
+    In a test that uses this fixture, $KUBECONFIG points at the shared cluster. If the test also uses the `kube32`
+    fixture, $KUBECONFIG points at the test's own cluster instead.
+
+    If you run pytest with `--kube32-cluster`, a shared cluster is already running, and this fixture returns it.
     """
     if (suite := request.config.pluginmanager.get_plugin(SUITE_PLUGIN)) is not None:
         yield suite.cluster

@@ -25,8 +25,8 @@ def build_definitions() -> dict[str, JsonObject]:
     }
     blob = build_kind_schema(
         "Blob",
-        "A read-only object that holds an inline Wasm module, or a part of the firmware image or of a board's file. "
-        "Only the Blobs named `firmware` and `file-*` have a status.",
+        "Read-only binary data that the simulator stores for boards: a Wasm module, or a piece of a firmware "
+        "image or file.",
         data={**describe_string("The base64-encoded contents of the blob."), "format": "byte"},
         status=describe_sim_ref("BlobStatus", "Set only on the Blobs named firmware and file-*."),
     )

@@ -24,7 +24,9 @@ def build_definitions() -> dict[str, JsonObject]:
     status = describe_object(
         "The mode and current time of a clock.",
         {
-            "message": describe_string("Names the nodes for which an advance has been waiting for five seconds."),
+            "message": describe_string(
+                "If an advance has waited five seconds for heartbeats from external kubelets, this names their nodes."
+            ),
             "mode": describe_string(_MODE),
             "now": describe_ref(f"{META}.MicroTime", _NOW),
             "speed": describe_string(

@@ -348,14 +348,14 @@ def _describe_run() -> JsonObject:
         "One attempt of a container.",
         {
             "duration": _describe_duration(
-                "Time until the container exits, or forever. Defaults to 1s if exitCode or reason is set. A run that "
-                "fails without a duration is a crash at startup, whose assumed startup and readiness probes fail."
+                "Time until the container exits, or forever. Defaults to 1s if exitCode or reason is set. To "
+                "simulate a crash at startup, set a nonzero exitCode and no duration."
             ),
             "exitCode": describe_integer("Exit code, from 0 to 255."),
             "reason": describe_string(
-                "Reason of the termination. OOMKilled implies exit code 137, and Error 1. With "
-                "CreateContainerError or FailedCreatePodSandBox, the entry is no attempt: it delays the next one by "
-                "its duration, which defaults to 10s, or to forever in the last entry."
+                "Why the container ends, such as OOMKilled (exit code 137) or Error (exit code 1). "
+                "CreateContainerError and FailedCreatePodSandBox instead keep the container from starting for "
+                "the entry's duration."
             ),
             "message": describe_string("Termination message, or the error with which the creation fails."),
             "log": describe_string("Text that the container logs when it starts, instead of its command's output."),
@@ -385,7 +385,8 @@ def build_definitions() -> dict[str, JsonObject]:
             ),
             "runs": describe_sim_ref_array(
                 "ContainerRun",
-                "One entry per attempt; the last one repeats. For a Job's pod, earlier failed pods count as attempts.",
+                "What happens each time the container runs. A restart, or a Job's replacement pod, takes the "
+                "next entry. The last entry repeats.",
             ),
             "readyAfter": _describe_duration("Time from the container's start until it can be ready, or forever."),
             "stopAfter": _describe_duration("Time from SIGTERM to exit, or forever. The grace period still applies."),

@@ -108,11 +108,13 @@ def _build_effect_schemas() -> dict[str, JsonObject]:
             "latency": describe_string(f"Response delay, in real time. {_DURATION}"),
             "latencyMost": describe_string(f"If set, the delay is random between latency and this value. {_DURATION}"),
             "outage": describe_string(
-                "Start an outage that lasts this much real time, for all clients that match.users and "
-                "match.userAgents select. Their streams are reset, and their requests are reset or get `status`. "
-                f"Afterward, their watches cannot resume from an older revision. {_DURATION}"
+                "Make the server unavailable for this much real time to the clients that match.users and "
+                "match.userAgents select. Their streams and requests are reset; set `status` to answer requests "
+                f"with an error instead. Afterward, they must list again before they can watch. {_DURATION}"
             ),
-            "watch": describe_sim_ref("FaultWatch", "The disruption to apply to a watch, a followed log or a session."),
+            "watch": describe_sim_ref(
+                "FaultWatch", "The disruption to apply to a watch, a followed log or an exec session."
+            ),
         },
     )
     watch = describe_object(
@@ -128,9 +130,9 @@ def _build_effect_schemas() -> dict[str, JsonObject]:
             ),
             "after": describe_string(f"End the watch after this much real time. {_DURATION}"),
             "silence": describe_string(
-                "Send nothing for this much real time before the stream ends, even if its timeout passes or its "
-                "container exits. The silence begins at `after`, `afterEvents` or `beforeEvent`. Otherwise it begins "
-                f"after a watch's initial events, or before a log's first line. {_DURATION}"
+                "Make the stream hang for this much real time before it ends, even past its timeout. By "
+                "default, it hangs after a watch's initial events or before a log's first line. To choose "
+                f"another moment, set `after`, `afterEvents` or `beforeEvent`. {_DURATION}"
             ),
             "delay": describe_string(f"Send each event at least this much later, in real time. {_DURATION}"),
             "ending": describe_string(

@@ -33,8 +33,9 @@ def add_parser(commands: Commands) -> None:
         "Show where pods would be scheduled, without creating them",
         usage="(-f FILE... | QUESTION | --operations FILE) [OPTION]...",
         details=[
-            "Applies the manifests to a temporary copy of the cluster, and runs its controllers until they settle.",
-            "A QUESTION is --explain, --survive, --drain or --nodes-needed. Each can be combined with -f.",
+            "The preview applies your manifests to a temporary copy of the cluster, and reports where the pods end up.",
+            "You can also ask a QUESTION about the cluster's capacity, with --explain, --survive, --drain or "
+            "--nodes-needed. Add -f to include new manifests in the answer.",
             SERVER_LOOKUP_HELP,
             "To work offline, pass a file from `kube32-sim snapshot save` to --nodes.",
         ],
@@ -158,7 +159,8 @@ def add_analysis_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--nodes-needed",
         action="store_true",
-        help="Count how many more nodes, like which existing ones, make all pods fit.",
+        help="Count how many nodes you must add for all pods to fit, and show which existing nodes they should "
+        "resemble.",
     )
 
 

@@ -47,7 +47,7 @@ class Matching:
 
 
 def matching(expected: Any) -> Matching:
-    """Create a partial expectation to compare objects with.
+    """Return a value that equals any object with the fields in `expected`, whatever its other fields are.
 
     If `assert kube32.get("pod/x") == matching({...})` fails, pytest shows the differing fields.
     """

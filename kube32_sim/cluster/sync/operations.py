@@ -121,11 +121,13 @@ class ClusterOperations:
     async def settle(
         self, *, quiet: str | float | timedelta | None = None, timeout: str | float | timedelta | None = None
     ) -> None:
-        """Run until no more work is due at the current time.
+        """Let the simulated controllers and nodes finish their pending work, without advancing the clock.
+
+        To also wait for your own clients, such as an operator, pass `quiet`. The call then returns once they have
+        received all watch events and stopped sending requests.
 
         Args:
-            quiet: Also wait for external clients: until every open watch has received its events, and no client has
-                sent a request for this long in real time, such as `"500ms"`. Lease renewals do not count.
+            quiet: How long clients must be silent, in real time, such as `"500ms"`. Lease renewals are ignored.
             timeout: The real time to wait for clients to be quiet. Defaults to 30 seconds more than `quiet`.
 
         Raises:
@@ -136,8 +138,8 @@ class ClusterOperations:
     async def advance(self, duration: str | float | timedelta) -> None:
         """Advance the clock by `"330s"`, a number of seconds or a timedelta, and run all due work.
 
-        If you run your own kubelet on a ticking clock, a long advance first waits for its next heartbeat, so that a
-        healthy node does not fail. That wait lasts at most the node's heartbeat timeout, in real time.
+        A kubelet script cannot send heartbeats during the time that is skipped. Before a long jump, the fixtures'
+        default clock therefore waits for one more heartbeat. If that arrives in time, the node stays Ready.
         """
         await self.cluster.advance(duration)
 
@@ -293,8 +295,9 @@ class ClusterOperations:
     async def events(self, reference: str = "", namespace: str | None = DEFAULT_NAMESPACE) -> Objects:
         """Return the events in a namespace, sorted by their last occurrence, oldest first.
 
-        `reference` limits the result to events about one object or resource type. All namespaces are searched if
-        `namespace` is None or the type is cluster-scoped.
+        Args:
+            reference: Return only the events about an object such as `pod/web`, or about a type such as `pods`.
+            namespace: The namespace, or None for all namespaces. It is ignored for cluster-scoped types, such as nodes.
         """
         target = parse_reference(self.cluster.registry.table, reference, namespace or "") if reference else None
         await self._wait_until_idle()
@@ -314,7 +317,8 @@ class ClusterOperations:
     ) -> ClientRequests:
         """Return the requests that clients have sent over HTTP, oldest first, as in `requests("create", "pods")`.
 
-        The result includes rejected requests, but not the work of the simulator's components or of these methods.
+        Use this to check what your code asked the API server to do, even if it was rejected. Requests from the
+        simulator's own controllers and nodes, and from helpers such as `kube32.apply`, are left out.
 
         Args:
             verb: `get`, `list`, `watch`, `create`, `update`, `patch`, `delete` or `deletecollection`.
@@ -356,15 +360,22 @@ class ClusterOperations:
         container: str = "",
         namespace: str = DEFAULT_NAMESPACE,
     ) -> None:
-        """Inject a fault into a node until `heal` is called, or into a pod once.
+        """Make a node or a pod fail, as in `fault("pod/web", "oom")`.
+
+        A pod fault happens once, and is `crash`, `oom` or `evict`. A node fault lasts until you call `heal`:
+
+        - `stopped` powers the node off.
+        - `partitioned` leaves the node running, but cuts it off from the API server.
+        - `brownout` resets the node repeatedly.
+        - `slow` makes the node respond late.
+        - `memory-pressure` and `disk-pressure` make a Linux node run low on memory or disk space.
+        - `shutdown` shuts a Linux node down gracefully.
 
         Args:
             target: The name of a node, or a pod such as `pod/web`.
-            fault: For a node, `stopped` (powered off), `partitioned` (running but unreachable), `brownout` (resets
-                repeatedly), `slow` (responds late), `memory-pressure`, `disk-pressure` or `shutdown`. For a pod,
-                `crash`, `oom` or `evict`.
-            value: The delay of `slow` or the reset interval of `brownout`, such as `"30s"`, or the exit code of
-                `crash`. The command line's form, as in `"crash:3"`, also works, but type checkers reject it.
+            fault: One of the faults above.
+            value: The exit code for `crash`, the delay for `slow`, or the time between resets for `brownout`. Write a
+                time as a string such as `"30s"`.
             container: The container for `crash` and `oom`. Defaults to the pod's default container, as in kubectl.
             namespace: The pod's namespace.
 
@@ -419,9 +430,9 @@ class ClusterOperations:
     ) -> None:
         """Disrupt the next matching request of an HTTP client, as in `api_fault("create", "pods", "lost-response")`.
 
-        This adds a rule to the FaultScenario. Besides an HTTP status, you can inject these faults:
+        Use this to test how your code handles API failures. The fault is an HTTP status such as 500, or one of these:
 
-        - `conflict` returns HTTP 409. For a create, the error is a conflict over a ResourceQuota.
+        - `conflict` returns HTTP 409. On a create, it imitates a concurrent update of a ResourceQuota.
         - `reset` resets the connection.
         - `lost-response` applies the write, and then resets the connection.
         - `slow:1s` delays the response.
@@ -440,13 +451,15 @@ class ClusterOperations:
         - `expire-before:DELETED` expires the watch instead of sending the first deletion. Both `-before` faults take
           either an event's number or its type.
 
-        Durations are in real time. The durations shown are the defaults, except for `reset`.
+        Durations are in real time. If you leave one out, as in `"slow"`, it defaults to the value shown above. The
+        exception is a plain `"reset"`, which resets the connection at once.
 
         Args:
             verb: A verb such as `create` or `watch`, or `*`.
             resource: A plural name such as `pods`, a subresource such as `pods/log`, or `*`.
             fault: An HTTP status such as 500, or one of the faults above.
-            value: The part after the colon. Type checkers accept `"late", "2s"`, but not the equivalent `"late:2s"`.
+            value: The fault's parameter, as a separate argument. If you use a type checker, write `"late", "2s"`
+                instead of `"late:2s"`.
             name: A glob pattern for the name in the request's URL.
             nth: Disrupt only the nth matching request from now on.
             times: How many requests to disrupt, or None for all.
@@ -462,27 +475,39 @@ class ClusterOperations:
         )
 
     async def clear_api_faults(self) -> None:
-        """Remove all API faults. A stream that is already disrupted stays so."""
+        """Stop injecting API faults. This does not repair a watch or other stream that a fault has already hit."""
         self.cluster.faults.clear()
 
     async def set_behavior(self, name: str = "", **fields: Unpack[BehaviorFields]) -> JsonObject:
         """Decide what matching containers do, as in `set_behavior(image="etl:*", reason="OOMKilled")`.
 
-        This applies a ContainerBehavior and returns it. It affects containers that start later; `probes`, `exec`
-        and `usage` also affect running ones. Durations are Go durations, seconds or timedeltas, or `"forever"`.
+        The simulator does not run images, so use this to describe what their programs would do.
+
+        Call it before the containers start. Once a container is running, you can change only its `probes`, `exec` and
+        `usage`.
+
+        Give each duration as a string such as `"90s"` or `"forever"`, a number of seconds, or a timedelta.
 
         Args:
-            name: The object's name. By default, a name is chosen that takes precedence over earlier calls.
+            name: The name of the ContainerBehavior object that stores these settings. If you leave names out, the
+                latest call that matches a container wins.
             image, command, container: Glob patterns that select containers. By default, all containers match.
             namespace, labels: The pod's namespace, and a label selector such as `app=etl`.
             script: A shell script that stands in for the container's program, and gets its arguments.
-            duration, exit_code, reason, log, message: How every attempt ends, its log and its termination message.
-            runs: Instead, one dict with those five keys for each attempt. The last one repeats.
+            duration: How long the container runs before it exits.
+            exit_code, reason, message: The exit code, reason and message with which the container terminates.
+            log: The text that the container logs.
+            runs: A different result for each run of the container. For example, `[{"exit_code": 1}, {"exit_code": 0}]`
+                fails once and then always succeeds. Each dict accepts the five arguments above.
             pull_duration, pull_error: How long the image pull takes, and the message with which it fails.
-            ready_after, stop_after: The time until the container is ready, and from SIGTERM until it exits.
+            ready_after: How long the container takes to become ready.
+            stop_after: How long the container takes to exit after SIGTERM.
             probes: The results of the container's probes, such as `{"readiness": False}`.
             usage: What the Metrics API reports for the container, such as `{"cpu": "250m", "memory": "64Mi"}`.
             exec: Answers to exec, such as `[{"command": "pg_isready*", "stdout": "ok", "exit_code": 0}]`.
+
+        Returns:
+            The stored ContainerBehavior object.
 
         Raises:
             TypeError: An argument or one of its keys is unknown, or a value has the wrong type.
@@ -507,22 +532,27 @@ class ClusterOperations:
     ) -> None:
         """Run matching containers as processes on the host, as in `run_locally(image="op:*", command=["./op"])`.
 
-        This affects containers that start later, and takes precedence over earlier rules. It is not a sandbox, so the
-        cluster must require authentication, as it does with `tls_self_signed=True`.
+        Call this before you create the pods, because it does not affect running containers. If several calls match a
+        container, the latest one wins.
+
+        The processes are not sandboxed: anyone who can create a matching pod can run programs as you. The cluster must
+        therefore require authentication, which you can enable with `tls_self_signed=True`.
+
+        Select the containers with at least one of `image`, `container`, `namespace` and `labels`.
 
         Args:
             image, container: Glob patterns that select containers.
-            namespace, labels: The pod's namespace, and a label selector such as `app=etl`. At least one of these four
-                arguments is required.
-            command: Replaces the container's command, and is followed by its `args`.
+            namespace, labels: The pod's namespace, and a label selector such as `app=etl`.
+            command: The command to run instead of the container's own. The container's `args` are appended to it.
             working_dir: A directory on the host. Defaults to the container's `workingDir` if that is in a volume, and
                 otherwise to the current directory.
             env: Variables that are added to those of the container, and override them.
             network: With `isolated`, each pod has its own ports, and reaches only the API server. This needs
                 unprivileged namespaces on Linux.
             probes: With `assume`, HTTP and TCP probes and HTTP hooks succeed without being sent.
-            volumes: Without namespaces, a container fails if the mount path of a writable volume exists on the host,
-                because the program would change your files there. With `ignore`, it starts anyway.
+            volumes: Protects your files on systems where volumes cannot be mounted. There, a program that writes to a
+                volume at `/data` would change your real `/data`, so the container fails if that path exists. Pass
+                `ignore` to start it anyway.
 
         Raises:
             ValueError: An argument is invalid, the cluster requires no authentication, or the system cannot
@@ -541,11 +571,17 @@ class ClusterOperations:
         await self.cluster.add_local_rules([rule])
 
     async def on_exec(self, function: ExecFunction) -> ExecFunction:
-        """Answer `exec` requests with a function, and return that function, so that this works as a decorator.
+        """Register a function that answers `exec` requests. It is returned unchanged, so this works as a decorator.
 
-        The function receives an `ExecRequest`. It returns the output as text or bytes, an `ExecResult`, or None to
-        leave the request to earlier functions, ContainerBehaviors and the shell. It runs in its own thread, and may
-        block or call this cluster. If it raises an exception, the command exits with 1 and the test fails at teardown.
+        The function receives an `ExecRequest`, and returns one of these:
+
+        - Text or bytes, which become the command's output.
+        - An `ExecResult`, to also set the exit code or standard error.
+        - None, to have the request handled as if this function were not registered.
+
+        The function runs in its own thread, so it may block or call this cluster's methods.
+
+        If the function raises an exception, the command exits with 1 and the test fails at teardown.
         """
         if not callable(function):
             raise UsageTypeError(f"on_exec takes a function, not {type(function).__name__}")
@@ -560,7 +596,7 @@ class ClusterOperations:
         Args:
             reference: A pod such as `pod/web` or `web`, or a workload such as `job/etl` for its newest pod.
             container: Defaults to the pod's default container, as in kubectl.
-            previous: Return the log of the attempt before the last restart.
+            previous: Return the log from before the container's last restart.
 
         Raises:
             ApiError: The pod or container does not exist, or the container has not started.
@@ -607,18 +643,31 @@ class ClusterOperations:
 
         Unlike kubectl, this also waits for an object that does not exist yet, or that matches `labels` only later.
 
-        A ticking or virtual clock is advanced until the condition holds. Your operator or kubelet script runs in real
-        time, so on a ticking clock it gets up to a real minute to react before the wait times out.
+        The wait skips ahead on the cluster's clock, so a five-minute Job finishes in moments. With `clock="real"`, it
+        waits in real time instead.
+
+        Your own operator or kubelet script needs real time to react. While one is active, `timeout="20s"` therefore
+        also allows it 20 real seconds. This allowance is at most one minute, and does not apply with `clock="virtual"`.
+
+        To wait for several objects, pass a type, as in `wait_for("pods", "condition=Ready", labels="app=web")`. The
+        wait ends when at least one such pod exists and all of them are Ready.
+
+        The condition is one of these:
+
+        - `condition=Available` or `condition=Ready=False` waits for a status condition.
+        - `jsonpath={.status.phase}=Running` waits for a field to have a value.
+        - `create` waits until the object exists, and `delete` waits until it is gone.
+        - `rollout` waits until a rollout is complete, like `kubectl rollout status`.
+        - A function receives the object, and returns true to end the wait. It may read fields that are not set yet,
+          because a LookupError or TypeError counts as false.
 
         Args:
-            reference: An object such as `deployment/web`, or a type. For a type, all selected objects must meet the
-                condition, and at least one must exist unless the condition is `delete`. An object can also be given
-                as a dict, a model, or the result of `apply`.
-            condition: `condition=Available`, `condition=Ready=False`, `jsonpath={.status.phase}=Running`, `delete`,
-                `create`, `rollout` (as in `kubectl rollout status`), or a predicate that takes the object. A
-                predicate that raises LookupError or TypeError counts as false.
-            timeout: Duration on the cluster's clock. Defaults to 10m, or to 30s on the real clock. If a local program
-                keeps the clock from skipping ahead, the default wait ends after a real minute.
+            reference: An object such as `deployment/web`, or a type such as `pods`. You can also pass a dict, a model
+                such as `V1Pod`, or the result of `apply`.
+            condition: One of the conditions above.
+            timeout: How long to wait on the cluster's clock. The default is 10 minutes, or 30 seconds with
+                `clock="real"`. If a `run_locally` process slows the clock down, the default wait ends after one real
+                minute.
             labels: A label selector, used if `reference` is a type.
 
         Raises:
@@ -678,7 +727,7 @@ class ClusterOperations:
             raise UsageTimeoutError("\n".join([message, *hints]))
 
     async def assert_object(self, reference: str, expected: Any, namespace: str = DEFAULT_NAMESPACE) -> JsonObject:
-        """Assert that an object matches a partial expectation (see `matching`), and return the object.
+        """Assert that an object has the fields in `expected`, and return the object. Other fields are ignored.
 
         Raises:
             AssertionError: The object is missing or differs. The message lists the differences and recent events.

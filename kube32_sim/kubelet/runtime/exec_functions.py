@@ -27,8 +27,8 @@ class ExecRequest:
         pod: A copy of the pod.
         container: The container's name.
         command: The program and its arguments.
-        read_stdin: Waits until the client closes its input, and returns all of it. Clients that use version 4 of the
-            protocol cannot close it.
+        read_stdin: Waits until the client closes standard input, and returns all of it. Avoid this with clients that
+            use the `v4.channel.k8s.io` protocol, which has no way to close the input.
     """
 
     pod: JsonObject = field(repr=False)

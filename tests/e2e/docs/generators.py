@@ -21,15 +21,14 @@ equivalent to `kube32-sim`. See [Command-line conventions](cli.md) for credentia
 
 ## Connection options
 
-Every command accepts these options, except `serve`, `envtest` and `completion`.
-`kubelet` describes its own.
+These options select the cluster that a command connects to. They do not apply to `serve`, `envtest` or `completion`.
 """
 TYPES_INTRO = f"""# Simulator API types
 
-The simulator's features are exposed as cluster-scoped resources in `{API_VERSION}`. Except for Blobs and
-ContainerBehaviors, they are not persisted and cannot be watched.
-This page is generated from their schemas, which `kubectl explain --recursive` shows in full.
-A duration is a Go duration or a number of seconds.
+Any Kubernetes client can control the simulator through the cluster-scoped resources in `{API_VERSION}`. Only Blobs and
+ContainerBehaviors are stored and can be watched.
+This page is generated from the resources' schemas, which `kubectl explain --recursive` shows in full. A field of type
+`duration` takes a string such as `1m30s`, or a number of seconds.
 """
 DURATION_HELP = " A Go duration (500ms, 15s, 1m30s) or a number of seconds."
 UNEXPANDED_FIELDS = {
