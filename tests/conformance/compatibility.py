@@ -137,12 +137,12 @@ We ran the unchanged test suites of four projects on version 0.3.0, with [`--kub
 | lightkube, end-to-end | 22 of 22 | An answer to `exec`, and a pod in `kube-system` |
 | kr8s 0.20.15 | 272 of 295 | The same, and a plugin that keeps pytest-kind from creating a cluster |
 
-Most of the remaining kr8s tests need port forwarding (nine tests) or kind's credentials (ten tests). The tests of
-credentials pass with `--kube32-kind`, which also makes the extra plugin and pod unnecessary.
+Of the 23 kr8s tests that did not pass, nine need port forwarding, which is not simulated. Another ten need kind's
+credentials, and pass if you use [`--kube32-kind`](../how-to/kind.md) instead.
 
 We tuned [fault exploration](../how-to/explore.md) on seven projects: Airflow, ClusterSecret, Dagster, kr8s,
-KubeSpawner, luigi and the Python client. With one test and up to 40 faults per project, it made 13 reports. Nine were
-distinct bugs, two were duplicates, one was a false alarm, and one could not be reproduced.
+KubeSpawner, luigi and the Python client. We explored one test of each project with up to 40 faults, and got 13 reports.
+Nine were distinct bugs, two were duplicates, one was a false alarm, and one could not be reproduced.
 
 We then tried exploration on two new projects, Calrissian and prefect-kubernetes, where all three reports were bugs. In
 both trials, we judged the reports by reading the projects' source. No maintainer has confirmed them.
