@@ -32,6 +32,7 @@ from kube32_sim.cluster.sync.pacing import OtherPrograms, WaitPacer
 from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.external_kubelets import ExternalKubelets
 from kube32_sim.features.faults.resource import FaultScenarioResource
+from kube32_sim.features.missing_logs import MissingLogs
 from kube32_sim.features.request_log import RequestLog
 from kube32_sim.features.why.diagnosis import PodDiagnoser
 from kube32_sim.features.why.objects import list_pods
@@ -118,6 +119,7 @@ class RunningCluster(Protocol):
     options: ServeOptions
     clock: Clock
     registry: Registry
+    missing_logs: MissingLogs
     client: LocalClient
     runtime: ContainerRuntime
     executor: ContainerExecutor
