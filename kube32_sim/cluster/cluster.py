@@ -320,8 +320,8 @@ class Cluster:
     def copy(self, **fields: Unpack[OptionKeywords]) -> Cluster:
         """Return a new cluster that starts as a copy of this one. Keyword arguments override this cluster's options.
 
-        Use this to prepare a cluster once and reuse it. When you start the copy, it takes the original's current
-        objects, logs, time and `run_locally` settings.
+        Use this to prepare a cluster once and reuse it. The objects, logs, time and `run_locally` settings are copied
+        when you start the new cluster, not when you call this method.
 
         The copy has its own port and credentials, and keeps its objects in memory.
 

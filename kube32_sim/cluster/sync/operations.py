@@ -549,7 +549,8 @@ class ClusterOperations:
             env: Variables that are added to those of the container, and override them.
             network: With `isolated`, each pod has its own ports, and reaches only the API server. This needs
                 unprivileged namespaces on Linux.
-            probes: With `assume`, HTTP and TCP probes and HTTP hooks succeed without being sent.
+            probes: By default, the program receives its pod's HTTP probes, TCP probes and HTTP hooks. If it has no
+                server for them, pass `assume` to count them as successful.
             volumes: Protects your files on systems where volumes cannot be mounted. There, a program that writes to a
                 volume at `/data` would change your real `/data`, so the container fails if that path exists. Pass
                 `ignore` to start it anyway.
@@ -665,9 +666,9 @@ class ClusterOperations:
             reference: An object such as `deployment/web`, or a type such as `pods`. You can also pass a dict, a model
                 such as `V1Pod`, or the result of `apply`.
             condition: One of the conditions above.
-            timeout: How long to wait on the cluster's clock. The default is 10 minutes, or 30 seconds with
-                `clock="real"`. If a `run_locally` process slows the clock down, the default wait ends after one real
-                minute.
+            timeout: How long to wait on the cluster's clock. The default is 10 minutes, which usually pass in a moment.
+                It is shorter if time cannot be skipped: 30 seconds with `clock="real"`, and one minute while waiting
+                for a `run_locally` process.
             labels: A label selector, used if `reference` is a type.
 
         Raises:
