@@ -51,6 +51,7 @@ ALLOWED = {
         "asyncio.timeout",
         "time",
     },
+    "kube32_sim/kubelet/runtime/local/manager.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/kubelet/runtime/local/process.py": {"call_later"},
     "kube32_sim/kubelet/runtime/local/isolated_network.py": {"asyncio.timeout"},
     "kube32_sim/cluster/quiet.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
@@ -65,6 +66,7 @@ ALLOWED = {
     "kube32_sim/apiserver/endpoints/watch.py": {"kube32_sim.apimachinery.util.clock.RealClock", "asyncio.timeout"},
     "kube32_sim/testing/kind/bootstrap.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/testing/exploration/explorer.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/testing/exploration/observer.py": {"threading.Timer"},  # It only recognizes a test's timers.
     "kube32_sim/testing/exploration/pacer.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/testing/exploration/processes.py": {
         "kube32_sim.apimachinery.util.clock.RealClock",
