@@ -25,8 +25,8 @@ These options select the cluster that a command connects to. They do not apply t
 """
 TYPES_INTRO = f"""# Simulator API types
 
-Any Kubernetes client can control the simulator through the cluster-scoped resources in `{API_VERSION}`. Most of these resources are
-computed on request, so only the kinds `Blob` and `ContainerBehavior` can be watched.
+Any Kubernetes client can control the simulator through the cluster-scoped resources in `{API_VERSION}`. Most of them
+are computed on request, so only the kinds `Blob` and `ContainerBehavior` can be watched.
 
 This page is generated from the resources' schemas, which `kubectl explain --recursive` shows in full. A field of type
 `duration` takes a string such as `1m30s`, or a number of seconds.
