@@ -16,6 +16,7 @@ import pytest_asyncio
 from hypothesis import HealthCheck, given, settings, strategies
 
 from kube32_sim.storage import gc_pause
+from tests.support.commands import run_cli  # noqa: F401 - a fixture
 from tests.support.cpu_times import (  # noqa: F401 - hooks
     pytest_runtest_setup,
     pytest_runtest_teardown,
