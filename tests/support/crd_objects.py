@@ -6,7 +6,7 @@ import copy
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.strategies import error_texts, run_create, run_update
+from tests.support.strategies import run_create, update_errors
 
 SCHEMA_PATH = "spec.validation.openAPIV3Schema"  # error path of a single version's schema
 DNS_1035_MESSAGE = (
@@ -43,11 +43,6 @@ def with_fields(**properties: JsonObject) -> JsonObject:
     return crd({"type": "object", "properties": properties})
 
 
-def crd_create_errors(body: JsonObject) -> list[str]:
-    """Return the validation errors for creating a CRD."""
-    return error_texts(run_create(body)[1])
-
-
 def stored(body: JsonObject, *conditions: str) -> JsonObject:
     """Return a valid CRD as stored after creation, with these conditions set to True."""
     obj, errors, _ = run_create(body)
@@ -59,4 +54,4 @@ def stored(body: JsonObject, *conditions: str) -> JsonObject:
 
 def crd_update_errors(old: JsonObject, body: JsonObject) -> list[str]:
     """Return the validation errors for updating `old`, a result of `stored`."""
-    return error_texts(run_update(old, body)[1])
+    return update_errors(old, body)

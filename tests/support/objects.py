@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from types import ModuleType
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -46,6 +47,10 @@ _API_VERSIONS = {"DaemonSet": "apps/v1", "Deployment": "apps/v1", "Job": "batch/
 def with_kind(kind: str, body: JsonObject) -> JsonObject:
     """Add `apiVersion` and `kind` to a core object, DaemonSet, Deployment or Job."""
     return {"apiVersion": _API_VERSIONS.get(kind, "v1"), "kind": kind, **body}
+
+
+def with_metadata(body: JsonObject, **metadata: Any) -> JsonObject:
+    return {**body, "metadata": {**body["metadata"], **metadata}}
 
 
 def manifest(kind: str, name: str, **fields: Any) -> JsonObject:
@@ -119,6 +124,21 @@ def config_map_manifest(name: str = "c", **data: Any) -> JsonObject:
     return with_kind("ConfigMap", config_map(name, **data))
 
 
+def namespaced_config_map(name: str, namespace: str = "default", **metadata: Any) -> JsonObject:
+    """Build the manifest of a ConfigMap in which the metadata matters, as in a snapshot."""
+    return with_metadata(config_map_manifest(name, a="b"), namespace=namespace, **metadata)
+
+
+def stored_config_map(name: str, **data: str) -> JsonObject:
+    """Build a ConfigMap with a UID in the namespace `a`, for a store that is tested without a server."""
+    return with_metadata(config_map(name, **data), namespace="a", uid=f"uid-{name}")
+
+
+def config_map_model(client: ModuleType, name: str, **data: str) -> Any:
+    """Build a `V1ConfigMap` with the label `app=test`, from the models of a generated client."""
+    return client.V1ConfigMap(metadata=client.V1ObjectMeta(name=name, labels={"app": "test"}), data=data)
+
+
 def node(name: str, *, metadata: JsonObject | None = None, **status: Any) -> JsonObject:
     """Build a ready Node with the resources of a small board."""
     ready = {"type": "Ready", "status": "True"}
@@ -156,6 +176,10 @@ def workload(name: str, **spec: Any) -> JsonObject:
 
 def deployment(name: str, replicas: int = 1, **spec: Any) -> JsonObject:
     return workload(name, replicas=replicas, **spec)
+
+
+def deployment_manifest(name: str, replicas: int = 1, **spec: Any) -> JsonObject:
+    return with_kind("Deployment", deployment(name, replicas, **spec))
 
 
 def replica_set(name: str, replicas: int = 1) -> JsonObject:

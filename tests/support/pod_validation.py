@@ -6,13 +6,13 @@ from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from tests.support.objects import pod_manifest
-from tests.support.strategies import error_texts, run_create, run_update
+from tests.support.strategies import create_errors, update_errors
 
 AT = "spec.containers[0]"
 
 
 def pod_errors(container: JsonObject | None = None, **spec: Any) -> list[str]:
-    return error_texts(run_create(pod_manifest(container, **spec))[1])
+    return create_errors(pod_manifest(container, **spec))
 
 
 def annotated_pod(annotations: dict[str, str], container: JsonObject | None = None, **spec: Any) -> JsonObject:
@@ -23,4 +23,4 @@ def annotated_pod(annotations: dict[str, str], container: JsonObject | None = No
 
 def pod_status_errors(old: JsonObject, status: JsonObject) -> list[str]:
     """Return the errors of a status update."""
-    return error_texts(run_update(old, {**pod_manifest(), "status": status}, "status")[1])
+    return update_errors(old, {**pod_manifest(), "status": status}, "status")

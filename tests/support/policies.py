@@ -46,7 +46,7 @@ def namespace(name: str = "default", **labels: str) -> tuple[GroupResource, Json
     return (("", "namespaces"), {"metadata": metadata, "spec": {"finalizers": ["kubernetes"]}, "status": {}})
 
 
-def config_map(
+def param_object(
     name: str, data: JsonObject, namespace: str = "default", **labels: str
 ) -> tuple[GroupResource, JsonObject]:
     metadata = {"name": name, "namespace": namespace, "labels": labels}
@@ -56,7 +56,7 @@ def config_map(
 DEFAULT = Cluster(namespace())
 
 
-def deployment(name: str = "web", replicas: int = 1, **metadata: Any) -> JsonObject:
+def stored_deployment(name: str = "web", replicas: int = 1, **metadata: Any) -> JsonObject:
     """Build a Deployment in its stored form."""
     containers = [{"name": "main", "image": "nginx"}]
     body = objects.deployment(name, replicas, template=objects.pod_template(name, containers=containers))

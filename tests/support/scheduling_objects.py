@@ -3,7 +3,7 @@
 from tests.support import objects
 
 
-def node(name, *, allocatable=None, capacity=None, labels=None, ready=True, unschedulable=False, **metadata):
+def stored_node(name, *, allocatable=None, capacity=None, labels=None, ready=True, unschedulable=False, **metadata):
     status = {"conditions": [{"type": "Ready", "status": "True" if ready else "False"}]}
     if allocatable is not None:
         status["allocatable"] = allocatable

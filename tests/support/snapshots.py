@@ -57,10 +57,5 @@ def by_identity(objects: Sequence[JsonObject]) -> dict[tuple[str, str, str], Jso
     return result
 
 
-def config_map(name: str, namespace: str = "default", uid: str = "", **metadata: Any) -> JsonObject:
-    metadata = {"name": name, "namespace": namespace, **metadata, **({"uid": uid} if uid else {})}
-    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"a": "b"}}
-
-
 def owner_reference(name: str, uid: str) -> JsonObject:
     return {"apiVersion": "v1", "kind": "ConfigMap", "name": name, "uid": uid}

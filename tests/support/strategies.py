@@ -92,3 +92,11 @@ def run_update(old: JsonObject, body: JsonObject, subresource: str = "") -> tupl
 
 def error_texts(errors: Sequence[FieldError]) -> list[str]:
     return [str(error) for error in errors]
+
+
+def create_errors(body: JsonObject) -> list[str]:
+    return error_texts(run_create(body)[1])
+
+
+def update_errors(old: JsonObject, body: JsonObject, subresource: str = "") -> list[str]:
+    return error_texts(run_update(old, body, subresource)[1])

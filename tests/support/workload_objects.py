@@ -152,3 +152,7 @@ def make_daemonset(*, image="app:1", update="RollingUpdate", max_unavailable=1, 
         },
         "status": {},
     }
+
+
+def actions_of(result, kind):
+    return [action for action in result.actions if isinstance(action, kind)]

@@ -12,8 +12,9 @@ import orjson
 import pytest
 
 from kube32_sim.cli import main
+from tests.support.objects import namespaced_config_map
 from tests.support.servers import Server, command_environment, running_server
-from tests.support.snapshots import KIND, config_map
+from tests.support.snapshots import KIND
 
 CommandResult = tuple[int, str, list[str]]
 
@@ -96,7 +97,7 @@ def test_invalid_input_and_unreachable_server_are_reported(
 ) -> None:
     server_args = ("--server", server.url)
     bad = tmp_path / "bad.jsonl"
-    bad.write_bytes(orjson.dumps(config_map("Bad")) + b"\n")
+    bad.write_bytes(orjson.dumps(namespaced_config_map("Bad")) + b"\n")
     for arguments, expected in {
         ("load", str(bad), *server_args): f"{bad}, line 1: metadata.name: Invalid value",
         ("load", str(tmp_path / "gone"), *server_args): "gone: No such file or directory",
@@ -117,7 +118,7 @@ def test_load_fails_if_no_object_is_loadable(
     server_args = ("--server", server.url)
     unknown_kind_file = tmp_path / "strange.jsonl"
     unknown_kind_file.write_bytes(
-        orjson.dumps(config_map("x") | {"apiVersion": "nowhere.example.com/v1", "kind": "Thing"})
+        orjson.dumps(namespaced_config_map("x") | {"apiVersion": "nowhere.example.com/v1", "kind": "Thing"})
     )
     for flags in ((), ("--dry-run",)):
         code, out, stderr = snapshot("load", str(unknown_kind_file), *flags, *server_args)

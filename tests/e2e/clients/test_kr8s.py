@@ -12,6 +12,7 @@ import pytest
 import pytest_asyncio
 from kr8s.asyncio.objects import ConfigMap, Deployment, Pod
 
+from tests.support.objects import config_map_manifest, with_metadata
 from tests.support.servers import Server
 from tests.support.waiting import WAIT_TIMEOUT, eventually
 
@@ -26,16 +27,10 @@ async def api(full_server: Server, namespace: str) -> AsyncIterator[Any]:
     await client._session.aclose()  # kr8s has no public close method
 
 
-def config_map(api: Any, name: str) -> dict[str, Any]:
-    return {
-        "apiVersion": "v1", "kind": "ConfigMap", "data": {"led": "1"},
-        "metadata": {"name": name, "namespace": api.namespace, "labels": {"app": "test"}},
-    }  # fmt: skip
-
-
 async def test_config_map_can_be_created_patched_listed_and_deleted(api):
     assert (await api.version())["gitVersion"].startswith("v1.36.")
-    obj = await ConfigMap(config_map(api, "a"), api=api)
+    body = with_metadata(config_map_manifest("a", led="1"), namespace=api.namespace, labels={"app": "test"})
+    obj = await ConfigMap(body, api=api)
     await obj.create()
     assert await obj.exists()
     await obj.patch({"data": {"led": "2"}})
@@ -62,7 +57,8 @@ async def test_watch_receives_added_modified_and_deleted_events(api):
                 if event == "DELETED":
                     return
 
-    first = await ConfigMap(config_map(api, "a"), api=api)
+    body = with_metadata(config_map_manifest("a", led="1"), namespace=api.namespace, labels={"app": "test"})
+    first = await ConfigMap(body, api=api)
     await first.create()
     watch_task = asyncio.create_task(watch())
     await eventually(lambda: seen, "the first event")

@@ -9,6 +9,7 @@ import pytest
 import pytest_asyncio
 from kubernetes_asyncio import client, config, dynamic, watch
 
+from tests.support.objects import config_map_model
 from tests.support.servers import Server
 from tests.support.waiting import WAIT_TIMEOUT
 
@@ -26,12 +27,8 @@ def core(api: client.ApiClient) -> client.CoreV1Api:
     return client.CoreV1Api(api)
 
 
-def config_map(name: str, **data: str) -> client.V1ConfigMap:
-    return client.V1ConfigMap(metadata=client.V1ObjectMeta(name=name, labels=LABELS), data=data)
-
-
 async def test_config_map_can_be_created_patched_listed_and_deleted(core, namespace):
-    await core.create_namespaced_config_map(namespace, config_map("a", led="1"))
+    await core.create_namespaced_config_map(namespace, config_map_model(client, "a", led="1"))
     for body, kind in (
         ({"data": {"x": "y"}}, "application/strategic-merge-patch+json"),
         ({"data": {"x": None}}, "application/merge-patch+json"),
@@ -77,7 +74,7 @@ async def test_watch_delivers_added_modified_and_deleted_events(core, namespace)
                     return
 
     watch_task = asyncio.create_task(collect_events())
-    await core.create_namespaced_config_map(namespace, config_map("a"))
+    await core.create_namespaced_config_map(namespace, config_map_model(client, "a"))
     await core.patch_namespaced_config_map("a", namespace, {"data": {"x": "y"}})
     await core.delete_namespaced_config_map("a", namespace)
     await asyncio.wait_for(watch_task, WAIT_TIMEOUT)

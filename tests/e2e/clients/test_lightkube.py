@@ -38,12 +38,8 @@ def client(full_server: Server, namespace: str) -> Iterator[Client]:
     api_client.close()
 
 
-def config_map(name: str, **data: str) -> ConfigMap:
-    return ConfigMap(metadata=ObjectMeta(name=name, labels={"app": "test"}), data=data)
-
-
 def test_config_map_can_be_created_replaced_patched_and_deleted(client):
-    created = client.create(config_map("a", led="1"))
+    created = client.create(ConfigMap(metadata=ObjectMeta(name="a", labels={"app": "test"}), data={"led": "1"}))
     assert [item.metadata.name for item in client.list(ConfigMap, labels={"app": "test"})] == ["a"]
     created.data["led"] = "2"
     replaced = client.replace(created)

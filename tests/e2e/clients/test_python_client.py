@@ -9,6 +9,7 @@ import pytest
 from kubernetes import client, config, dynamic, watch
 from kubernetes.informer import ADDED, DELETED, MODIFIED, SharedInformer
 
+from tests.support.objects import config_map_model
 from tests.support.servers import Server
 from tests.support.waiting import WAIT_TIMEOUT, until
 
@@ -24,10 +25,6 @@ def core(api: client.ApiClient) -> client.CoreV1Api:
     return client.CoreV1Api(api)
 
 
-def config_map(name: str, **data: str) -> client.V1ConfigMap:
-    return client.V1ConfigMap(metadata=client.V1ObjectMeta(name=name, labels={"app": "test"}), data=data)
-
-
 def pod(name: str) -> client.V1Pod:
     return client.V1Pod(
         metadata=client.V1ObjectMeta(name=name, annotations={"sim.kube32.io/log": "LED on"}),
@@ -36,7 +33,7 @@ def pod(name: str) -> client.V1Pod:
 
 
 def test_config_map_can_be_created_replaced_patched_and_deleted(core, namespace):
-    created = core.create_namespaced_config_map(namespace, config_map("a", led="1"))
+    created = core.create_namespaced_config_map(namespace, config_map_model(client, "a", led="1"))
     assert created.metadata.uid
     read = core.read_namespaced_config_map("a", namespace)
     assert read.data == {"led": "1"}
@@ -58,10 +55,10 @@ def test_config_map_can_be_created_replaced_patched_and_deleted(core, namespace)
 
 
 def test_watch_from_list_revision_replays_later_events(core, namespace):
-    core.create_namespaced_config_map(namespace, config_map("before"))
+    core.create_namespaced_config_map(namespace, config_map_model(client, "before"))
     start = core.list_namespaced_config_map(namespace, label_selector="app=test")
     assert [item.metadata.name for item in start.items] == ["before"]
-    core.create_namespaced_config_map(namespace, config_map("a"))
+    core.create_namespaced_config_map(namespace, config_map_model(client, "a"))
     core.patch_namespaced_config_map("a", namespace, {"data": {"x": "y"}})
     core.delete_namespaced_config_map("a", namespace)
     stream = watch.Watch().stream(
@@ -109,7 +106,7 @@ def test_deployment_scales_through_scale_subresource(api, core, namespace):
 
 def test_list_is_paginated(core, namespace):
     for number in range(5):
-        core.create_namespaced_config_map(namespace, config_map(f"c{number}"))
+        core.create_namespaced_config_map(namespace, config_map_model(client, f"c{number}"))
     names, token, pages = [], None, 0
     while token != "":
         page = core.list_namespaced_config_map(namespace, label_selector="app=test", limit=2, _continue=token)
@@ -195,7 +192,7 @@ def test_dynamic_client_finds_resources_by_name_and_kind(api, namespace):
 
 
 def test_informer_keeps_cache_in_sync(core, namespace):
-    core.create_namespaced_config_map(namespace, config_map("before"))
+    core.create_namespaced_config_map(namespace, config_map_model(client, "before"))
     informer = SharedInformer(core.list_namespaced_config_map, namespace=namespace, label_selector="app=test")
     received: queue.SimpleQueue[tuple[str, str]] = queue.SimpleQueue()
     for kind in (ADDED, MODIFIED, DELETED):
@@ -203,7 +200,7 @@ def test_informer_keeps_cache_in_sync(core, namespace):
     informer.start()
     try:
         assert received.get(timeout=WAIT_TIMEOUT) == (ADDED, "before")
-        core.create_namespaced_config_map(namespace, config_map("a"))
+        core.create_namespaced_config_map(namespace, config_map_model(client, "a"))
         core.patch_namespaced_config_map("a", namespace, {"data": {"x": "y"}})
         core.delete_namespaced_config_map("before", namespace)
         events = [received.get(timeout=WAIT_TIMEOUT) for _ in range(3)]

@@ -9,6 +9,7 @@ import pytest
 import pytest_asyncio
 from kubernetes.aio import client, config, dynamic, watch
 
+from tests.support.objects import config_map_model
 from tests.support.servers import Server
 from tests.support.waiting import WAIT_TIMEOUT
 
@@ -28,12 +29,8 @@ def core(api: client.ApiClient) -> client.CoreV1Api:
     return client.CoreV1Api(api)
 
 
-def config_map(name: str) -> client.V1ConfigMap:
-    return client.V1ConfigMap(metadata=client.V1ObjectMeta(name=name, labels=LABELS))
-
-
 async def test_config_map_can_be_created_replaced_patched_and_deleted(core, namespace):
-    created = await core.create_namespaced_config_map(namespace, config_map("a"))
+    created = await core.create_namespaced_config_map(namespace, config_map_model(client, "a"))
     patched = await core.patch_namespaced_config_map("a", namespace, {"data": {"led": "1"}})
     assert patched.metadata.uid == created.metadata.uid
     patched.data["led"] = "2"
@@ -53,7 +50,7 @@ async def test_watch_sees_concurrent_writes(core, namespace):
     start = (await core.list_namespaced_config_map(namespace)).metadata.resource_version
 
     async def write() -> None:
-        await core.create_namespaced_config_map(namespace, config_map("a"))
+        await core.create_namespaced_config_map(namespace, config_map_model(client, "a"))
         await core.patch_namespaced_config_map("a", namespace, {"data": {"x": "y"}})
         await core.delete_namespaced_config_map("a", namespace)
 
@@ -92,7 +89,9 @@ async def test_pod_runs_and_is_deleted(core, namespace):
 
 async def test_concurrent_creates_get_distinct_revisions(core, namespace):
     names = [f"c{number:02}" for number in range(40)]
-    created = await asyncio.gather(*(core.create_namespaced_config_map(namespace, config_map(name)) for name in names))
+    created = await asyncio.gather(
+        *(core.create_namespaced_config_map(namespace, config_map_model(client, name)) for name in names)
+    )
     assert len({item.metadata.resource_version for item in created}) == 40
     listed = await core.list_namespaced_config_map(namespace, label_selector="app=test")
     assert [item.metadata.name for item in listed.items] == names

@@ -4,7 +4,7 @@ import pytest
 
 from kube32_sim import Cluster
 from tests.support.kubectl import Kubectl
-from tests.support.objects import container, deployment, pod, with_kind, workload
+from tests.support.objects import container, deployment_manifest, pod, with_kind, workload
 
 pytestmark = pytest.mark.slow
 
@@ -44,7 +44,7 @@ def cluster(request, tmp_path_factory):
         kube32.apply(
             with_kind("Pod", pod("busy", spec={"nodeName": first, "containers": [sleeper, container(name="second")]}))
         )
-        kube32.apply(with_kind("Deployment", deployment("web")))
+        kube32.apply(deployment_manifest("web"))
         kube32.apply({"apiVersion": "apps/v1", "kind": "StatefulSet", **workload("db")})
         kube32.advance("10s")
         yield kube32

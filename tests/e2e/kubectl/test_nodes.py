@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.support import objects
+from tests.support.objects import deployment_manifest
 from tests.support.text import rows, section
 from tests.support.waiting import until
 
@@ -16,17 +16,12 @@ def node(kubectl):
     kubectl("uncordon", "esp32-node-01")
 
 
-def deployment(replicas: int) -> str:
-    template = objects.pod_template("web", containers=[{"name": "web", "image": "web:1"}])
-    return json.dumps(objects.with_kind("Deployment", objects.deployment("web", replicas, template=template)))
-
-
 @pytest.mark.slow
 def test_cordoned_node_receives_no_new_pods(kubectl, node):
     assert kubectl("cordon", node) == f"node/{node} cordoned\n"
     assert rows(kubectl("get", "node", node))[0]["STATUS"] == "Ready,SchedulingDisabled"
     assert section(kubectl("describe", "node", node), "Unschedulable").strip() == "true"
-    kubectl("create", "-f", "-", stdin=deployment(3))
+    kubectl("create", "-f", "-", stdin=json.dumps(deployment_manifest("web", 3)))
     kubectl("rollout", "status", "deployment/web")
     assert {pod["NODE"] for pod in rows(kubectl("get", "pods", "-o", "wide"))} == {"esp32-node-02"}
     assert kubectl("uncordon", node) == f"node/{node} uncordoned\n"
@@ -34,7 +29,7 @@ def test_cordoned_node_receives_no_new_pods(kubectl, node):
 
 
 def test_drain_moves_deployment_pods_to_other_node(kubectl, node):
-    kubectl("create", "-f", "-", stdin=deployment(4))
+    kubectl("create", "-f", "-", stdin=json.dumps(deployment_manifest("web", 4)))
     kubectl("rollout", "status", "deployment/web")
     before = {pod["NODE"] for pod in rows(kubectl("get", "pods", "-o", "wide"))}
     assert before == {"esp32-node-01", "esp32-node-02"}
@@ -48,7 +43,7 @@ def test_drain_moves_deployment_pods_to_other_node(kubectl, node):
 @pytest.mark.parametrize("min_available", [2, 3])
 @pytest.mark.slow
 def test_drain_respects_disruption_budget(kubectl, node, min_available):
-    kubectl("create", "-f", "-", stdin=deployment(4))
+    kubectl("create", "-f", "-", stdin=json.dumps(deployment_manifest("web", 4)))
     kubectl("create", "pdb", "web", "--selector=app=web", f"--min-available={min_available}")
     kubectl("rollout", "status", "deployment/web")
     until(lambda: budget(kubectl) == (4, 4, 4 - min_available), "all pods counted")

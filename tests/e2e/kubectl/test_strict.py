@@ -5,7 +5,7 @@ import json
 import pytest
 
 from tests.support.kubectl import Kubectl
-from tests.support.objects import deployment, with_kind
+from tests.support.objects import deployment_manifest
 
 
 @pytest.mark.slow
@@ -13,7 +13,7 @@ def test_client_side_apply_works_and_server_side_apply_fails(start_server, tmp_p
     with start_server("--strict", "--clock", "virtual") as server:
         kubectl = Kubectl(server.kubeconfig, tmp_path)
         for replicas, outcome in ((1, "created"), (2, "configured")):
-            manifest = json.dumps(with_kind("Deployment", deployment("web", replicas)))
+            manifest = json.dumps(deployment_manifest("web", replicas))
             assert (
                 kubectl.run_without_warnings("apply", "-f", "-", stdin=manifest) == f"deployment.apps/web {outcome}\n"
             )

@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync.operations import ClusterOperations
 from tests.support.kubectl import Kubectl
-from tests.support.objects import deployment, with_kind, workload
+from tests.support.objects import deployment_manifest, workload
 from tests.support.waiting import NEVER, eventually
 
 pytestmark = pytest.mark.parametrize("profile", ["kube32", pytest.param("kubernetes", marks=pytest.mark.slow)])
@@ -170,7 +170,7 @@ async def test_replaced_object_counts_as_deleted_but_a_relabeled_one_does_not(
 async def test_waits_follow_the_controllers(profile: Any, kubectl: Kubectl) -> None:
     async with Cluster(profile=profile, clock="virtual", kubeconfig=kubectl.kubeconfig) as running:
         cluster = ClusterOperations(running)
-        await cluster.create(with_kind("Deployment", deployment("web", progressDeadlineSeconds=20)))
+        await cluster.create(deployment_manifest("web", progressDeadlineSeconds=20))
         await cluster.wait_for("deployments", "rollout")
         await cluster.patch("deploy/web", {"spec": {"replicas": 10}})
         [web] = await cluster.wait_for("deploy/web", "condition=Available")

@@ -9,10 +9,9 @@ from typing import Any
 
 import pytest
 
-from tests.support import objects
 from tests.support.etcd import Etcd
 from tests.support.http import Http
-from tests.support.objects import job
+from tests.support.objects import deployment, job, pod_template, with_metadata
 from tests.support.replicas import (
     LEASE,
     STABLE,
@@ -31,13 +30,7 @@ PODS = "/api/v1/namespaces/default/pods"
 def template(image: str, app: str, **fields: Any) -> dict[str, Any]:
     resources = {"requests": {"memory": "8Ki"}}
     spec = {"containers": [{"name": "c", "image": image, "resources": resources}], **fields}
-    return {"metadata": {"labels": {"app": app}, "annotations": {"sim.kube32.io/run-seconds": "1"}}, "spec": spec}
-
-
-def deployment(replicas: int, image: str, name: str = "web") -> dict[str, Any]:
-    pods = template(image, name)
-    del pods["metadata"]["annotations"]
-    return objects.deployment(name, replicas, template=pods)
+    return pod_template(app, **spec)
 
 
 def images(client: Http, app: str = "web") -> list[str]:
@@ -55,9 +48,12 @@ def test_rollout_and_job_complete_exactly_once_after_leader_is_killed(tmp_path: 
         first = replicas.leader()
         client, other = (replica.http() for replica in replicas.others(first))
         recorder = PodWatchRecorder(replicas.others(first)[0].url, "default")
-        client.post(DEPLOYMENTS, deployment(6, "old"))
+        client.post(DEPLOYMENTS, deployment("web", 6, template=template("old", "web")))
         until(lambda: images(client) == ["old"] * 6, "the Deployment runs")
-        other.post(JOBS, job("work", template("i", "work", restartPolicy="Never"), completions=9, parallelism=3))
+        work = with_metadata(
+            template("i", "work", restartPolicy="Never"), annotations={"sim.kube32.io/run-seconds": "1"}
+        )
+        other.post(JOBS, job("work", work, completions=9, parallelism=3))
         gate = {"rollout": "allowed"}  # The rollout cannot finish until the nodes have this label.
         spec = template("new", "web", nodeSelector=gate)["spec"]
         other("PATCH", f"{DEPLOYMENTS}/web", {"spec": {"template": {"spec": spec}}})
@@ -101,7 +97,7 @@ def test_stopped_leader_releases_lease_immediately(tmp_path: Path, etcd: Etcd) -
         assert replicas.leader() is second
         assert not second.has_logged(f"new leader elected: {holder(client)}"), "the leader logs another message"
         until(lambda: _election_events(client) >= {("became leader", before)}, "an election event is recorded")
-        client.post(DEPLOYMENTS, deployment(2, "i"))
+        client.post(DEPLOYMENTS, deployment("web", 2))
         until(lambda: len(client.get(PODS)["items"]) == 2, "controllers run")
 
 
@@ -118,12 +114,12 @@ def test_paused_leader_creates_no_pods_after_takeover(tmp_path: Path, etcd: Etcd
         client = second.http()
         recorder = PodWatchRecorder(second.url, "default")
         before = until(lambda: holder(client), "the lease is visible")
-        client.post(DEPLOYMENTS, deployment(2, "i", "early"))
+        client.post(DEPLOYMENTS, deployment("early", 2))
         until(lambda: images(client, "early") == ["i"] * 2, "controllers run")
 
         first.signal(signal.SIGSTOP)
         try:
-            client.post(DEPLOYMENTS, deployment(3, "i", "late"))
+            client.post(DEPLOYMENTS, deployment("late", 3))
             expire_lease(client)
             client("PATCH", f"{DEPLOYMENTS}/early", {"spec": {"replicas": 1}})
             until(lambda: images(client, "late") == ["i"] * 3, "the new leader creates the pods")

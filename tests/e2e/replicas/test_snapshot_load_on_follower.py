@@ -10,9 +10,9 @@ from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import PODS, Resource
 from tests.support.etcd import Etcd
-from tests.support.objects import deployment
+from tests.support.objects import deployment, namespaced_config_map
 from tests.support.replicas import ELECTION
-from tests.support.snapshots import config_map, load_objects, owner_reference, save_all
+from tests.support.snapshots import load_objects, owner_reference, save_all
 from tests.support.waiting import eventually
 
 DEPLOYMENTS = Resource("apps", "v1", "deployments")
@@ -34,10 +34,10 @@ async def build_snapshot() -> Sequence[JsonObject]:
         header, *objects = await save_all(cluster)
     references = [owner_reference("owner", OWNER)]
     dependents = [
-        config_map(f"kid-{number}", uid=f"00000000-0000-4000-8000-{number:012}", ownerReferences=references)
+        namespaced_config_map(f"kid-{number}", uid=f"00000000-0000-4000-8000-{number:012}", ownerReferences=references)
         for number in range(DEPENDENTS)
     ]
-    return [header, *objects, *dependents, config_map("owner", uid=OWNER)]
+    return [header, *objects, *dependents, namespaced_config_map("owner", uid=OWNER)]
 
 
 @pytest.mark.slow
@@ -56,7 +56,7 @@ async def test_load_on_follower_neither_duplicates_pods_nor_collects_dependents(
         assert seen == pods
         await follower.client.create(DEPLOYMENTS, "default", deployment("after", 1))
         await follower.client.create(
-            MAPS, "default", config_map("stray", ownerReferences=[owner_reference("none", "x")])
+            MAPS, "default", namespaced_config_map("stray", ownerReferences=[owner_reference("none", "x")])
         )
         await eventually(lambda: available(leader, "after", 1), "controllers resume")
         await eventually(lambda: leader.store.get(("", "configmaps"), "default/stray") is None, "the collector resumes")

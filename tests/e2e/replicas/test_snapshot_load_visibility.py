@@ -10,7 +10,8 @@ from kube32_sim import Cluster
 from kube32_sim.client import Resource
 from kube32_sim.storage.interface import TransactionConflictError
 from tests.support.etcd import Etcd
-from tests.support.snapshots import config_map, load_objects
+from tests.support.objects import namespaced_config_map
+from tests.support.snapshots import load_objects
 from tests.support.waiting import eventually
 
 SERVICES = Resource("", "v1", "services")
@@ -36,7 +37,7 @@ async def test_load_invalidates_guard_held_by_other_replica(etcd: Etcd, obj: dic
     async with Cluster(**common) as loader, Cluster(**common) as other, other.store.guard(subject):
         await load_objects(loader, [obj])
         with pytest.raises(TransactionConflictError):
-            await other.store.create(("", "configmaps"), "default/late", config_map("late"))
+            await other.store.create(("", "configmaps"), "default/late", namespaced_config_map("late"))
 
 
 @pytest.mark.slow

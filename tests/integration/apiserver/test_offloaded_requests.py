@@ -34,7 +34,7 @@ from kube32_sim.client import Resource
 from kube32_sim.features.preview import resource as previews
 from kube32_sim.features.snapshot.importer.validation import ImportValidator
 from tests.support import crds, policies
-from tests.support.objects import config_map, config_map_manifest, deployment, manifest, with_kind
+from tests.support.objects import config_map, config_map_manifest, deployment_manifest, manifest
 from tests.support.waiting import WAIT_TIMEOUT
 
 MAPS, NAMESPACES = Resource("", "v1", "configmaps"), Resource("", "v1", "namespaces")
@@ -87,7 +87,7 @@ async def send(cluster: Cluster, method: str, path: str, body: Any, content_type
             previews.CapturedState,
             "decode",
             f"{SIM}/schedulingpreviews",
-            {"spec": {"objects": [with_kind("Deployment", deployment("web", 2))]}},
+            {"spec": {"objects": [deployment_manifest("web", 2)]}},
         ),
         (
             ImportValidator,

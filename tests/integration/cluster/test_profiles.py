@@ -13,8 +13,8 @@ from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import CommandError
 from kube32_sim.storage.interface import StoreError
 from kube32_sim.testing.options import build_options
-from tests.support.objects import container, node, pod, service
-from tests.support.snapshots import config_map, load_objects, save_all
+from tests.support.objects import container, namespaced_config_map, node, pod, service
+from tests.support.snapshots import load_objects, save_all
 
 BARE: dict[str, Any] = {"nodes": 0, "controllers": "none", "clock": "virtual"}
 SLICES = Resource("discovery.k8s.io", "v1", "endpointslices")
@@ -77,8 +77,8 @@ async def test_snapshot_of_another_profile_is_rejected() -> None:
         assert (await save_all(cluster))[0]["spec"]["profile"] == "kubernetes"
         for header in ({"profile": "kube32"}, {"foreign": False}):
             with pytest.raises(CommandError, match="start the server with --profile kube32"):
-                await load_objects(cluster, [config_map("c")], dict(header))
-        assert (await load_objects(cluster, [config_map("c")], {"foreign": True})).loaded == 1
+                await load_objects(cluster, [namespaced_config_map("c")], dict(header))
+        assert (await load_objects(cluster, [namespaced_config_map("c")], {"foreign": True})).loaded == 1
 
 
 def test_pytest_marker_overrides_profile_setting(tmp_path: Path) -> None:

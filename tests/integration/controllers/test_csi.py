@@ -30,12 +30,6 @@ CAPACITIES = Resource("storage.k8s.io", "v1", "csistoragecapacities")
 GROWN = {"requests": {"storage": "2Gi"}}
 
 
-@pytest.fixture
-async def sim():
-    async with upstream_cluster() as sim:
-        yield sim
-
-
 def storage_class(provisioner=SIMULATED_DRIVER, **fields):
     defaults = {"provisioner": provisioner, "volumeBindingMode": "WaitForFirstConsumer", "allowVolumeExpansion": True}
     return {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "disk"}} | defaults | fields

@@ -12,7 +12,8 @@ from kube32_sim.client import AUTOSCALERS, DEPLOYMENTS, NAMESPACES, PODS, REPLIC
 from kube32_sim.client.http import HttpClient
 from tests.support import objects
 from tests.support.batches import run_in_small_steps
-from tests.support.snapshots import config_map, load_objects, owner_reference
+from tests.support.objects import namespaced_config_map
+from tests.support.snapshots import load_objects, owner_reference
 
 COUNT = 700
 CONFIG_MAPS, QUOTAS = Resource("", "v1", "configmaps"), Resource("", "v1", "resourcequotas")
@@ -105,7 +106,7 @@ async def test_pod_security_checks_one_pod_of_each_owner_first(monkeypatch):
     monkeypatch.setattr(pod_security, "MAX_CHECKED_PODS", 2)
     metadata = {"name": "zeta", "namespace": "large"}
     violating = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": objects.pod_spec(hostPID=True)}
-    others = [config_map("root", "large", "u0"), violating]
+    others = [namespaced_config_map("root", "large", uid="u0"), violating]
     async with large_namespace(others=others, ownerReferences=[owner_reference("root", "u0")]) as cluster:
         request = WriteRequest(cluster.registry.table.get_by_group_resource(("", "namespaces")), "", "large")
         namespace = cluster.registry.get(request).copy()
@@ -127,8 +128,8 @@ async def test_namespace_controller_counts_finalizers_in_batches(monkeypatch):
 @pytest.mark.parametrize("blocking", [False, True])
 async def test_foreground_deletion_does_not_decode_terminating_dependents(blocking):
     owners = [
-        config_map("root", "large", "u0"),
-        config_map("web", "large", "u1", ownerReferences=[owner_reference("root", "u0")]),
+        namespaced_config_map("root", "large", uid="u0"),
+        namespaced_config_map("web", "large", uid="u1", ownerReferences=[owner_reference("root", "u0")]),
     ]
     references = [owner_reference("web", "u1") | {"blockOwnerDeletion": blocking}]
     async with large_namespace(others=owners, ownerReferences=references, **TERMINATING) as cluster:
@@ -147,7 +148,11 @@ async def test_scaling_down_reads_pods_of_sibling_replica_sets_in_batches():
             "metadata": metadata,
         }
 
-    others = [config_map("root", "large", "u0"), build_replica_set("web", COUNT), build_replica_set("old", 2)]
+    others = [
+        namespaced_config_map("root", "large", uid="u0"),
+        build_replica_set("web", COUNT),
+        build_replica_set("old", 2),
+    ]
     owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web", "uid": "web", "controller": True}
     async with large_namespace(others=others, ownerReferences=[owner]) as cluster:
         assert len(cluster.store.list_by_owner("old")) == 2

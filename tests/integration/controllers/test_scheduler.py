@@ -14,7 +14,7 @@ from kube32_sim.client.runtime.controller import Create, Emit, Patch, Update
 from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
 from tests.support import objects
 from tests.support.control_plane import control_plane
-from tests.support.scheduling_objects import defaulted_pod, node
+from tests.support.scheduling_objects import defaulted_pod, stored_node
 
 NODE_RESOURCES = {"memory": "100Ki", "esp32.io/gpio": "10"}
 NOW = "2026-01-01T00:00:10Z"
@@ -34,7 +34,7 @@ def scheduler_with(*nodes):
 
 def test_create_binds_pod_and_emits_scheduled_event():
     obj = defaulted_pod("p", {"memory": "10Ki"})
-    events = scheduler_with(node("a", allocatable=NODE_RESOURCES)).bind_on_create(obj, NOW)
+    events = scheduler_with(stored_node("a", allocatable=NODE_RESOURCES)).bind_on_create(obj, NOW)
     assert obj["spec"]["nodeName"] == "a"
     assert obj["status"] == {
         "phase": "Pending",
@@ -48,7 +48,7 @@ def test_create_binds_pod_and_emits_scheduled_event():
 
 def test_create_marks_oversized_pod_unschedulable():
     obj = defaulted_pod("p", {"memory": "1Mi"})
-    (event,) = scheduler_with(node("a", allocatable=NODE_RESOURCES)).bind_on_create(obj, NOW)
+    (event,) = scheduler_with(stored_node("a", allocatable=NODE_RESOURCES)).bind_on_create(obj, NOW)
     assert "nodeName" not in obj["spec"]
     assert condition(obj) == {
         "type": "PodScheduled",
@@ -64,7 +64,7 @@ def test_create_marks_oversized_pod_unschedulable():
 def test_bound_pod_skips_scheduling():
     obj = defaulted_pod("p", nodeName="elsewhere")
     before = {**obj["spec"]}, {**obj["status"]}
-    assert scheduler_with(node("a", allocatable=NODE_RESOURCES)).bind_on_create(obj, NOW) == []
+    assert scheduler_with(stored_node("a", allocatable=NODE_RESOURCES)).bind_on_create(obj, NOW) == []
     assert (obj["spec"], obj["status"]) == before
 
 
@@ -118,7 +118,7 @@ def sweep_keys(scheduler):
 
 
 def test_sweep_returns_pods_with_changed_outcome_in_creation_order():
-    scheduler = scheduler_with(node("a", allocatable=NODE_RESOURCES))
+    scheduler = scheduler_with(stored_node("a", allocatable=NODE_RESOURCES))
     pods = [
         defaulted_pod("z", {"memory": "1Mi"}, created="2026-01-01T00:00:00Z"),
         defaulted_pod("a", {"memory": "1Mi"}, created=NOW),
@@ -129,15 +129,15 @@ def test_sweep_returns_pods_with_changed_outcome_in_creation_order():
     assert sweep_keys(scheduler) == ["default/z", "default/a"]
     scheduler._attempt_counts = {("uid-z", 1): 1, ("uid-a", 1): 1}
     assert sweep_keys(scheduler) == []
-    scheduler.cache.put_node(node("a", allocatable={**NODE_RESOURCES, "memory": "90Ki"}), 20)
+    scheduler.cache.put_node(stored_node("a", allocatable={**NODE_RESOURCES, "memory": "90Ki"}), 20)
     assert sweep_keys(scheduler) == []
-    scheduler.cache.put_node(node("a", allocatable=NODE_RESOURCES, unschedulable=True), 21)
+    scheduler.cache.put_node(stored_node("a", allocatable=NODE_RESOURCES, unschedulable=True), 21)
     assert sweep_keys(scheduler) == ["default/z", "default/a"]
-    scheduler.cache.put_node(node("a", allocatable={"memory": "2Mi"}), 22)
+    scheduler.cache.put_node(stored_node("a", allocatable={"memory": "2Mi"}), 22)
     assert sweep_keys(scheduler) == ["default/z", "default/a"]
     smaller = defaulted_pod("a", {"memory": "1Ki"}, created=NOW)
     smaller["metadata"]["generation"] = 2
-    scheduler.cache.put_node(node("a", allocatable=NODE_RESOURCES), 23)
+    scheduler.cache.put_node(stored_node("a", allocatable=NODE_RESOURCES), 23)
     assert sweep_keys(scheduler) == []
     scheduler.cache.put_pod(smaller, 24)
     assert sweep_keys(scheduler) == ["default/a"]
@@ -145,7 +145,7 @@ def test_sweep_returns_pods_with_changed_outcome_in_creation_order():
 
 def test_sweep_limits_failures_per_pass_and_resumes(monkeypatch):
     monkeypatch.setattr("kube32_controllers.common.scheduler.MAX_FAILURES_PER_PASS", 4)
-    scheduler = scheduler_with(node("a", allocatable=NODE_RESOURCES))
+    scheduler = scheduler_with(stored_node("a", allocatable=NODE_RESOURCES))
     for number in range(10):
         scheduler.cache.put_pod(defaulted_pod(f"p{number}", {"memory": "1Mi"}), 10 + number)
     reported = []
@@ -164,7 +164,7 @@ def test_sweep_limits_failures_per_pass_and_resumes(monkeypatch):
 
 
 async def add_node(plane, name, **args):
-    obj = node(name, allocatable=NODE_RESOURCES, capacity=NODE_RESOURCES, **args)
+    obj = stored_node(name, allocatable=NODE_RESOURCES, capacity=NODE_RESOURCES, **args)
     status = obj.pop("status")
     del obj["metadata"]["uid"]
     created = await plane.client.create(NODES, "", obj)

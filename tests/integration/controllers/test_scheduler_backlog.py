@@ -10,7 +10,7 @@ from kube32_controllers.common.scheduler import BATCH_SIZE, MAX_FAILURES_PER_PAS
 from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.client import EVENTS, NODES, PODS
 from tests.support.control_plane import control_plane
-from tests.support.scheduling_objects import container, defaulted_pod, node
+from tests.support.scheduling_objects import container, defaulted_pod, stored_node
 
 
 class WorkCounter:
@@ -55,7 +55,7 @@ async def create_pending_pods(plane, count, *, distinct=False, message=""):
 
 
 async def add_node(plane, name, memory, **args):
-    obj = node(name, allocatable={"memory": memory}, capacity={"memory": memory}, **args)
+    obj = stored_node(name, allocatable={"memory": memory}, capacity={"memory": memory}, **args)
     del obj["metadata"]["uid"]
     await plane.client.create(NODES, "", obj)
 

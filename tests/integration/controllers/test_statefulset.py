@@ -13,12 +13,6 @@ GATE = "example.com/healthy"
 STORAGE = {"volumeClaimTemplates": [objects.claim_manifest("data")]}
 
 
-@pytest.fixture
-async def sim():
-    async with upstream_cluster() as sim:
-        yield sim
-
-
 def template(image):
     return objects.pod_template("cache", containers=[objects.container(image=image)])
 

@@ -9,12 +9,6 @@ from tests.support import objects
 from tests.support.objects import claim_manifest
 
 
-@pytest.fixture
-async def sim():
-    async with upstream_cluster() as sim:
-        yield sim
-
-
 def volume(name, size="2Gi", path="/data", **spec):
     defaults = {"storageClassName": "manual", "accessModes": ["ReadWriteOnce"], "hostPath": {"path": path}}
     return objects.manifest("PersistentVolume", name, spec={**defaults, "capacity": {"storage": size}, **spec})

@@ -34,9 +34,9 @@ def reference(module):
     return {"kube32.io/wasm-sha256": digest(module), "kube32.io/wasm-size": str(len(module))}
 
 
-def deployment(module, name="web", replicas=1):
+def wasm_deployment(module, name="web", replicas=1):
     template = wasm_pod("", labels={"app": name}, annotations=inline(module))
-    return objects.with_kind("Deployment", objects.deployment(name, replicas, template=template))
+    return objects.deployment_manifest(name, replicas, template=template)
 
 
 async def download(cluster, module):
@@ -60,7 +60,7 @@ async def test_inline_module_manifest_runs_and_is_served_by_digest(cluster, api)
 @also_strict
 async def test_client_side_apply_of_large_module_is_idempotent(cluster, api):
     module = MODULE * 1200
-    body = deployment(module)
+    body = wasm_deployment(module)
     body["metadata"]["annotations"] = {LAST_APPLIED: json.dumps(body)}
     assert (await api("POST", DEPLOYMENT_PATH, body)).status == 201
     await cluster.advance(5)
@@ -77,10 +77,10 @@ async def test_client_side_apply_of_large_module_is_idempotent(cluster, api):
 async def test_server_side_apply_stores_modules_and_is_idempotent(cluster, api):
     path, media = f"{DEPLOYMENT_PATH}/web?fieldManager=test", "application/apply-patch+yaml"
     for module in (MODULE, b"second"):
-        first = (await api("PATCH", path, deployment(module), Content_Type=media)).json()
+        first = (await api("PATCH", path, wasm_deployment(module), Content_Type=media)).json()
         assert first["spec"]["template"]["metadata"]["annotations"] == reference(module)
         assert await download(cluster, module) == module
-    assert (await api("PATCH", path, deployment(module), Content_Type=media)).json() == first
+    assert (await api("PATCH", path, wasm_deployment(module), Content_Type=media)).json() == first
 
 
 async def test_wrapped_unpadded_and_url_safe_base64_is_accepted(api):
@@ -112,7 +112,7 @@ async def test_status_write_cannot_set_malformed_annotations(cluster, api):
 
 @also_strict
 async def test_workload_status_write_cannot_set_a_module(api):
-    await api("POST", DEPLOYMENT_PATH, deployment(MODULE))
+    await api("POST", DEPLOYMENT_PATH, wasm_deployment(MODULE))
     patch = {"metadata": {"annotations": {BASE64: "!"}}}
     status = (await api("PATCH", f"{DEPLOYMENT_PATH}/web/status", patch, **MERGE)).json()
     assert (status.get("code"), f"metadata.annotations[{BASE64}]" in status["message"]) == (422, True)
@@ -181,7 +181,7 @@ async def test_strict_store_counts_each_referenced_module_once():
 
 
 async def test_only_referenced_and_recent_modules_are_retained(cluster):
-    await cluster.client.create(DEPLOYMENTS, "default", deployment(MODULE, replicas=0))
+    await cluster.client.create(DEPLOYMENTS, "default", wasm_deployment(MODULE, replicas=0))
     await cluster.client.create(PODS, "default", wasm_pod())
     modules = [bytes([number]) for number in range(20)]
     for module in modules:

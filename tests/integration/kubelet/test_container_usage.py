@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
@@ -11,18 +9,12 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import AUTOSCALERS, DEPLOYMENTS, Resource
 from kube32_sim.cluster.sync.behaviors import build_behavior
 from tests.support.objects import deployment, pod_template
-from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
+from tests.support.pod_cluster import PodCluster, container
 
 NODE = "linux-0"
 POD_METRICS = Resource("metrics.k8s.io", "v1beta1", "pods")
 NODE_METRICS = Resource("metrics.k8s.io", "v1beta1", "nodes")
 SMALL = {"cpu": "100m", "memory": "10Mi"}
-
-
-@pytest.fixture
-async def pods() -> AsyncIterator[PodCluster]:
-    async with running_pod_cluster() as cluster:
-        yield cluster
 
 
 async def read_usage(pods: PodCluster) -> dict[str, JsonObject]:

@@ -2,21 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import PODS
-from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
+from tests.support.pod_cluster import PodCluster, container
 
 KEEP: JsonObject = {"finalizers": ["example.com/keep"]}
-
-
-@pytest.fixture
-async def pods() -> AsyncIterator[PodCluster]:
-    async with running_pod_cluster() as cluster:
-        yield cluster
 
 
 def shell(script: str) -> JsonObject:

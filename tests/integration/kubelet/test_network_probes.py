@@ -1,22 +1,14 @@
 """HTTP, TCP and gRPC probes of pods in which nothing can be listening."""
 
-from collections.abc import AsyncIterator
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
+from tests.support.pod_cluster import PodCluster, container
 
 HTTP = {"httpGet": {"port": 80, "path": "/ready"}, "failureThreshold": 1}
 SLEEP = {"image": "busybox", "command": ["sleep", "infinity"]}
 PAUSE = {"image": "registry.k8s.io/pause:3.10"}
 LAUNCHER = {"command": ["sh", "-c", "echo starting; exec server"]}
-
-
-@pytest.fixture
-async def pods() -> AsyncIterator[PodCluster]:
-    async with running_pod_cluster() as cluster:
-        yield cluster
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
 from typing import Any
 
 import pytest
@@ -16,12 +15,6 @@ from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
 NODE = "linux-0"
 CRITICAL = {"priorityClassName": "system-node-critical"}
 SCRATCH = {"volumeMounts": [{"name": "scratch", "mountPath": "/scratch"}]}
-
-
-@pytest.fixture
-async def pods() -> AsyncIterator[PodCluster]:
-    async with running_pod_cluster() as cluster:
-        yield cluster
 
 
 def with_memory(request: str = "64Mi") -> JsonObject:

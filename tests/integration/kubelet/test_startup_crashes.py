@@ -2,22 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
+from tests.support.pod_cluster import PodCluster, container
 from tests.support.scripts import list_notices, script
 
 HTTP = {"httpGet": {"port": 80}}
 CRASH = {"runs": [{"exitCode": 1}]}
-
-
-@pytest.fixture
-async def pods() -> AsyncIterator[PodCluster]:
-    async with running_pod_cluster() as cluster:
-        yield cluster
 
 
 def was_ready(pods: PodCluster) -> bool:

@@ -289,7 +289,7 @@ async def test_pod_deleted_on_unreachable_node_is_replaced_after_recovery(env: C
     assert after[lost]["metadata"]["uid"] != before["metadata"]["uid"]
 
 
-async def create_errors(env: ClusterEnv, body: JsonObject) -> list[tuple[str, str]]:
+async def get_rejection_causes(env: ClusterEnv, body: JsonObject) -> list[tuple[str, str]]:
     with pytest.raises(ApiError) as caught:
         await create(env, body)
     assert (caught.value.code, caught.value.reason) == (422, "Invalid")
@@ -299,7 +299,7 @@ async def create_errors(env: ClusterEnv, body: JsonObject) -> list[tuple[str, st
 @pytest.mark.upstream
 @pytest.mark.parametrize("policy", ["Never", "OnFailure"])
 async def test_restart_policy_other_than_always_is_rejected(env: ClusterEnv, policy: str):
-    assert await create_errors(env, daemonset(pod={"restartPolicy": policy})) == [
+    assert await get_rejection_causes(env, daemonset(pod={"restartPolicy": policy})) == [
         ("spec.template.spec.restartPolicy", f'Unsupported value: "{policy}": supported values: "Always"')
     ]
 
@@ -319,7 +319,7 @@ async def test_restart_policy_defaults_to_always_and_cannot_change(env: ClusterE
 async def test_selector_must_match_template_and_is_immutable(env: ClusterEnv):
     other = {"matchLabels": {"app": "other"}}
     mismatch = "`selector` does not match template `labels`"
-    assert await create_errors(env, daemonset(selector=other)) == [
+    assert await get_rejection_causes(env, daemonset(selector=other)) == [
         ("spec.template.metadata.labels", f'Invalid value: {{"app":"it"}}: {mismatch}')
     ]
     await create(env)

@@ -14,6 +14,7 @@ from kubernetes import client, config, watch
 from kube32_sim.apimachinery.serializer import protobuf
 from kube32_sim.features import request_log
 from kube32_sim.testing import Kube32, matching
+from tests.support.objects import config_map_manifest
 
 PROTOBUF = "application/vnd.kubernetes.protobuf"
 
@@ -24,10 +25,6 @@ pytestmark = pytest.mark.kube32(clock="virtual")
 def api(kube32: Kube32) -> Iterator[client.CoreV1Api]:
     with config.new_client_from_config() as api_client:
         yield client.CoreV1Api(api_client)
-
-
-def config_map(name: str) -> dict[str, object]:
-    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": {"color": "red"}}
 
 
 @contextmanager
@@ -49,14 +46,18 @@ def repeating(send: object) -> Iterator[None]:
 
 
 def test_requests_hold_the_body_and_outcome_of_reads_and_writes(kube32: Kube32, api: client.CoreV1Api) -> None:
-    kube32.create(config_map("by-fixture"))
-    api.create_namespaced_config_map("default", config_map("a"))
+    kube32.create(config_map_manifest("by-fixture"))
+    api.create_namespaced_config_map("default", config_map_manifest("a", color="red"))
     api.patch_namespaced_config_map("a", "default", {"data": {"color": "blue"}})
     with pytest.raises(client.ApiException):
         api.read_namespaced_pod_status("gone", "kube-system")
 
     create, patch, get = kube32.requests()
-    assert (str(create), create.code, create.body) == ("create configmaps/a in default", 201, config_map("a"))
+    assert (str(create), create.code, create.body) == (
+        "create configmaps/a in default",
+        201,
+        config_map_manifest("a", color="red"),
+    )
     assert patch.body == {"data": {"color": "blue"}}
     assert (get.subresource, get.code, get.message) == ("status", 404, 'pods "gone" not found')
 
@@ -85,14 +86,14 @@ def test_protobuf_and_yaml_bodies_are_logged_as_json(kube32: Kube32) -> None:
 
 @pytest.mark.parametrize("body", [b"\xff", b"a: [", b"[" * 5000], ids=["binary", "unclosed", "deep"])
 def test_malformed_patch_is_rejected_and_logged_without_a_body(kube32: Kube32, body: bytes) -> None:
-    kube32.create(config_map("a"))
+    kube32.create(config_map_manifest("a", color="red"))
     assert send(kube32, "PATCH", "configmaps/a", body, "application/merge-patch+json") == 400
     assert [(request.code, request.body) for request in kube32.requests()] == [(400, None)]
 
 
 def test_requests_are_filtered_and_cleared(kube32: Kube32, api: client.CoreV1Api) -> None:
-    api.create_namespaced_config_map("default", config_map("a"))
-    api.create_namespaced_config_map("kube-system", config_map("b"))
+    api.create_namespaced_config_map("default", config_map_manifest("a", color="red"))
+    api.create_namespaced_config_map("kube-system", config_map_manifest("b"))
     api.list_node()
     assert [request.name for request in kube32.requests("create")] == ["a", "b"]
     assert [request.name for request in kube32.requests(reference="cm/b")] == ["b"]
@@ -125,7 +126,7 @@ def test_overflow_is_reported_if_it_lost_matching_requests(
     monkeypatch.setattr(request_log, "MAX_REQUESTS", 2)
     api.list_node()
     api.list_node()
-    api.create_namespaced_config_map("default", config_map("a"))
+    api.create_namespaced_config_map("default", config_map_manifest("a", color="red"))
     assert len(kube32.requests("create")) == 1
     with pytest.raises(RuntimeError, match="overflowed"):
         kube32.requests("list", "nodes")
@@ -137,13 +138,13 @@ def test_quiet_settle_waits_for_a_chain_of_reactions(kube32: Kube32, api: client
             name = event["object"].metadata.name
             if len(name) == 20:
                 return
-            api.create_namespaced_config_map("default", config_map(f"{name}x"))
+            api.create_namespaced_config_map("default", config_map_manifest(f"{name}x"))
 
     with ThreadPoolExecutor() as pool:
         controller = pool.submit(control)
         kube32.wait_for_watch("configmaps")
         assert [request.code for request in kube32.requests("watch")] == [None]
-        kube32.create(config_map("x"))
+        kube32.create(config_map_manifest("x"))
         kube32.settle(quiet="1s")
         assert len(kube32.list("configmaps")) == 20
         controller.result()

@@ -9,7 +9,7 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from tests.support.certificates import encode_request
-from tests.support.strategies import NOW, error_texts, run_create, run_update
+from tests.support.strategies import NOW, create_errors, run_create, run_update, update_errors
 
 ADMISSION = "admissionregistration.k8s.io/v1"
 RULE = {"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"]}
@@ -24,10 +24,6 @@ WEBHOOK: JsonObject = {
 
 def build_object(api_version: str, kind: str, **fields: Any) -> JsonObject:
     return {"apiVersion": api_version, "kind": kind, "metadata": {"name": "o"}} | fields
-
-
-def create_errors(body: JsonObject) -> list[str]:
-    return error_texts(run_create(body)[1])
 
 
 @pytest.mark.parametrize(
@@ -214,7 +210,7 @@ def test_issued_certificate_is_immutable() -> None:
     issued, errors = run_update(old, request() | {"status": {"certificate": pem("CERTIFICATE")}}, "status")
     assert errors == []
     reissue = request() | {"status": {"certificate": base64.b64encode(b"other").decode()}}
-    assert error_texts(run_update(issued, reissue, "status")[1]) == [
+    assert update_errors(issued, reissue, "status") == [
         'status.certificate: Invalid value: "<certificate data>": must contain at least one CERTIFICATE PEM block',
         "status.certificate: Forbidden: updates may not modify existing certificate content",
     ]

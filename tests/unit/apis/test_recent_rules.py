@@ -9,7 +9,7 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.printers import get_columns
 from tests.support.objects import service_manifest
-from tests.support.strategies import error_texts, run_create
+from tests.support.strategies import create_errors, run_create
 
 
 def quota(hard: dict[str, str]) -> JsonObject:
@@ -44,7 +44,7 @@ def test_valid_create_returns_expected_warnings(body: JsonObject, expected: list
 
 
 def test_csi_driver_cannot_receive_tokens_in_secrets_without_requesting_any() -> None:
-    (error,) = error_texts(run_create(driver(serviceAccountTokenInSecrets=True))[1])
+    (error,) = create_errors(driver(serviceAccountTokenInSecrets=True))
     assert error.endswith("serviceAccountTokenInSecrets is set but no tokenRequests are specified")
 
 

@@ -35,10 +35,6 @@ def job_pod(job, phase="Running", *, index=None, tracked=True, node="a", **optio
     return pod
 
 
-def actions_of(result, kind):
-    return [action for action in result.actions if isinstance(action, kind)]
-
-
 def merge(target, patch):
     for key, value in patch.items():
         if value is None:

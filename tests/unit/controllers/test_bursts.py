@@ -17,6 +17,7 @@ from kube32_sim.client.runtime.controller import Create, Delete, Emit, Patch
 from tests.support.workload_objects import (
     NOW,
     FakeLister,
+    actions_of,
     deployment_pod,
     make_daemonset,
     make_deployment,
@@ -31,10 +32,6 @@ MAX_INT32 = 2**31 - 1
 
 def compute_budget(owner, desired, pods):
     return compute_creation_budget(owner, desired, [pod["spec"].get("nodeName", "") for pod in pods])
-
-
-def actions_of(result, kind):
-    return [action for action in result.actions if isinstance(action, kind)]
 
 
 def pods_of(deployment, number, **options):

@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.util.causes import Cause, ObjectRef, Placement
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Create, Delete, Update
-from tests.support.scheduling_objects import defaulted_pod, node
+from tests.support.scheduling_objects import defaulted_pod, stored_node
 from tests.support.workload_objects import NOW, make_deployment, make_node, owned_pod, reconcile_daemonset
 from tests.unit.controllers.job_helpers import job_pod
 
@@ -109,7 +109,7 @@ def test_job_pod_deletions_have_specific_causes(spec, phases, reason):
 
 
 def test_lost_node_causes_report_lease_expiry_and_taint():
-    update, patch, _ = reconcile_node(NodeObservation(node("n"), NOW - 1, None), 15.0, NOW).actions
+    update, patch, _ = reconcile_node(NodeObservation(stored_node("n"), NOW - 1, None), 15.0, NOW).actions
     assert (update.cause.reason, patch.cause.reason) == ("LeaseExpired", "Tainted")
     assert update.cause.message == "the lease of node n expired at 2025-12-31T23:59:59Z and was not renewed"
     assert update.cause.trigger.uid == "uid-n"

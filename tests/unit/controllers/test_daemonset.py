@@ -10,6 +10,7 @@ from kube32_sim.client.runtime.controller import Create, Delete, Emit, Patch
 from tests.support.workload_objects import (
     NOW,
     FakeLister,
+    actions_of,
     make_daemonset,
     make_node,
     owned_pod,
@@ -28,10 +29,6 @@ def daemon_pod(node, image="app:1", *, bound=True, **options):
 
 def nodes(*names):
     return [make_node(name) for name in names]
-
-
-def actions_of(result, kind):
-    return [action for action in result.actions if isinstance(action, kind)]
 
 
 def created_on(result):

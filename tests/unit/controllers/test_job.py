@@ -9,8 +9,8 @@ from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.batch.indexes import format_indexes, parse_indexes, to_index_set
 from kube32_sim.client import JOBS, PODS
 from kube32_sim.client.runtime.controller import Create, Delete, Emit, Patch
-from tests.support.workload_objects import NOW, FakeLister, template
-from tests.unit.controllers.job_helpers import actions_of, conditions, job_pod, make_job, merge, step
+from tests.support.workload_objects import NOW, FakeLister, actions_of, template
+from tests.unit.controllers.job_helpers import conditions, job_pod, make_job, merge, step
 
 
 def events(result):

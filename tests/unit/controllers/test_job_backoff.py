@@ -5,8 +5,8 @@ from kube32_controllers.common.job.policies import FAILURE_COUNT_ANNOTATION, WHO
 
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.client.runtime.controller import Create
-from tests.support.workload_objects import NOW
-from tests.unit.controllers.job_helpers import actions_of, job_pod, make_job, step
+from tests.support.workload_objects import NOW, actions_of
+from tests.unit.controllers.job_helpers import job_pod, make_job, step
 
 
 def finished_pod(job, phase, ago, **options):

@@ -9,7 +9,8 @@ from kube32_controllers.common.job.policies import (
 )
 
 from kube32_sim.client.runtime.controller import Create, Delete
-from tests.unit.controllers.job_helpers import actions_of, conditions, job_pod, make_job, step
+from tests.support.workload_objects import actions_of
+from tests.unit.controllers.job_helpers import conditions, job_pod, make_job, step
 
 
 def failed_pod(job, code=1, **options):

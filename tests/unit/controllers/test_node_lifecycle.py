@@ -13,7 +13,7 @@ from kube32_sim.apis.core.taints import UNREACHABLE, compute_tolerated_seconds
 from kube32_sim.client import LEASES, NODES, PODS
 from kube32_sim.client.runtime.controller import Delete, Emit, Patch, ReconcileResult, Update
 from tests.support.control_plane import control_plane
-from tests.support.scheduling_objects import defaulted_pod, node
+from tests.support.scheduling_objects import defaulted_pod, stored_node
 
 NOW = EPOCH + 100
 NO_SCHEDULE = {"key": UNREACHABLE, "effect": "NoSchedule"}
@@ -29,7 +29,7 @@ def tolerates(seconds=None, **fields):
 
 
 def unreachable_node(*taints, since=NOW, **args):
-    obj = node("n", **args)
+    obj = stored_node("n", **args)
     condition = {
         "type": "Ready",
         "status": "Unknown",
@@ -46,11 +46,11 @@ def event_reasons(result):
 
 
 def test_healthy_node_is_requeued_at_lease_expiry():
-    assert reconcile_node(NodeObservation(node("n"), NOW + 7, None), 15.0, NOW) == ReconcileResult((), NOW + 7)
+    assert reconcile_node(NodeObservation(stored_node("n"), NOW + 7, None), 15.0, NOW) == ReconcileResult((), NOW + 7)
 
 
 def test_expired_lease_marks_node_unknown_and_adds_no_schedule_taint():
-    obj = node("n")
+    obj = stored_node("n")
     obj["spec"]["taints"] = [{"key": "mine", "effect": "NoSchedule"}]
     update, patch, event = (result := reconcile_node(NodeObservation(obj, NOW, None), 15.0, NOW)).actions
     assert isinstance(update, Update)
@@ -93,7 +93,7 @@ def test_no_execute_taint_is_added_after_eviction_timeout():
 
 
 def test_zero_eviction_timeout_adds_both_taints_at_once():
-    result = reconcile_node(NodeObservation(node("n"), NOW, None), 0.0, NOW)
+    result = reconcile_node(NodeObservation(stored_node("n"), NOW, None), 0.0, NOW)
     assert result.actions[1].patch == {"spec": {"taints": [NO_SCHEDULE, no_execute(NOW)]}}
 
 
@@ -146,7 +146,7 @@ def test_future_taint_time_added_is_reset():
 
 
 def test_only_kubelet_conditions_become_unknown():
-    obj = node("n")
+    obj = stored_node("n")
     obj["status"]["conditions"] = [
         {"type": kind, "status": "False"} for kind in ("DiskPressure", "NetworkUnavailable", "Mine")
     ]
@@ -171,7 +171,7 @@ def test_recovery_clears_taints_and_emits_node_ready():
 
 
 def test_recovery_keeps_condition_reported_by_kubelet():
-    obj = node("n")
+    obj = stored_node("n")
     obj["spec"]["taints"] = [NO_SCHEDULE]
     patch, event = reconcile_node(NodeObservation(obj, NOW + 50, None), 15.0, NOW).actions
     assert patch == Patch(NODES, "", "n", {"spec": {"taints": None}})
@@ -288,7 +288,7 @@ def monitor_node(observed, now):
 
 def test_pods_on_unreachable_node_are_marked_not_ready():
     pods = (ready_pod(), ready_pod("not", status="False"), defaulted_pod("pending", tolerations=[tolerates()]))
-    result = monitor_node(NodeObservation(node("n"), NOW, None, pods), NOW)
+    result = monitor_node(NodeObservation(stored_node("n"), NOW, None, pods), NOW)
     assert readiness_updates(result) == [("p", "False", format_rfc3339(NOW))]
     assert event_reasons(result) == ["NodeNotReady", "NodeNotReady"]
     assert result.actions[-1].involved_object["kind"] == "Pod"
@@ -322,7 +322,7 @@ class FakeKubelet:
         self.plane, self.name = plane, name
 
     async def register(self, **spec):
-        obj = node(self.name)
+        obj = stored_node(self.name)
         status = obj.pop("status")
         del obj["metadata"]["uid"]
         created = await self.plane.client.create(NODES, "", obj)

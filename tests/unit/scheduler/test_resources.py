@@ -10,7 +10,7 @@ from kube32_sim.kestrel import filters
 from kube32_sim.kestrel.filters import REASON_NODE_NAME, REASON_NODE_SELECTOR, format_fit_error
 from kube32_sim.scheduler.kube32.model import KUBE32, NOT_READY, UNSCHEDULABLE, compute_pod_request, read_node
 from tests.support.objects import AMPLE_RESOURCES
-from tests.support.scheduling_objects import container, defaulted_pod, node
+from tests.support.scheduling_objects import container, defaulted_pod, stored_node
 
 
 def evaluate(resources, request):
@@ -20,7 +20,7 @@ def evaluate(resources, request):
 def score_or_reason(requests, *, spec=None, **node_args):
     node_args.setdefault("allocatable", AMPLE_RESOURCES)
     request = compute_pod_request(defaulted_pod("p", requests, **(spec or {}))["spec"])
-    return evaluate(read_node(node("n", **node_args)), request)
+    return evaluate(read_node(stored_node("n", **node_args)), request)
 
 
 def requested_amounts(**spec):
@@ -36,7 +36,7 @@ def test_unschedulable_and_unready_nodes_are_rejected():
 
 
 def test_node_must_match_requested_node_name():
-    resources = read_node(node("n", allocatable=AMPLE_RESOURCES))
+    resources = read_node(stored_node("n", allocatable=AMPLE_RESOURCES))
     assert evaluate(resources, compute_pod_request({}, node_name="other")) == REASON_NODE_NAME
     assert isinstance(evaluate(resources, compute_pod_request({}, node_name="n")), int)
 
@@ -166,7 +166,7 @@ def test_cpu_hardware_pins_taints_and_affinity_are_ignored():
         score_or_reason({}, spec={"affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {}}}})
         == free
     )
-    tainted = node("n", allocatable=AMPLE_RESOURCES)
+    tainted = stored_node("n", allocatable=AMPLE_RESOURCES)
     tainted["spec"]["taints"] = [{"key": "a", "effect": "NoSchedule"}]
     assert evaluate(read_node(tainted), compute_pod_request({"containers": [container()]})) == free
 

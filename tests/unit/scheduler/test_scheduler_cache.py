@@ -13,7 +13,7 @@ from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.interface import Decision
 from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
 from kube32_sim.scheduler.kube32.model import KUBE32, compute_pod_request, read_node
-from tests.support.scheduling_objects import container, defaulted_pod, node
+from tests.support.scheduling_objects import container, defaulted_pod, stored_node
 from tests.support.seeds import seeds
 
 NODE_RESOURCES = {"memory": "100Ki", "esp32.io/gpio": "10"}
@@ -75,7 +75,9 @@ class Cluster:
             return
         allocatable = {"memory": f"{rng.choice((60, 100, 120))}Ki", "esp32.io/gpio": str(rng.choice((0, 2, 6, 10)))}
         flags = {"ready": rng.random() < 0.85, "unschedulable": rng.random() < 0.1}
-        obj = node(name, allocatable=allocatable, capacity=NODE_RESOURCES, labels={"zone": rng.choice("ab")}, **flags)
+        obj = stored_node(
+            name, allocatable=allocatable, capacity=NODE_RESOURCES, labels={"zone": rng.choice("ab")}, **flags
+        )
         self.nodes[name] = (obj, self.revision)
         self.cache.put_node(obj, self.revision)
 
@@ -139,7 +141,7 @@ def test_only_unbound_schedulable_pods_are_waiting():
 
 def test_recreated_pod_replaces_old_requests():
     cache = SchedulerCache(Kube32Algorithm.model)
-    cache.put_node(node("n", allocatable=NODE_RESOURCES), 1)
+    cache.put_node(stored_node("n", allocatable=NODE_RESOURCES), 1)
     cache.put_pod(defaulted_pod("a", {"memory": "20Ki"}, node_name="n"), 2)
     recreated = defaulted_pod("a", {"memory": "50Ki"}, node_name="n")
     recreated["metadata"]["uid"] = "another"
@@ -149,18 +151,18 @@ def test_recreated_pod_replaces_old_requests():
 
 def test_known_limitation_any_node_write_stops_subtracting_running_pods():
     cache = SchedulerCache(Kube32Algorithm.model)
-    cache.put_node(node("n", allocatable=NODE_RESOURCES), 1)
+    cache.put_node(stored_node("n", allocatable=NODE_RESOURCES), 1)
     cache.put_pod(defaulted_pod("a", {"memory": "20Ki"}, node_name="n", phase="Running"), 2)
     assert cache.table.nodes["n"].free[0] == 80 * 1024
-    cache.put_node(node("n", allocatable=NODE_RESOURCES, labels={"just": "a label"}), 3)
+    cache.put_node(stored_node("n", allocatable=NODE_RESOURCES, labels={"just": "a label"}), 3)
     assert cache.table.nodes["n"].free[0] == 100 * 1024
 
 
 def test_unchanged_node_does_not_advance_cache_position():
     cache = SchedulerCache(Kube32Algorithm.model)
-    cache.put_node(node("n", allocatable=NODE_RESOURCES), 1)
+    cache.put_node(stored_node("n", allocatable=NODE_RESOURCES), 1)
     before = cache.position
-    cache.put_node(node("n", allocatable=NODE_RESOURCES), 2)
+    cache.put_node(stored_node("n", allocatable=NODE_RESOURCES), 2)
     assert cache.position == before
     assert cache._nodes["n"].revision == 2
 
@@ -177,7 +179,7 @@ def test_identical_pods_reevaluate_only_changed_nodes(monkeypatch):
     algorithm = Kube32Algorithm()
     cache = algorithm.cache
     for number in range(300):
-        cache.put_node(node(f"n{number:03}", allocatable=NODE_RESOURCES), number + 1)
+        cache.put_node(stored_node(f"n{number:03}", allocatable=NODE_RESOURCES), number + 1)
     evaluated, placements = record_evaluations(cache, monkeypatch), []
     for number in range(100):
         new = defaulted_pod(f"p{number:03}", {"memory": "3Ki"})
@@ -204,7 +206,7 @@ def test_rolled_back_node_report_subtracts_its_pods_again(mode):
     algorithm = Kube32Algorithm()
     cache = algorithm.cache
     allocatable = {"memory": "100Ki", "esp32.io/gpio": "10"}
-    obj = node("n", allocatable=allocatable, capacity=allocatable)
+    obj = stored_node("n", allocatable=allocatable, capacity=allocatable)
     bound = defaulted_pod("a", containers=[container({"memory": "60Ki"})], nodeName="n")
     bound["status"]["phase"] = "Running"
     request = compute_pod_request({"containers": [container({"memory": "60Ki"})]})

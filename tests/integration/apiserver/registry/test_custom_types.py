@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable
 from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES
 from kube32_sim.apiserver.admission.policy.typechecking import collect_type_warnings
 from kube32_sim.client import NAMESPACES, Resource
 from kube32_sim.cluster.cluster import Cluster
+from tests.integration.apiserver.registry.helpers import expect_error
 from tests.support.crds import CRDS, crd_resource, custom_object, definition, object_schema, version
 from tests.support.objects import MAPS, config_map
 from tests.support.policies import policy
@@ -22,12 +21,6 @@ from tests.support.wire import connected
 
 WIDGETS = crd_resource()
 API_SERVICES = Resource("apiregistration.k8s.io", "v1", "apiservices")
-
-
-async def expect_error(request: Awaitable[Any]) -> ApiError:
-    with pytest.raises(ApiError) as caught:
-        await request
-    return caught.value
 
 
 async def create_crd(cluster: Cluster, *versions: JsonObject, **kwargs: Any) -> JsonObject:

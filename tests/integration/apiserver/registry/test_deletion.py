@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable
 from typing import Any
 
 import pytest
@@ -14,14 +13,9 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import NODES, PODS, Client
 from kube32_sim.cluster.cluster import Cluster
+from tests.integration.apiserver.registry.helpers import expect_error
 from tests.support.objects import MAPS, config_map, node, pod
 from tests.support.stores import check_consistency
-
-
-async def expect_error(request: Awaitable[Any]) -> ApiError:
-    with pytest.raises(ApiError) as caught:
-        await request
-    return caught.value
 
 
 async def is_deleted(client: Client, name: str, resource: Any = MAPS) -> bool:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable
 from typing import Any
 
 import pytest
@@ -14,13 +13,8 @@ from kube32_sim.apiserver.registry import eviction
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
+from tests.integration.apiserver.registry.helpers import expect_error
 from tests.support.objects import BUDGETS, node, pod
-
-
-async def expect_error(request: Awaitable[Any]) -> ApiError:
-    with pytest.raises(ApiError) as caught:
-        await request
-    return caught.value
 
 
 async def create_pods_with_budget(cluster: Cluster, allowed: int, count: int = 3) -> None:

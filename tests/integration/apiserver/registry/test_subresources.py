@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import copy
-from collections.abc import Awaitable
 from typing import Any
 
 import pytest
@@ -15,13 +14,8 @@ from kube32_sim.apiserver.registry import subresources
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
+from tests.integration.apiserver.registry.helpers import expect_error
 from tests.support.objects import REPLICASETS, pod, replica_set
-
-
-async def expect_error(call: Awaitable[Any]) -> ApiError:
-    with pytest.raises(ApiError) as caught:
-        await call
-    return caught.value
 
 
 def write_request(

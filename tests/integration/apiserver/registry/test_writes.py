@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import copy
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from typing import Any
 
 import pytest
@@ -18,6 +18,7 @@ from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.write import KindHook
 from kube32_sim.client import NAMESPACES, NODES, PODS, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
+from tests.integration.apiserver.registry.helpers import expect_error
 from tests.support.objects import BUDGETS, MAPS, config_map, node, pod, service
 
 
@@ -27,12 +28,6 @@ def write_request(
     resource_type = cluster.registry.table.get_by_path(resource.group, resource.version, resource.plural)
     assert resource_type is not None
     return WriteRequest(resource_type, "default" if resource_type.namespaced else "", name, subresource, dry_run)
-
-
-async def expect_error(call: Awaitable[Any]) -> ApiError:
-    with pytest.raises(ApiError) as caught:
-        await call
-    return caught.value
 
 
 async def test_write_steps_run_in_order(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:

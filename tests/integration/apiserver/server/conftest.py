@@ -9,6 +9,7 @@ import pytest_asyncio
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.support.loop_time import pace_event_loop
+from tests.support.webhook import WebhookServer
 from tests.support.wire import RawConnection, connected
 
 
@@ -25,3 +26,9 @@ async def wire(bare: Cluster) -> AsyncIterator[RawConnection]:
     """A connection to the bare server."""
     async with connected(bare.port) as connection:
         yield connection
+
+
+@pytest_asyncio.fixture
+async def hook() -> AsyncIterator[WebhookServer]:
+    async with WebhookServer().serving() as serving:
+        yield serving

@@ -9,19 +9,13 @@ import pytest
 
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
-from tests.support import objects
-from tests.support.objects import config_map_manifest
+from tests.support.objects import config_map_manifest, deployment_manifest
 from tests.support.wire import RawConnection, RawResponse
 
 APPLY = "application/apply-patch+yaml"
 MERGE = "application/merge-patch+json"
 MAPS = "/api/v1/namespaces/default/configmaps"
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
-
-
-def deployment(replicas: int = 1) -> dict[str, Any]:
-    template = objects.pod_template("d", containers=[{"name": "app", "image": "nginx"}])
-    return objects.with_kind("Deployment", objects.deployment("d", replicas, template=template))
 
 
 async def apply(wire: RawConnection, path: str, config: Any, manager: str = "one", **options: str) -> RawResponse:
@@ -169,7 +163,7 @@ async def test_force_is_rejected_for_merge_patch(wire: RawConnection) -> None:
 async def test_status_apply_requires_existing_object(wire: RawConnection) -> None:
     config = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "d"}, "status": {"replicas": 1}}
     assert (await apply(wire, f"{DEPLOYMENTS}/d/status", config)).status == 404
-    await wire("POST", DEPLOYMENTS, deployment(), User_Agent="maker/1")
+    await wire("POST", DEPLOYMENTS, deployment_manifest("d"), User_Agent="maker/1")
     created = await apply(wire, f"{DEPLOYMENTS}/d/status", config, "ctl")
     assert created.json()["status"] == {"replicas": 1}
     assert managers_of(created) == [("ctl", "Apply", "status"), ("maker", "Update", "")]
@@ -190,7 +184,7 @@ async def get_replicas_owners(wire: RawConnection) -> dict[str, list[str]]:
 
 
 async def test_scale_subresource_takes_ownership_of_replicas_only(wire: RawConnection) -> None:
-    await wire("POST", DEPLOYMENTS, deployment(), User_Agent="maker/1")
+    await wire("POST", DEPLOYMENTS, deployment_manifest("d"), User_Agent="maker/1")
     await wire("PUT", f"{DEPLOYMENTS}/d/scale", scale(3), User_Agent="scaler/1")
     assert await get_replicas_owners(wire) == {"scaler/scale": ["f:replicas"]}
     conflict = await apply(wire, f"{DEPLOYMENTS}/d/scale", scale(4), "hpa")
@@ -230,7 +224,7 @@ async def test_metadata_and_table_responses_include_managed_fields(wire: RawConn
 async def test_builtin_components_use_upstream_manager_names() -> None:
     async with Cluster(nodes=1, clock="virtual", seed=1) as cluster:
         deployments = Resource("apps", "v1", "deployments")
-        await cluster.client.with_identity("me").create(deployments, "default", deployment())
+        await cluster.client.with_identity("me").create(deployments, "default", deployment_manifest("d"))
         await cluster.advance("30s")
         managers = {}
         for resource in (Resource("", "v1", "pods"), deployments, Resource("", "v1", "nodes")):
@@ -268,7 +262,7 @@ async def test_managed_fields_can_be_cleared(wire: RawConnection, method: str, m
 
 
 async def test_managed_fields_cannot_be_cleared_through_subresource(wire: RawConnection) -> None:
-    await apply(wire, f"{DEPLOYMENTS}/d", deployment())
+    await apply(wire, f"{DEPLOYMENTS}/d", deployment_manifest("d"))
     for empty in ([], [{}]):
         body = {"metadata": {"managedFields": empty}}
         response = await wire("PATCH", f"{DEPLOYMENTS}/d/status", body, Content_Type=MERGE)
@@ -302,7 +296,7 @@ async def test_json_patch_migrates_client_side_apply_manager(wire: RawConnection
 
 
 def deployment_with_cpu_limit(**spec: Any) -> dict[str, Any]:
-    obj = deployment()
+    obj = deployment_manifest("d")
     obj["spec"]["template"]["spec"]["containers"][0]["resources"] = {"limits": {"cpu": "1000m"}}
     obj["spec"] |= spec
     return obj

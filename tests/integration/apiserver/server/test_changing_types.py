@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-
 import pytest
-import pytest_asyncio
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cluster.cluster import Cluster
@@ -19,12 +16,6 @@ ORIGINAL_VERSION = version(schema=object_schema(spec=object_schema(a={"type": "i
 UPDATED_VERSION = version(
     schema=object_schema(spec=object_schema(a={"type": "integer"}, c={"type": "integer", "default": 3}))
 )
-
-
-@pytest_asyncio.fixture
-async def hook() -> AsyncIterator[WebhookServer]:
-    async with WebhookServer().serving() as serving:
-        yield serving
 
 
 @pytest.mark.parametrize("recreated_scope", [None, "Namespaced", "Cluster"])

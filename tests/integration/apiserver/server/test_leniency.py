@@ -7,7 +7,7 @@ import json
 import pytest
 
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.objects import container, deployment, node, pod, with_kind
+from tests.support.objects import container, deployment_manifest, node, pod
 from tests.support.wire import connected
 
 PODS = "/api/v1/namespaces/default/pods"
@@ -39,7 +39,7 @@ async def lenient():
 )
 async def test_only_kube32_accepts_its_extensions_in_pods_and_templates(lenient, wire, fields, upstream_code):
     template = pod("p", labels={"app": "d"}, **fields)
-    workload = with_kind("Deployment", deployment("d", template=template))
+    workload = deployment_manifest("d", template=template)
     for send, code in ((lenient, 201), (wire, upstream_code)):
         assert (await send("POST", f"{PODS}?fieldValidation=Strict", template)).status == code
         applied = await send(

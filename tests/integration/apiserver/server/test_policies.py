@@ -10,7 +10,7 @@ from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.support.crds import CRDS, crd_resource, custom_object, definition, object_schema, version
 from tests.support.objects import MAPS, config_map
-from tests.support.policies import binding, deployment, mutating_policy, params_of, policy
+from tests.support.policies import binding, mutating_policy, params_of, policy, stored_deployment
 from tests.support.wire import RawConnection, RawResponse
 
 GROUP = "admissionregistration.k8s.io"
@@ -53,15 +53,15 @@ async def test_policy_enforces_limit_from_config_map_param(bare: Cluster, wire: 
         rules=rules("deployments"),
     )
     await install_policy(bare, limit, binding(paramRef=params_of("limit")), kind=VALIDATING)
-    denied = await post(wire, deployment(replicas=3))
+    denied = await post(wire, stored_deployment(replicas=3))
     assert denied.status == 422
     assert "no params found for policy binding" in denied.json()["message"]
     await bare.client.create(MAPS, "default", config_map("limit", most="2"))
-    denied = await post(wire, deployment(replicas=3))
+    denied = await post(wire, stored_deployment(replicas=3))
     message = "ValidatingAdmissionPolicy 'p' with binding 'b' denied request: at most 2"
     assert (denied.status, denied.json()["reason"]) == (403, "Forbidden")
     assert denied.json()["message"] == f'deployments.apps "web" is forbidden: {message}'
-    assert (await post(wire, deployment(replicas=2))).status == 201
+    assert (await post(wire, stored_deployment(replicas=2))).status == 201
     patch = {"spec": {"replicas": 5}}
     changed = await wire("PATCH", f"{PATH}/web", patch, Content_Type="application/merge-patch+json")
     assert changed.status == 403
@@ -90,7 +90,7 @@ async def test_warn_action_admits_object_with_warning(bare: Cluster, wire: RawCo
         {"expression": "has(object.metadata.labels)", "message": "unlabelled"}, rules=rules("deployments")
     )
     await install_policy(bare, manifest, binding(actions=["Warn"]), kind=VALIDATING)
-    response = await post(wire, deployment())
+    response = await post(wire, stored_deployment())
     assert response.status == 201
     text = "Validation failed for ValidatingAdmissionPolicy 'p' with binding 'b': unlabelled"
     assert response.headers["warning"] == [f'299 - "{text}"']
@@ -101,8 +101,8 @@ async def test_policy_sees_only_old_object_on_delete(bare: Cluster, wire: RawCon
         "!('keep' in oldObject.metadata.?labels.orValue({}))", "object == null", rules=rules("*", "*", "DELETE")
     )
     await install_policy(bare, guarded, binding(), kind=VALIDATING)
-    await bare.client.create(DEPLOYMENTS, "default", deployment(labels={"keep": "1"}))
-    await bare.client.create(DEPLOYMENTS, "default", deployment("other"))
+    await bare.client.create(DEPLOYMENTS, "default", stored_deployment(labels={"keep": "1"}))
+    await bare.client.create(DEPLOYMENTS, "default", stored_deployment("other"))
     assert (await wire("DELETE", f"{PATH}/web")).status == 422
     assert (await wire("DELETE", f"{PATH}/other")).status == 200
     assert [item["metadata"]["name"] for item in (await bare.client.list(DEPLOYMENTS, "default")).items] == ["web"]
@@ -115,7 +115,7 @@ async def test_binding_honors_namespace_selector(bare: Cluster, wire: RawConnect
     )
     for name, labels in (("ice", {"frozen": "yes"}), ("water", {})):
         await bare.client.create(NAMESPACES, "", {"metadata": {"name": name, "labels": labels}})
-        obj = deployment()
+        obj = stored_deployment()
         obj["metadata"]["namespace"] = name
         status = (await post(wire, obj, f"/apis/apps/v1/namespaces/{name}/deployments")).status
         assert status == (422 if labels else 201)
@@ -129,13 +129,13 @@ async def test_mutating_policy_changes_created_and_dry_run_objects(bare: Cluster
         rules=rules("deployments", "apps", "CREATE"),
     )
     await install_policy(bare, labelling, binding(), kind=MUTATING)
-    created = (await post(wire, deployment())).json()
+    created = (await post(wire, stored_deployment())).json()
     assert created["metadata"]["labels"] == {"by": "system.admin"}
     assert [item["name"] for item in created["spec"]["template"]["spec"]["containers"]] == ["main", "side"]
     assert created["spec"]["template"]["spec"]["containers"][1]["terminationMessagePolicy"] == "File"
     managed = {entry["manager"] for entry in created["metadata"]["managedFields"]}
     assert len(managed) == 1
-    dry = await post(wire, deployment("dry"), f"{PATH}?dryRun=All")
+    dry = await post(wire, stored_deployment("dry"), f"{PATH}?dryRun=All")
     assert dry.json()["metadata"]["labels"] == {"by": "system.admin"}
 
 
@@ -164,13 +164,13 @@ async def test_validating_policy_sees_mutated_object(bare: Cluster, wire: RawCon
     await install_policy(
         bare, policy("object.spec.replicas < 9", rules=rules("deployments")), binding(), kind=VALIDATING
     )
-    response = await post(wire, deployment())
+    response = await post(wire, stored_deployment())
     assert (response.status, response.json()["message"].rpartition(": ")[2]) == (422, "object.spec.replicas < 9")
     assert not (await bare.client.list(DEPLOYMENTS, "default")).items
 
 
 async def test_policies_match_scale_and_status_subresources(bare: Cluster, wire: RawConnection) -> None:
-    await bare.client.create(DEPLOYMENTS, "default", deployment())
+    await bare.client.create(DEPLOYMENTS, "default", stored_deployment())
     manifest = policy("object.spec.replicas < 3 && object.kind == 'Scale'", rules=rules("deployments/scale"))
     await install_policy(bare, manifest, binding(), kind=VALIDATING)
     merge = "application/merge-patch+json"
@@ -188,20 +188,20 @@ async def test_policies_match_scale_and_status_subresources(bare: Cluster, wire:
 @pytest.mark.parametrize("deleted", ["policy", "binding"])
 async def test_deleting_policy_or_binding_stops_enforcement(bare: Cluster, wire: RawConnection, deleted: str) -> None:
     await install_policy(bare, policy("false", rules=rules("deployments")), binding(), kind=VALIDATING)
-    assert (await post(wire, deployment())).status == 422
+    assert (await post(wire, stored_deployment())).status == 422
     resource, name = (VALIDATING[0], "p") if deleted == "policy" else (VALIDATING[1], "b")
     await bare.client.delete(resource, "", name)
-    assert (await post(wire, deployment())).status == 201
+    assert (await post(wire, stored_deployment())).status == 201
 
 
 async def test_deny_all_policy_can_still_be_updated(bare: Cluster, wire: RawConnection) -> None:
     deny_all = policy("false")
     await install_policy(bare, deny_all, binding(), kind=VALIDATING)
-    assert (await post(wire, deployment())).status == 422
+    assert (await post(wire, stored_deployment())).status == 422
     path = f"/apis/{GROUP}/v1/validatingadmissionpolicies/p"
     patch = {"spec": {"validations": [{"expression": "true"}]}}
     assert (await wire("PATCH", path, patch, Content_Type="application/merge-patch+json")).status == 200
-    assert (await post(wire, deployment())).status == 201
+    assert (await post(wire, stored_deployment())).status == 201
 
 
 async def test_policy_blocks_controller_writes_until_unbound() -> None:
@@ -210,7 +210,7 @@ async def test_policy_blocks_controller_writes_until_unbound() -> None:
         await install_policy(cluster, manifest, binding(), kind=VALIDATING)
         status = (await cluster.client.get(VALIDATING[0], "", "p"))["status"]
         assert status == {"observedGeneration": 1, "typeChecking": {}}
-        await cluster.client.create(DEPLOYMENTS, "default", deployment())
+        await cluster.client.create(DEPLOYMENTS, "default", stored_deployment())
         await cluster.advance("30s")
         assert not (await cluster.client.list(PODS, "default")).items
         await cluster.client.delete(VALIDATING[1], "", "b")
@@ -254,18 +254,18 @@ async def test_policy_status_reports_type_errors() -> None:
     ],
 )
 async def test_malformed_mutation_causes_no_server_error(bare: Cluster, wire: RawConnection, operation: str) -> None:
-    await bare.client.create(DEPLOYMENTS, "default", deployment("before"))
+    await bare.client.create(DEPLOYMENTS, "default", stored_deployment("before"))
     await install_policy(
         bare, mutating_policy(f"[JSONPatch{operation}]", rules=rules("deployments")), binding(), kind=MUTATING
     )
-    created = await post(wire, deployment())
+    created = await post(wire, stored_deployment())
     patch = {"spec": {"replicas": 2}}
     changed = await wire("PATCH", f"{PATH}/before", patch, Content_Type="application/merge-patch+json")
     path = f"{PATH}/before?fieldManager=me&force=true"
     applied = await wire(
         "PATCH",
         path,
-        {"apiVersion": "apps/v1", "kind": "Deployment", **deployment("before")},
+        {"apiVersion": "apps/v1", "kind": "Deployment", **stored_deployment("before")},
         Content_Type="application/apply-patch+yaml",
     )
     assert max(response.status for response in (created, changed, applied)) < 500

@@ -16,6 +16,7 @@ from kube32_sim.client import NAMESPACES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import Limits
 from tests.support.loop_time import skip_time
+from tests.support.objects import config_map, with_metadata
 from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually
 from tests.support.wire import RawConnection, connected
 
@@ -27,13 +28,9 @@ Event = dict[str, Any]
 Events = AsyncIterator[Event]
 
 
-def config_map(name: str, size: int = 0, **labels: str) -> dict[str, Any]:
-    return {"metadata": {"name": name, "labels": labels}, "data": {"text": "x" * size}}
-
-
 async def put(cluster: Cluster, name: str, size: int = 0, **labels: str) -> int:
     """Create or update a ConfigMap and return its new revision."""
-    obj = config_map(name, size, **labels)
+    obj = with_metadata(config_map(name, text="x" * size), labels=labels)
     if cluster.store.get(("", "configmaps"), f"default/{name}") is None:
         stored = await cluster.client.create(MAPS, "default", obj)
     else:

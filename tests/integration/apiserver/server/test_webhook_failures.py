@@ -5,12 +5,10 @@ from __future__ import annotations
 import asyncio
 import base64
 import json
-from collections.abc import AsyncIterator
 from typing import Any
 
 import orjson
 import pytest
-import pytest_asyncio
 from aiohttp import web
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -40,12 +38,6 @@ from tests.support.wire import RawConnection
 CREATE_MAPS = rule(["configmaps"], ["CREATE"])
 ALL_MAPS = rule(["configmaps"], ["*"])
 EVERYTHING = rule(["*/*"], ["*"], "*", "*")
-
-
-@pytest_asyncio.fixture
-async def hook() -> AsyncIterator[WebhookServer]:
-    async with WebhookServer().serving() as serving:
-        yield serving
 
 
 async def create_error(cluster: Cluster, name: str = "a") -> str:

@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-
 import pytest
-import pytest_asyncio
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, LEASES, NODES, PODS, Resource
@@ -25,12 +22,6 @@ from tests.support.wire import RawConnection
 
 CREATE_MAPS = rule(["configmaps"], ["CREATE"])
 ALL_MAPS = rule(["configmaps"], ["*"])
-
-
-@pytest_asyncio.fixture
-async def hook() -> AsyncIterator[WebhookServer]:
-    async with WebhookServer().serving() as serving:
-        yield serving
 
 
 async def create_config_map(cluster: Cluster, name: str = "a", **labels: str) -> JsonObject:

@@ -15,7 +15,8 @@ from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.features.snapshot.importer.transaction import ImportTransaction
 from kube32_sim.storage.objects import DecodeCache, StoredObject
 from tests.support import objects
-from tests.support.snapshots import config_map, load_objects, owner_reference
+from tests.support.objects import namespaced_config_map
+from tests.support.snapshots import load_objects, owner_reference
 from tests.support.stores import check_consistency
 
 UID, OTHER = "11111111-2222-4333-8444-555555555555", "66666666-7777-4888-8999-000000000000"
@@ -56,7 +57,7 @@ def exported_pod(**metadata: Any) -> JsonObject:
         exported_pod(managedFields=[ENTRY], labels={}, finalizers=["example.com/a"], annotations={"a": "é"}),
         exported_pod(managedFields=[], deletionTimestamp="2026-01-01T00:00:00Z", deletionGracePeriodSeconds=0),
         dict(reversed(exported_pod(creationTimestamp="2026-01-01T00:00:00Z").items())),
-        config_map("a", uid=UID, ownerReferences=[owner_reference("b", OTHER)]),
+        namespaced_config_map("a", uid=UID, ownerReferences=[owner_reference("b", OTHER)]),
     ],
 )
 async def test_reused_encoding_matches_normal_create(cluster: Cluster, prepared: list[str], obj: JsonObject) -> None:
@@ -83,7 +84,11 @@ async def test_reused_encoding_matches_normal_create(cluster: Cluster, prepared:
 
 async def test_identical_labels_are_shared(cluster: Cluster) -> None:
     await load_objects(
-        cluster, [config_map("a", uid=UID, labels={"a": "b"}), config_map("b", uid=OTHER, labels={"a": "b"})]
+        cluster,
+        [
+            namespaced_config_map("a", uid=UID, labels={"a": "b"}),
+            namespaced_config_map("b", uid=OTHER, labels={"a": "b"}),
+        ],
     )
     first, second = (cluster.store.get(MAPS, f"default/{name}") for name in "ab")
     assert first is not None
@@ -94,8 +99,8 @@ async def test_identical_labels_are_shared(cluster: Cluster) -> None:
 @pytest.mark.parametrize(
     ("obj", "header"),
     [
-        (config_map("a"), {}),  # needs a generated UID
-        (config_map("a", uid=UID, ownerReferences=[owner_reference("gone", OTHER)]), {}),
+        (namespaced_config_map("a"), {}),  # needs a generated UID
+        (namespaced_config_map("a", uid=UID, ownerReferences=[owner_reference("gone", OTHER)]), {}),
         (exported_pod(ownerReferences=[{**owner_reference("b", OTHER), "kind": "ReplicaSet"}]), {"complete": True}),
         ({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "a", "uid": UID}}, {}),
         (
@@ -117,10 +122,12 @@ async def test_objects_that_may_need_changes_are_decoded(
 
 
 async def test_replace_decodes_only_when_uid_is_unchanged(cluster: Cluster, prepared: list[str]) -> None:
-    await load_objects(cluster, [config_map("a", uid=UID)])
-    result = await load_objects(cluster, [config_map("a", uid=UID) | {"data": {"a": "c"}}], on_conflict="Replace")
+    await load_objects(cluster, [namespaced_config_map("a", uid=UID)])
+    result = await load_objects(
+        cluster, [namespaced_config_map("a", uid=UID) | {"data": {"a": "c"}}], on_conflict="Replace"
+    )
     assert (result.loaded, result.replaced, prepared) == (1, 1, ["default/a"])  # the same UID makes this an update
-    result = await load_objects(cluster, [config_map("a", uid=OTHER)], on_conflict="Replace")
+    result = await load_objects(cluster, [namespaced_config_map("a", uid=OTHER)], on_conflict="Replace")
     assert (result.loaded, result.replaced, prepared) == (1, 1, ["default/a"])
     stored = cluster.store.get(MAPS, "default/a")
     assert stored is not None

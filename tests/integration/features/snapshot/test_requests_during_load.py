@@ -21,14 +21,15 @@ from kube32_sim.client import Resource
 from kube32_sim.client.http import HttpClient
 from kube32_sim.features.snapshot.importer import transaction
 from kube32_sim.storage.sqlite import journal
-from tests.support.snapshots import config_map, load_objects, owner_reference
+from tests.support.objects import namespaced_config_map
+from tests.support.snapshots import load_objects, owner_reference
 
 CONFIG_MAPS, GROUP_RESOURCE = Resource("", "v1", "configmaps"), ("", "configmaps")
 UID = "11111111-2222-4333-8444-555555555555"
 # Until the last object is stored, the others look like garbage.
 OBJECTS = [
-    *(config_map(f"m{number}", ownerReferences=[owner_reference("owner", UID)]) for number in range(200)),
-    config_map("owner", uid=UID),
+    *(namespaced_config_map(f"m{number}", ownerReferences=[owner_reference("owner", UID)]) for number in range(200)),
+    namespaced_config_map("owner", uid=UID),
 ]
 
 
@@ -70,7 +71,7 @@ def count_loaded(cluster: Cluster) -> int:
 
 async def test_reads_are_served_and_lists_omit_the_partial_load(cluster: Cluster) -> None:
     cluster.store._limits = (10, 1 << 20, 600.0)
-    await cluster.client.create(CONFIG_MAPS, "default", config_map("old"))
+    await cluster.client.create(CONFIG_MAPS, "default", namespaced_config_map("old"))
     async with HttpClient(cluster.access) as client:
         before = (await client.list(CONFIG_MAPS, "default")).items
         async with suspended_load(cluster):
@@ -94,11 +95,11 @@ async def test_writes_copies_and_controllers_wait_for_the_whole_load(cluster: Cl
 
     client = cluster.client
     for name in ("patched", "deleted"):
-        await client.create(CONFIG_MAPS, "default", config_map(name))
+        await client.create(CONFIG_MAPS, "default", namespaced_config_map(name))
     async with suspended_load(cluster):
         revision = cluster.store.revision
         results = asyncio.gather(
-            client.create(CONFIG_MAPS, "default", config_map("owner")),
+            client.create(CONFIG_MAPS, "default", namespaced_config_map("owner")),
             client.patch(CONFIG_MAPS, "default", "patched", {"data": {"a": "c"}}),
             client.delete(CONFIG_MAPS, "default", "deleted"),
             count_in_copy(),

@@ -8,7 +8,8 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.options import CommandError
-from tests.support.snapshots import config_map, load_objects
+from tests.support.objects import namespaced_config_map
+from tests.support.snapshots import load_objects
 
 
 def service(name: str, address: str) -> dict[str, Any]:
@@ -19,7 +20,7 @@ def service(name: str, address: str) -> dict[str, Any]:
 @pytest.mark.parametrize(("address", "holder"), [("10.96.0.1", "kubernetes"), ("10.96.0.77", "first")])
 async def test_cluster_ip_conflict_aborts_import(address: str, holder: str) -> None:
     async with Cluster(nodes=0, clock="virtual") as cluster:
-        objects = [config_map("a"), service("first", "10.96.0.77"), service("second", address)]
+        objects = [namespaced_config_map("a"), service("first", "10.96.0.77"), service("second", address)]
         message = f"Service default/second: Service default/{holder} already has cluster IP {address}"
         with pytest.raises(CommandError, match=message):
             await load_objects(cluster, objects)

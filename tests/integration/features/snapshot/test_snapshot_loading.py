@@ -18,7 +18,8 @@ from kube32_sim.client.http import HttpClient
 from kube32_sim.features.snapshot.importer import resource
 from kube32_sim.options import CommandError
 from tests.support.http import Http
-from tests.support.snapshots import config_map, load_objects, owner_reference
+from tests.support.objects import namespaced_config_map
+from tests.support.snapshots import load_objects, owner_reference
 from tests.support.stores import check_consistency
 from tests.support.waiting import eventually
 
@@ -45,12 +46,12 @@ async def find_config_map(cluster: Cluster, name: str) -> JsonObject | None:
         ({"kind": "ConfigMap", "metadata": {"name": "a"}}, "apiVersion: Required value"),
         ({"apiVersion": "v1", "kind": 7, "metadata": {"name": "a"}}, "kind: Invalid value: 7: must be a string"),
         ({"apiVersion": "v1", "kind": "ConfigMap", "metadata": []}, "metadata: Invalid value"),
-        (config_map("A"), 'metadata.name: Invalid value: "A"'),
-        (config_map(""), "metadata.name: Required value"),
-        (config_map("a", ""), "metadata.namespace: Required value"),
-        (config_map("a") | {"data": {"a": 7}}, "ConfigMap default/a: json: cannot unmarshal number"),
-        (config_map("a") | {"data": {"a": "x" * 1_600_000}}, "--max-object-bytes"),
-        (config_map("a", creationTimestamp="today"), "today"),
+        (namespaced_config_map("A"), 'metadata.name: Invalid value: "A"'),
+        (namespaced_config_map(""), "metadata.name: Required value"),
+        (namespaced_config_map("a", ""), "metadata.namespace: Required value"),
+        (namespaced_config_map("a") | {"data": {"a": 7}}, "ConfigMap default/a: json: cannot unmarshal number"),
+        (namespaced_config_map("a") | {"data": {"a": "x" * 1_600_000}}, "--max-object-bytes"),
+        (namespaced_config_map("a", creationTimestamp="today"), "today"),
         (
             {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a", "namespace": "default"}, "spec": {}},
             "spec.containers: Required value",
@@ -78,7 +79,7 @@ async def find_config_map(cluster: Cluster, name: str) -> JsonObject | None:
 async def test_one_invalid_object_aborts_the_load(cluster: Cluster, obj: JsonObject, message: str) -> None:
     revision = cluster.store.revision
     with pytest.raises(CommandError) as caught:
-        await load_objects(cluster, [config_map("good"), obj])
+        await load_objects(cluster, [namespaced_config_map("good"), obj])
     line, last = str(caught.value).splitlines()[0], str(caught.value).splitlines()[-1]
     assert line.startswith("test.jsonl, line 2: ")
     assert message in line
@@ -94,7 +95,9 @@ async def test_invalid_container_behavior_aborts_the_load(cluster: Cluster) -> N
 
 async def test_load_reports_every_invalid_object(cluster: Cluster) -> None:
     with pytest.raises(CommandError) as caught:
-        await load_objects(cluster, [config_map("A"), config_map("fine"), config_map("B")])
+        await load_objects(
+            cluster, [namespaced_config_map("A"), namespaced_config_map("fine"), namespaced_config_map("B")]
+        )
     assert [line.partition(":")[0] for line in str(caught.value).splitlines()] == [
         "test.jsonl, line 1",
         "test.jsonl, line 3",
@@ -104,22 +107,22 @@ async def test_load_reports_every_invalid_object(cluster: Cluster) -> None:
 
 async def test_duplicate_names_and_uids_are_rejected(cluster: Cluster) -> None:
     with pytest.raises(CommandError, match=r"line 2: metadata.name: ConfigMap default/a appears more than once"):
-        await load_objects(cluster, [config_map("a"), config_map("a")])
+        await load_objects(cluster, [namespaced_config_map("a"), namespaced_config_map("a")])
     with pytest.raises(CommandError, match=r"line 2: metadata.uid: Duplicate value"):
-        await load_objects(cluster, [config_map("a", uid=UID), config_map("b", uid=UID)])
+        await load_objects(cluster, [namespaced_config_map("a", uid=UID), namespaced_config_map("b", uid=UID)])
 
 
 async def test_existing_object_aborts_the_load(cluster: Cluster) -> None:
-    await cluster.client.create(CONFIG_MAPS, "default", config_map("old"))
+    await cluster.client.create(CONFIG_MAPS, "default", namespaced_config_map("old"))
     with pytest.raises(CommandError, match=r"test.jsonl, line 2: ConfigMap default/old already exists"):
-        await load_objects(cluster, [config_map("new"), config_map("old")])
+        await load_objects(cluster, [namespaced_config_map("new"), namespaced_config_map("old")])
     assert await find_config_map(cluster, "new") is None
 
 
 async def test_skip_keeps_existing_object_and_remaps_owner_references(cluster: Cluster) -> None:
-    old = await cluster.client.create(CONFIG_MAPS, "default", config_map("owner") | {"data": {"old": "1"}})
-    child = config_map("child", ownerReferences=[owner_reference("owner", UID)])
-    result = await load_objects(cluster, [child, config_map("owner", uid=UID)], on_conflict="Skip")
+    old = await cluster.client.create(CONFIG_MAPS, "default", namespaced_config_map("owner") | {"data": {"old": "1"}})
+    child = namespaced_config_map("child", ownerReferences=[owner_reference("owner", UID)])
+    result = await load_objects(cluster, [child, namespaced_config_map("owner", uid=UID)], on_conflict="Skip")
     assert result.notes == ["ConfigMap: skipped 1 existing object"]
     owner, loaded = await find_config_map(cluster, "owner"), await find_config_map(cluster, "child")
     assert owner == old
@@ -130,21 +133,25 @@ async def test_skip_keeps_existing_object_and_remaps_owner_references(cluster: C
 
 
 async def test_skip_assigns_distinct_uids_to_objects_without_one(cluster: Cluster) -> None:
-    old = await cluster.client.create(CONFIG_MAPS, "default", config_map("old"))
-    await load_objects(cluster, [config_map("old"), config_map("a"), config_map("b")], on_conflict="Skip")
+    old = await cluster.client.create(CONFIG_MAPS, "default", namespaced_config_map("old"))
+    await load_objects(
+        cluster,
+        [namespaced_config_map("old"), namespaced_config_map("a"), namespaced_config_map("b")],
+        on_conflict="Skip",
+    )
     loaded = [await find_config_map(cluster, name) for name in ("a", "b")]
     assert len({old["metadata"]["uid"], *(obj["metadata"]["uid"] for obj in loaded if obj is not None)}) == 3
 
 
 async def test_replace_overwrites_existing_object(cluster: Cluster) -> None:
-    await cluster.client.create(CONFIG_MAPS, "default", config_map("old") | {"data": {"old": "1"}})
-    result = await load_objects(cluster, [config_map("old", uid=UID)], on_conflict="Replace")
+    await cluster.client.create(CONFIG_MAPS, "default", namespaced_config_map("old") | {"data": {"old": "1"}})
+    result = await load_objects(cluster, [namespaced_config_map("old", uid=UID)], on_conflict="Replace")
     assert (result.loaded, result.replaced) == (1, 1)
     loaded = await find_config_map(cluster, "old")
     assert loaded is not None
     assert (loaded["metadata"]["uid"], loaded["data"]) == (UID, {"a": "b"})
     second_result = await load_objects(
-        cluster, [config_map("old", uid=UID) | {"data": {"new": "1"}}], on_conflict="Replace"
+        cluster, [namespaced_config_map("old", uid=UID) | {"data": {"new": "1"}}], on_conflict="Replace"
     )
     assert second_result.replaced == 1
     assert (await find_config_map(cluster, "old") or {})["data"] == {"new": "1"}
@@ -152,10 +159,10 @@ async def test_replace_overwrites_existing_object(cluster: Cluster) -> None:
 
 
 async def test_colliding_uid_is_remapped(cluster: Cluster) -> None:
-    taken = await cluster.client.create(CONFIG_MAPS, "default", config_map("old"))
+    taken = await cluster.client.create(CONFIG_MAPS, "default", namespaced_config_map("old"))
     uid = taken["metadata"]["uid"]
-    child = config_map("child", ownerReferences=[owner_reference("new", uid)])
-    await load_objects(cluster, [child, config_map("new", uid=uid)])
+    child = namespaced_config_map("child", ownerReferences=[owner_reference("new", uid)])
+    await load_objects(cluster, [child, namespaced_config_map("new", uid=uid)])
     new, loaded = await find_config_map(cluster, "new"), await find_config_map(cluster, "child")
     assert new is not None
     assert loaded is not None
@@ -164,10 +171,10 @@ async def test_colliding_uid_is_remapped(cluster: Cluster) -> None:
 
 
 async def test_missing_owner_references_are_dropped_only_for_partial_snapshots(cluster: Cluster) -> None:
-    child = config_map("child", ownerReferences=[owner_reference("gone", UID)])
+    child = namespaced_config_map("child", ownerReferences=[owner_reference("gone", UID)])
     result = await load_objects(cluster, [child])
     assert result.notes == ["ConfigMap: dropped 1 dangling owner reference"]
-    garbage = config_map("garbage", ownerReferences=[owner_reference("gone", OTHER)])
+    garbage = namespaced_config_map("garbage", ownerReferences=[owner_reference("gone", OTHER)])
     await load_objects(cluster, [garbage], {"complete": True, "foreign": False})
     await cluster.advance("1m")
     assert await find_config_map(cluster, "child") is not None
@@ -175,14 +182,14 @@ async def test_missing_owner_references_are_dropped_only_for_partial_snapshots(c
 
 
 async def test_dependent_listed_before_owner_is_not_garbage_collected(cluster: Cluster) -> None:
-    child = config_map("child", ownerReferences=[owner_reference("owner", UID)])
-    await load_objects(cluster, [child, config_map("owner", uid=UID)], {"complete": True})
+    child = namespaced_config_map("child", ownerReferences=[owner_reference("owner", UID)])
+    await load_objects(cluster, [child, namespaced_config_map("owner", uid=UID)], {"complete": True})
     await cluster.advance("1m")
     assert await find_config_map(cluster, "child") is not None
 
 
 async def test_missing_namespaces_are_created(cluster: Cluster) -> None:
-    result = await load_objects(cluster, [config_map("a", "elsewhere")])
+    result = await load_objects(cluster, [namespaced_config_map("a", "elsewhere")])
     assert result.notes == ["created namespaces that are missing from the snapshot: elsewhere"]
     namespace = await cluster.client.get(NAMESPACES, "", "elsewhere")
     assert namespace["status"]["phase"] == "Active"
@@ -191,7 +198,7 @@ async def test_missing_namespaces_are_created(cluster: Cluster) -> None:
 async def test_unknown_types_and_fields_are_skipped_unless_strict(cluster: Cluster) -> None:
     unserved = {"apiVersion": "example.com/v1", "kind": "Tune", "metadata": {"name": "a"}}
     old = {"apiVersion": "autoscaling/v2beta2", "kind": "HorizontalPodAutoscaler", "metadata": {"name": "a"}}
-    objects = [unserved, old, config_map("a") | {"colour": "red"}]
+    objects = [unserved, old, namespaced_config_map("a") | {"colour": "red"}]
     notes = [
         "Tune (example.com/v1): skipped 1 object because the simulator does not serve this type",
         "HorizontalPodAutoscaler (autoscaling/v2beta2): skipped 1 object because "
@@ -208,14 +215,16 @@ async def test_unknown_types_and_fields_are_skipped_unless_strict(cluster: Clust
 
 async def test_strict_load_accepts_computed_endpoints(cluster: Cluster) -> None:
     endpoints = {"apiVersion": "v1", "kind": "Endpoints", "metadata": {"name": "web"}}
-    result = await load_objects(cluster, [endpoints, config_map("a")], strict=True)
+    result = await load_objects(cluster, [endpoints, namespaced_config_map("a")], strict=True)
     assert result.notes == ["Endpoints (v1): skipped 1 object because this type is computed from Services and Pods"]
     assert await find_config_map(cluster, "a") is not None
 
 
 async def test_dry_run_loads_nothing(cluster: Cluster) -> None:
     revision = cluster.store.revision
-    result = await load_objects(cluster, [config_map("a", "elsewhere")], {"time": "2027-01-01T00:00:00Z"}, dry_run=True)
+    result = await load_objects(
+        cluster, [namespaced_config_map("a", "elsewhere")], {"time": "2027-01-01T00:00:00Z"}, dry_run=True
+    )
     assert result.loaded == 2
     assert cluster.store.revision == revision
     assert cluster.clock.now_rfc3339() == "2026-01-01T00:00:00Z"

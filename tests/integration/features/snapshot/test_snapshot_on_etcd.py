@@ -16,7 +16,8 @@ from kube32_sim.features.snapshot.importer.transaction import BATCH_SIZE
 from kube32_sim.storage.etcd.store import EtcdStore
 from kube32_sim.storage.interface import StoreUnavailableError
 from tests.support.etcd import Etcd, fresh_prefix
-from tests.support.snapshots import KIND, config_map, load_files, load_objects, save_all
+from tests.support.objects import namespaced_config_map
+from tests.support.snapshots import KIND, load_files, load_objects, save_all
 from tests.support.waiting import WAIT_TIMEOUT, eventually
 
 OWNER = {"apiVersion": "v1", "kind": "ConfigMap", "name": "a"}
@@ -35,7 +36,7 @@ async def test_leader_runs_loaded_nodes_and_objects_persist(etcd: Etcd) -> None:
         await eventually(renewed, "the lease of a loaded node is renewed")
         pods = {pod["metadata"]["name"] for pod in (await cluster.client.list(PODS, "kube-system")).items}
         assert {"kube-proxy-vvvvv", "kube-proxy-wwwww", "kube-proxy-xxxxx"} <= pods
-        await load_objects(cluster, [config_map("late")])
+        await load_objects(cluster, [namespaced_config_map("late")])
     async with Cluster(nodes=0, store=store, controllers="none") as cluster:
         saved = {(obj["kind"], obj["metadata"]["name"]) for obj in await save_all(cluster) if obj["kind"] != "Snapshot"}
         assert {("Oven", "first"), ("ConfigMap", "late")} <= saved
@@ -75,7 +76,7 @@ async def test_concurrently_created_default_service_account_is_replaced(
 ) -> None:
     async with Cluster(nodes=0, store=etcd.url + fresh_prefix(), controllers="none") as cluster:
         inject_concurrent_create(monkeypatch, "default/default", times)
-        assert (await load_objects(cluster, [ACCOUNT, config_map("a")])).loaded == 2
+        assert (await load_objects(cluster, [ACCOUNT, namespaced_config_map("a")])).loaded == 2
         assert uid(cluster, ACCOUNTS, "default/default") == "of-the-snapshot"
 
 
@@ -84,10 +85,10 @@ async def test_concurrently_created_default_service_account_is_replaced(
 async def test_concurrent_create_follows_conflict_policy(
     etcd: Etcd, monkeypatch: pytest.MonkeyPatch, policy: str, expected_uid: str
 ) -> None:
-    child = config_map("child", ownerReferences=[{**OWNER, "uid": "mine"}])
+    child = namespaced_config_map("child", ownerReferences=[{**OWNER, "uid": "mine"}])
     async with Cluster(nodes=0, store=etcd.url + fresh_prefix(), controllers="none") as cluster:
         inject_concurrent_create(monkeypatch, "default/a")
-        result = await load_objects(cluster, [config_map("a", uid="mine"), child], on_conflict=policy)
+        result = await load_objects(cluster, [namespaced_config_map("a", uid="mine"), child], on_conflict=policy)
         assert uid(cluster, MAPS, "default/a") == expected_uid
         assert result.notes == ["ConfigMap: skipped 1 object written by another client during the import"] * (
             policy == "Skip"
@@ -102,8 +103,11 @@ async def test_concurrent_create_follows_conflict_policy(
 async def test_interrupted_load_explains_how_to_resume(
     etcd: Etcd, monkeypatch: pytest.MonkeyPatch, policy: str
 ) -> None:
-    objects = [config_map("a", uid="a"), config_map("b", uid="b"), ACCOUNT]
-    objects += [config_map(f"late-{n}", uid=f"{n}", ownerReferences=[{**OWNER, "name": "b", "uid": "b"}]) for n in "12"]
+    objects = [namespaced_config_map("a", uid="a"), namespaced_config_map("b", uid="b"), ACCOUNT]
+    objects += [
+        namespaced_config_map(f"late-{n}", uid=f"{n}", ownerReferences=[{**OWNER, "name": "b", "uid": "b"}])
+        for n in "12"
+    ]
     async with Cluster(nodes=0, store=etcd.url + fresh_prefix(), controllers="none") as cluster:
         with monkeypatch.context() as patched:
             inject_concurrent_create(patched, "default/a")
@@ -122,9 +126,9 @@ async def test_interrupted_load_explains_how_to_resume(
 
 @pytest.mark.slow
 async def test_load_that_loses_lease_explains_how_to_resume(etcd: Etcd, monkeypatch: pytest.MonkeyPatch) -> None:
-    objects = [config_map(f"map-{n}", uid=f"{n}") for n in range(100)]
+    objects = [namespaced_config_map(f"map-{n}", uid=f"{n}") for n in range(100)]
     async with Cluster(nodes=0, store=etcd.url + fresh_prefix(), controllers="none") as cluster:
-        await load_objects(cluster, [config_map("first")])
+        await load_objects(cluster, [namespaced_config_map("first")])
         before = cluster.store.count(MAPS)
 
         async def lose_lease(work: Callable[[], Coroutine[Any, Any, Any]]) -> None:

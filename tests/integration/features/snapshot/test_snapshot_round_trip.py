@@ -14,7 +14,8 @@ from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS, SERVICES, Resource
 from kube32_sim.features.snapshot.files import open_writer
-from tests.support.snapshots import by_identity, config_map, load_files, load_objects, save_all
+from tests.support.objects import namespaced_config_map
+from tests.support.snapshots import by_identity, load_files, load_objects, save_all
 from tests.support.stores import check_consistency
 
 CRDS = Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
@@ -49,7 +50,7 @@ async def populate(cluster: Cluster) -> None:
     once: JsonObject = {"metadata": {"annotations": {"sim.kube32.io/run-seconds": "100"}}, "spec": {**TEMPLATE["spec"]}}
     once["spec"]["restartPolicy"] = "Never"
     await client.create(JOBS, "default", {"metadata": {"name": "once"}, "spec": {"template": once}})
-    held = config_map("held", finalizers=["example.com/hold"])
+    held = namespaced_config_map("held", finalizers=["example.com/hold"])
     config_maps = Resource("", "v1", "configmaps")
     await client.create(config_maps, "default", held)
     await client.delete(config_maps, "default", "held")

@@ -73,7 +73,3 @@ def times(obj: dict[str, Any]) -> dict[str, str | None]:
 def without_managed_fields(obj: dict[str, Any]) -> dict[str, Any]:
     metadata = {name: value for name, value in obj["metadata"].items() if name != "managedFields"}
     return {**obj, "metadata": metadata}
-
-
-def config_map(**data: str) -> dict[str, Any]:
-    return {"metadata": {"name": "c"}, **({"data": data} if data else {})}

@@ -9,13 +9,13 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.leniency import LAST_APPLIED
 from kube32_sim.apiserver.registry.field_manager import MAX_ANNOTATION_BYTES, preserve_timestamps
+from tests.support.objects import config_map
 from tests.unit.apimachinery.managedfields.helpers import (
     T0,
     T1,
     T2,
     applied,
     changed,
-    config_map,
     new,
     owners,
     resource_type_of,
@@ -37,27 +37,27 @@ def web(image="nginx:1", name="app", **spec):
 
 
 def test_first_apply_creates_object():
-    obj = applied("ConfigMap", None, config_map(a="1"), "one", T0)
-    assert without_managed_fields(obj) == config_map(a="1")
+    obj = applied("ConfigMap", None, config_map("c", a="1"), "one", T0)
+    assert without_managed_fields(obj) == config_map("c", a="1")
     assert owners(obj) == {"one+": [".data.a"]}
 
 
 def test_apply_is_idempotent():
-    obj = applied("ConfigMap", None, config_map(a="1"), "one", T0)
-    assert applied("ConfigMap", obj, config_map(a="1"), "one", T2) == obj
+    obj = applied("ConfigMap", None, config_map("c", a="1"), "one", T0)
+    assert applied("ConfigMap", obj, config_map("c", a="1"), "one", T2) == obj
 
 
 def test_omitted_fields_are_removed_unless_owned_by_others():
-    first = applied("ConfigMap", None, config_map(a="1", b="2", c="3"), "one", T0)
-    both = applied("ConfigMap", first, config_map(b="2"), "two")
+    first = applied("ConfigMap", None, config_map("c", a="1", b="2", c="3"), "one", T0)
+    both = applied("ConfigMap", first, config_map("c", b="2"), "two")
     third = changed("ConfigMap", both, {**both, "data": {**both["data"], "d": "4"}}, "patcher")
-    obj = applied("ConfigMap", third, config_map(a="1"), "one", T2)
+    obj = applied("ConfigMap", third, config_map("c", a="1"), "one", T2)
     assert obj["data"] == {"a": "1", "b": "2", "d": "4"}
     assert owners(obj) == {"one+": [".data.a"], "two+": [".data.b"], "patcher": [".data.d"]}
 
 
 def test_removing_last_key_removes_the_map():
-    obj = applied("ConfigMap", None, config_map(a="1"), "one", T0)
+    obj = applied("ConfigMap", None, config_map("c", a="1"), "one", T0)
     obj = applied("ConfigMap", obj, {"metadata": {"name": "c"}}, "one")
     assert without_managed_fields(obj) == {"metadata": {"name": "c"}}
     assert owners(obj) == {}
@@ -72,16 +72,18 @@ def test_omitted_labels_are_removed_and_system_metadata_is_kept():
 
 
 def test_applying_same_value_shares_ownership():
-    obj = applied("ConfigMap", applied("ConfigMap", None, config_map(a="1"), "one", T0), config_map(a="1"), "two")
+    obj = applied(
+        "ConfigMap", applied("ConfigMap", None, config_map("c", a="1"), "one", T0), config_map("c", a="1"), "two"
+    )
     assert owners(obj) == {"one+": [".data.a"], "two+": [".data.a"]}
     assert times(obj) == {"one": T0, "two": None}
 
 
 def test_conflict_names_fields_and_managers():
-    obj = applied("ConfigMap", None, config_map(a="1", b="2"), "one", T0)
+    obj = applied("ConfigMap", None, config_map("c", a="1", b="2"), "one", T0)
     obj = changed("ConfigMap", obj, {**obj, "data": {"a": "1", "b": "3"}}, "patcher")
     with pytest.raises(ApiError) as caught:
-        applied("ConfigMap", obj, config_map(a="9", b="9"), "two")
+        applied("ConfigMap", obj, config_map("c", a="9", b="9"), "two")
     assert conflicts(caught.value) == [
         ('conflict with "one"', ".data.a"),
         ('conflict with "patcher" using v1', ".data.b"),
@@ -93,16 +95,16 @@ def test_conflict_names_fields_and_managers():
 
 
 def test_force_takes_ownership():
-    obj = applied("ConfigMap", None, config_map(a="1", b="2"), "one", T0)
-    obj = applied("ConfigMap", obj, config_map(a="9"), "two", force=True)
+    obj = applied("ConfigMap", None, config_map("c", a="1", b="2"), "one", T0)
+    obj = applied("ConfigMap", obj, config_map("c", a="9"), "two", force=True)
     assert obj["data"] == {"a": "9", "b": "2"}
     assert owners(obj) == {"one+": [".data.b"], "two+": [".data.a"]}
 
 
 def test_apply_conflicts_with_update_by_same_manager_name():
-    obj = new("ConfigMap", config_map(a="1"), "one")
+    obj = new("ConfigMap", config_map("c", a="1"), "one")
     with pytest.raises(ApiError) as caught:
-        applied("ConfigMap", obj, config_map(a="2"), "one")
+        applied("ConfigMap", obj, config_map("c", a="2"), "one")
     assert conflicts(caught.value) == [('conflict with "one" using v1', ".data.a")], "an updater is another manager"
 
 
@@ -143,7 +145,7 @@ def test_defaulted_fields_are_preserved():
 
 
 def test_untracked_object_gets_before_first_apply_manager():
-    obj = applied("ConfigMap", {**config_map(a="1")}, config_map(b="2"), "one")
+    obj = applied("ConfigMap", {**config_map("c", a="1")}, config_map("c", b="2"), "one")
     assert owners(obj) == {"one+": [".data.b"], "before-first-apply": [".data", ".data.a"]}
 
 
@@ -197,24 +199,24 @@ def test_ownership_is_tracked_across_api_versions():
 
 
 def client_side(**data):
-    config = {"apiVersion": "v1", "kind": "ConfigMap", **config_map(**data)}
-    obj = config_map(**data)
+    config = {"apiVersion": "v1", "kind": "ConfigMap", **config_map("c", **data)}
+    obj = config_map("c", **data)
     obj["metadata"] |= {"annotations": {LAST_APPLIED: json.dumps(config) + "\n"}}
     return new("ConfigMap", obj, "kubectl-client-side-apply")
 
 
 def test_kubectl_takes_over_client_side_applied_fields():
-    obj = applied("ConfigMap", client_side(a="1"), config_map(a="2"), "kubectl")
+    obj = applied("ConfigMap", client_side(a="1"), config_map("c", a="2"), "kubectl")
     assert obj["data"] == {"a": "2"}
     assert owners(obj)["kubectl+"] == [".data.a"]
     assert json.loads(obj["metadata"]["annotations"][LAST_APPLIED]) == {
-        "apiVersion": "v1", "kind": "ConfigMap", **config_map(a="2")
+        "apiVersion": "v1", "kind": "ConfigMap", **config_map("c", a="2")
     }  # fmt: skip
 
 
 def test_other_managers_conflict_with_client_side_apply():
     with pytest.raises(ApiError) as caught:
-        applied("ConfigMap", client_side(a="1"), config_map(a="2"), "gitops")
+        applied("ConfigMap", client_side(a="1"), config_map("c", a="2"), "gitops")
     assert conflicts(caught.value) == [('conflict with "kubectl-client-side-apply" using v1', ".data.a")]
 
 
@@ -222,7 +224,7 @@ def test_kubectl_conflicts_on_fields_changed_since_client_side_apply():
     obj = client_side(a="1", b="2")
     obj = changed("ConfigMap", obj, {**obj, "data": {"a": "1", "b": "9"}}, "patcher")
     with pytest.raises(ApiError) as caught:
-        applied("ConfigMap", obj, config_map(a="3", b="3"), "kubectl")
+        applied("ConfigMap", obj, config_map("c", a="3", b="3"), "kubectl")
     assert conflicts(caught.value) == [('conflict with "patcher" using v1', ".data.b")]
 
 
@@ -231,16 +233,16 @@ def test_invalid_last_applied_annotation_is_ignored(text):
     obj = client_side(a="1")
     obj["metadata"]["annotations"][LAST_APPLIED] = text
     with pytest.raises(ApiError, match="Apply failed with 1 conflict"):
-        applied("ConfigMap", obj, config_map(a="2"), "kubectl")
+        applied("ConfigMap", obj, config_map("c", a="2"), "kubectl")
 
 
 def test_last_applied_uses_go_json_escaping():
-    obj = applied("ConfigMap", client_side(a="1"), config_map(a="<é&>"), "kubectl")
+    obj = applied("ConfigMap", client_side(a="1"), config_map("c", a="<é&>"), "kubectl")
     assert '"a":"\\u003cé\\u0026\\u003e"' in obj["metadata"]["annotations"][LAST_APPLIED]
 
 
 def test_oversized_last_applied_is_dropped():
-    big = config_map(a="1", b="x" * MAX_ANNOTATION_BYTES)
+    big = config_map("c", a="1", b="x" * MAX_ANNOTATION_BYTES)
     assert "annotations" not in applied("ConfigMap", client_side(a="1"), big, "kubectl")["metadata"]
 
 
@@ -284,8 +286,8 @@ def test_conflicts_are_sorted_by_numeric_key():
 
 
 def test_reported_conflicts_are_capped_at_1000():
-    obj = applied("ConfigMap", None, config_map(**{f"k{n}": "1" for n in range(1500)}), "one", T0)
+    obj = applied("ConfigMap", None, config_map("c", **{f"k{n}": "1" for n in range(1500)}), "one", T0)
     with pytest.raises(ApiError) as caught:
-        applied("ConfigMap", obj, config_map(**{f"k{n}": "2" for n in range(1500)}), "two")
+        applied("ConfigMap", obj, config_map("c", **{f"k{n}": "2" for n in range(1500)}), "two")
     assert len(conflicts(caught.value)) == 1000
     assert str(caught.value).startswith("Apply failed with at least 1000 conflicts: ")

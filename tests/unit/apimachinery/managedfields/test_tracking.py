@@ -9,12 +9,12 @@ from kube32_sim.apimachinery.managedfields.compare import compare_values
 from kube32_sim.apimachinery.managedfields.fieldset import sort_field_set
 from kube32_sim.apimachinery.managedfields.shapes import get_definition_shape
 from kube32_sim.apimachinery.managedfields.update import get_field_filter
+from tests.support.objects import config_map
 from tests.unit.apimachinery.managedfields.helpers import (
     T0,
     T1,
     T2,
     changed,
-    config_map,
     new,
     owners,
     resource_type_of,
@@ -37,7 +37,7 @@ def test_creator_does_not_own_status():
 
 
 def test_update_takes_ownership_of_changed_fields():
-    old = new("ConfigMap", config_map(a="1", b="2"))
+    old = new("ConfigMap", config_map("c", a="1", b="2"))
     obj = changed("ConfigMap", old, {**old, "data": {"a": "9", "b": "2", "c": "3"}}, "other")
     assert owners(obj) == {"maker": [".data", ".data.b"], "other": [".data.a", ".data.c"]}
     assert times(obj) == {"maker": T0, "other": T1}
@@ -45,21 +45,24 @@ def test_update_takes_ownership_of_changed_fields():
 
 def test_removed_field_loses_its_owner():
     old = changed(
-        "ConfigMap", (first := new("ConfigMap", config_map(a="1"))), {**first, "data": {"a": "1", "b": "2"}}, "other"
+        "ConfigMap",
+        (first := new("ConfigMap", config_map("c", a="1"))),
+        {**first, "data": {"a": "1", "b": "2"}},
+        "other",
     )
-    obj = changed("ConfigMap", old, config_map(b="2"), "maker", T2)
+    obj = changed("ConfigMap", old, config_map("c", b="2"), "maker", T2)
     assert owners(obj) == {"maker": [".data"], "other": [".data.b"]}
     assert times(obj) == {"maker": T0, "other": T1}, "removing a field does not update the timestamp"
 
 
 def test_noop_update_keeps_managed_fields():
-    old = new("ConfigMap", config_map(a="1"))
+    old = new("ConfigMap", config_map("c", a="1"))
     assert changed("ConfigMap", old, old, "other") == old
     assert changed("ConfigMap", old, without_managed_fields(old), "other") == old
 
 
 def test_client_can_overwrite_managed_fields():
-    old = new("ConfigMap", config_map(a="1"))
+    old = new("ConfigMap", config_map("c", a="1"))
     entry = {**old["metadata"]["managedFields"][0], "manager": "renamed"}
     obj = changed("ConfigMap", old, {**old, "metadata": {"name": "c", "managedFields": [entry]}}, "other")
     assert owners(obj) == {"renamed": [".data", ".data.a"]}
@@ -75,7 +78,7 @@ def test_client_can_overwrite_managed_fields():
     ],
 )
 def test_invalid_managed_fields_are_ignored(entry):
-    old = new("ConfigMap", config_map(a="1"))
+    old = new("ConfigMap", config_map("c", a="1"))
     broken = {**old["metadata"]["managedFields"][0], **entry}
     obj = changed("ConfigMap", old, {**old, "metadata": {"name": "c", "managedFields": [broken]}}, "other")
     assert owners(obj) == {"maker": [".data", ".data.a"]}
@@ -89,7 +92,7 @@ def test_subresource_cannot_overwrite_managed_fields():
 
 
 def test_empty_entry_resets_and_disables_tracking():
-    old = new("ConfigMap", config_map(a="1"))
+    old = new("ConfigMap", config_map("c", a="1"))
     obj = changed("ConfigMap", old, {**old, "metadata": {"name": "c", "managedFields": [{}]}}, "other")
     assert owners(obj) == {}
     assert owners(changed("ConfigMap", obj, {**obj, "data": {"a": "2"}}, "third")) == {}
@@ -102,7 +105,7 @@ def test_deployment_status_write_owns_neither_spec_nor_labels():
 
 
 def test_oldest_updaters_merge_into_ancient_changes():
-    obj = new("ConfigMap", config_map(k0="0"), "m0")
+    obj = new("ConfigMap", config_map("c", k0="0"), "m0")
     for number in range(1, 13):
         data = {**obj["data"], f"k{number}": "1"}
         obj = changed("ConfigMap", obj, {**obj, "data": data}, f"m{number}", f"2026-01-01T00:01:{number:02}Z")
@@ -113,7 +116,7 @@ def test_oldest_updaters_merge_into_ancient_changes():
 
 
 def test_update_entries_are_sorted_by_time():
-    old = new("ConfigMap", config_map(a="1"), "z", T1)
+    old = new("ConfigMap", config_map("c", a="1"), "z", T1)
     obj = changed("ConfigMap", old, {**old, "data": {"a": "1", "b": "2"}}, "a", T2)
     assert [entry["manager"] for entry in obj["metadata"]["managedFields"]] == ["z", "a"]
 
@@ -133,7 +136,7 @@ def test_create_fast_path_matches_metadata_comparison():
 
 
 def test_ancient_changes_fields_are_sorted():
-    obj = new("ConfigMap", config_map(z="1"), "m0")
+    obj = new("ConfigMap", config_map("c", z="1"), "m0")
     for number in range(1, 13):
         obj = changed("ConfigMap", obj, {**obj, "data": {**obj["data"], f"k{12 - number}": "x"}}, f"m{number}")
     (ancient,) = (entry for entry in obj["metadata"]["managedFields"] if entry["manager"] == "ancient-changes")
@@ -141,8 +144,8 @@ def test_ancient_changes_fields_are_sorted():
 
 
 def test_removal_only_update_adds_no_manager_or_timestamp():
-    obj = new("ConfigMap", config_map(a="1", b="2"), "one", T0)
-    obj = changed("ConfigMap", obj, config_map(a="1"), "two", T2)
+    obj = new("ConfigMap", config_map("c", a="1", b="2"), "one", T0)
+    obj = changed("ConfigMap", obj, config_map("c", a="1"), "two", T2)
     assert owners(obj) == {"one": [".data", ".data.a"]}
     assert times(obj) == {"one": T0}
 
@@ -163,7 +166,7 @@ def test_updates_in_two_versions_create_separate_entries():
 def test_update_drops_managers_of_unserved_versions(version):
     old = {"manager": "old", "operation": "Update", "apiVersion": version, "time": T0, "fieldsType": "FieldsV1"}
     entry = old | {"fieldsV1": {"f:data": {"f:a": {}}}}
-    obj = new("ConfigMap", config_map(a="1"), "one", T0)
+    obj = new("ConfigMap", config_map("c", a="1"), "one", T0)
     obj["metadata"]["managedFields"].append(entry)
     obj = changed("ConfigMap", obj, {**obj, "data": {"a": "1", "b": "2"}}, "two")
     assert owners(obj) == {"one": [".data", ".data.a"], "two": [".data.b"]}

@@ -33,7 +33,7 @@ CONFIG_MAP = type_of("", "v1", "ConfigMap")
 DEPLOYMENT = type_of("apps", "v1", "Deployment")
 
 
-def create_errors(**metadata: Any) -> list[str]:
+def metadata_errors(**metadata: Any) -> list[str]:
     full = {"name": "a", "namespace": "ns", **metadata}
     return [str(error) for error in validate_metadata(full, CONFIG_MAP)]
 
@@ -96,14 +96,14 @@ def test_path_segment_rejects_dots_slashes_and_percent() -> None:
 
 
 def test_valid_metadata_is_accepted() -> None:
-    assert not create_errors(
+    assert not metadata_errors(
         labels={"app": "web", "example.com/x": ""}, annotations={"UPPER/k": "any thing"}, generation=7
     )
 
 
 def test_name_and_namespace_are_required() -> None:
-    assert create_errors(name="") == ["metadata.name: Required value: name or generateName is required"]
-    assert create_errors(namespace="") == ["metadata.namespace: Required value"]
+    assert metadata_errors(name="") == ["metadata.name: Required value: name or generateName is required"]
+    assert metadata_errors(namespace="") == ["metadata.namespace: Required value"]
 
 
 def test_cluster_scoped_object_rejects_namespace() -> None:
@@ -112,7 +112,7 @@ def test_cluster_scoped_object_rejects_namespace() -> None:
 
 
 def test_invalid_generate_name_is_reported_with_invalid_name() -> None:
-    errors = create_errors(generateName="Bad_", name="Bad_x7z2p")
+    errors = metadata_errors(generateName="Bad_", name="Bad_x7z2p")
     assert errors == [
         f'metadata.generateName: Invalid value: "Bad_": {SUBDOMAIN}',
         f'metadata.name: Invalid value: "Bad_x7z2p": {SUBDOMAIN}',
@@ -120,17 +120,17 @@ def test_invalid_generate_name_is_reported_with_invalid_name() -> None:
 
 
 def test_annotations_are_at_most_256_kibibytes() -> None:
-    assert not create_errors(annotations={"k": "x" * (256 * 1024 - 1)})
+    assert not metadata_errors(annotations={"k": "x" * (256 * 1024 - 1)})
     text = "metadata.annotations: Too long: may not be more than 262144 bytes"
-    assert create_errors(annotations={"k": "x" * (256 * 1024)}) == [text]
-    assert create_errors(annotations={"k": "é" * (128 * 1024)}) == [text]
+    assert metadata_errors(annotations={"k": "x" * (256 * 1024)}) == [text]
+    assert metadata_errors(annotations={"k": "é" * (128 * 1024)}) == [text]
 
 
 def test_finalizers_must_be_standard_or_qualified() -> None:
     text = "name is neither a standard finalizer name nor is it fully qualified"
-    assert create_errors(finalizers=["noslash"]) == [f'metadata.finalizers[0]: Invalid value: "noslash": {text}']
-    assert not create_errors(finalizers=["example.com/x", "foregroundDeletion"])
-    assert create_errors(finalizers=["orphan", "foregroundDeletion"]) == [
+    assert metadata_errors(finalizers=["noslash"]) == [f'metadata.finalizers[0]: Invalid value: "noslash": {text}']
+    assert not metadata_errors(finalizers=["example.com/x", "foregroundDeletion"])
+    assert metadata_errors(finalizers=["orphan", "foregroundDeletion"]) == [
         'metadata.finalizers: Invalid value: ["orphan","foregroundDeletion"]: '
         "finalizer orphan and foregroundDeletion cannot be both set"
     ]
@@ -142,15 +142,15 @@ def owner(**changes: Any) -> JsonObject:
 
 
 def test_owner_reference_requires_api_version_and_uid() -> None:
-    assert not create_errors(ownerReferences=[owner(controller=True), owner(uid="w")])
-    assert create_errors(ownerReferences=[owner(uid=None, apiVersion=None)]) == [
+    assert not metadata_errors(ownerReferences=[owner(controller=True), owner(uid="w")])
+    assert metadata_errors(ownerReferences=[owner(uid=None, apiVersion=None)]) == [
         'metadata.ownerReferences.apiVersion: Invalid value: "": version must not be empty',
         'metadata.ownerReferences.uid: Invalid value: "": must not be empty',
     ]
 
 
 def test_only_one_owner_may_be_controller() -> None:
-    errors = create_errors(ownerReferences=[owner(controller=True), owner(uid="w", name="q", controller=True)])
+    errors = metadata_errors(ownerReferences=[owner(controller=True), owner(uid="w", name="q", controller=True)])
     assert errors == [
         'metadata.ownerReferences: Invalid value: [{"apiVersion":"v1","kind":"Pod","name":"p","uid":"u","controller":'
         'true},{"apiVersion":"v1","kind":"Pod","name":"q","uid":"w","controller":true}]: Only one reference can have '
@@ -159,30 +159,30 @@ def test_only_one_owner_may_be_controller() -> None:
 
 
 def test_event_cannot_be_owner() -> None:
-    assert create_errors(ownerReferences=[owner(kind="Event")]) == [
+    assert metadata_errors(ownerReferences=[owner(kind="Event")]) == [
         'metadata.ownerReferences: Invalid value: {"apiVersion":"v1","kind":"Event","name":"p","uid":"u"}: '
         "/v1, Kind=Event is disallowed from being an owner"
     ]
 
 
-def update_errors(old: JsonObject, **new: Any) -> list[str]:
+def metadata_update_errors(old: JsonObject, **new: Any) -> list[str]:
     before = {"name": "a", "namespace": "ns", "uid": "u", "creationTimestamp": "t", **old}
     after = {**before, **new}
     return [str(error) for error in validate_metadata_update(after, before)]
 
 
 def test_uid_and_deletion_timestamp_are_immutable() -> None:
-    assert not update_errors({}, labels={"a": "b"})
-    assert update_errors({}, uid="w") == ['metadata.uid: Invalid value: "w": field is immutable']
-    assert update_errors({}, deletionTimestamp="t") == [
+    assert not metadata_update_errors({}, labels={"a": "b"})
+    assert metadata_update_errors({}, uid="w") == ['metadata.uid: Invalid value: "w": field is immutable']
+    assert metadata_update_errors({}, deletionTimestamp="t") == [
         'metadata.deletionTimestamp: Invalid value: "t": field is immutable'
     ]
 
 
 def test_terminating_object_rejects_new_finalizers() -> None:
     old = {"deletionTimestamp": "t", "finalizers": ["x.io/a"]}
-    assert not update_errors(old, finalizers=[])
-    assert update_errors(old, finalizers=["x.io/a", "x.io/b"]) == [
+    assert not metadata_update_errors(old, finalizers=[])
+    assert metadata_update_errors(old, finalizers=["x.io/a", "x.io/b"]) == [
         "metadata.finalizers: Forbidden: no new finalizers can be added if the object is being deleted, found new "
         'finalizers []string{"x.io/b"}'
     ]

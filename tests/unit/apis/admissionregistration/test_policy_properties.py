@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apis.admissionregistration.expressions import ExpressionCompiler
 from kube32_sim.apis.admissionregistration.literals import rewrite_literals
 from kube32_sim.apis.cel.types import BOOL
-from tests.support.policies import deployment, mutate, mutating_policy, request
+from tests.support.policies import mutate, mutating_policy, request, stored_deployment
 from tests.support.properties import scale_examples
 
 WORDS = [
@@ -57,7 +57,7 @@ def test_arbitrary_json_patch_is_applied_or_denied(operations: list[tuple[str, s
         f"JSONPatch{{op: '{op}', path: '{path}', from: '{source}', value: {value}}}"
         for op, path, source, value in operations
     )
-    admission = request(deployment(labels={"a": "b"}))
+    admission = request(stored_deployment(labels={"a": "b"}))
     code = 403
     try:
         mutate(admission, mutating_policy(f"[{', '.join(literals)}]"))

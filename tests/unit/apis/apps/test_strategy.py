@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.strategies import UID, error_texts, run_create, run_update
+from tests.support.objects import deployment_manifest, pod_template, with_kind, workload
+from tests.support.strategies import UID, create_errors, run_create, run_update, update_errors
 
 POD: JsonObject = {"containers": [{"name": "app", "image": "nginx:1.25"}]}
 
@@ -18,13 +19,8 @@ CLAIM: JsonObject = {
 }
 
 
-def deployment(**spec: Any) -> JsonObject:
-    base = {"selector": {"matchLabels": {"a": "b"}}, "template": {"metadata": {"labels": {"a": "b"}}, "spec": POD}}
-    return _object("apps/v1", "Deployment", base | spec)
-
-
 def daemon_set(**spec: Any) -> JsonObject:
-    return deployment(**spec) | {"kind": "DaemonSet"}
+    return with_kind("DaemonSet", workload("w", **spec))
 
 
 def job(**spec: Any) -> JsonObject:
@@ -39,12 +35,8 @@ def _object(api_version: str, kind: str, spec: JsonObject) -> JsonObject:
     return {"apiVersion": api_version, "kind": kind, "metadata": {"name": "w"}, "spec": spec}
 
 
-def create_errors(body: JsonObject) -> list[str]:
-    return error_texts(run_create(body)[1])
-
-
 def test_deployment_gets_defaults() -> None:
-    obj, errors, warnings = run_create(deployment())
+    obj, errors, warnings = run_create(with_kind("Deployment", workload("w")))
     assert (errors, warnings) == ([], [])
     spec = obj["spec"]
     assert (spec["replicas"], spec["revisionHistoryLimit"], spec["progressDeadlineSeconds"]) == (1, 10, 600)
@@ -63,7 +55,7 @@ def test_deployment_gets_defaults() -> None:
         ),
         (
             {"selector": {"matchLabels": {"z": "1", "a": "2"}}},
-            ['spec.template.metadata.labels: Invalid value: {"a":"b"}: `selector` does not match template `labels`'],
+            ['spec.template.metadata.labels: Invalid value: {"app":"w"}: `selector` does not match template `labels`'],
         ),
         (
             {"strategy": {"type": "Recreate", "rollingUpdate": {"maxSurge": 1}}},
@@ -81,31 +73,31 @@ def test_deployment_gets_defaults() -> None:
             ["spec.strategy.rollingUpdate.maxUnavailable: Invalid value: 0: may not be 0 when `maxSurge` is 0"],
         ),
         (
-            {"template": {"metadata": {"labels": {"a": "b"}}, "spec": {**POD, "restartPolicy": "OnFailure"}}},
+            {"template": pod_template("w", restartPolicy="OnFailure")},
             ['spec.template.spec.restartPolicy: Unsupported value: "OnFailure": supported values: "Always"'],
         ),
     ],
 )
 def test_invalid_deployment_is_rejected(spec: JsonObject, expected: list[str]) -> None:
-    assert create_errors(deployment(**spec)) == expected
+    assert create_errors(deployment_manifest("w", **spec)) == expected
 
 
 def test_generation_increments_for_spec_and_annotations_but_not_labels() -> None:
-    old = run_create(deployment())[0]
-    relabelled = deployment()
+    old = run_create(deployment_manifest("w"))[0]
+    relabelled = deployment_manifest("w")
     relabelled["metadata"]["labels"] = {"x": "y"}
     assert run_update(old, relabelled)[0]["metadata"]["generation"] == 1
-    annotated = deployment()
+    annotated = deployment_manifest("w")
     annotated["metadata"]["annotations"] = {"x": "y"}
     assert run_update(old, annotated)[0]["metadata"]["generation"] == 2
-    assert run_update(old, deployment(replicas=2))[0]["metadata"]["generation"] == 2
+    assert run_update(old, deployment_manifest("w", replicas=2))[0]["metadata"]["generation"] == 2
 
 
 def test_update_ignores_status_and_status_update_ignores_spec() -> None:
-    old = run_create(deployment())[0]
+    old = run_create(deployment_manifest("w"))[0]
     old["status"] = {"replicas": 1}
-    assert run_update(old, deployment() | {"status": {"replicas": 9}})[0]["status"] == {"replicas": 1}
-    body = deployment(replicas=7) | {"status": {"replicas": 2}}
+    assert run_update(old, deployment_manifest("w") | {"status": {"replicas": 9}})[0]["status"] == {"replicas": 1}
+    body = deployment_manifest("w", replicas=7) | {"status": {"replicas": 2}}
     body["metadata"] |= {"labels": {"not": "taken"}, "annotations": {"is": "taken"}}
     obj, errors = run_update(old, body, "status")
     assert errors == []
@@ -115,12 +107,12 @@ def test_update_ignores_status_and_status_update_ignores_spec() -> None:
 
 
 def test_selector_is_immutable() -> None:
-    old = run_create(deployment())[0]
-    other = deployment(selector={"matchLabels": {"a": "c"}}, template={"metadata": {"labels": {"a": "c"}}, "spec": POD})
-    immutable = ['spec.selector: Invalid value: {"matchLabels":{"a":"c"}}: field is immutable']
-    assert error_texts(run_update(old, other)[1]) == immutable
+    old = run_create(deployment_manifest("w"))[0]
+    other = {"selector": {"matchLabels": {"app": "c"}}, "template": pod_template("c")}
+    immutable = ['spec.selector: Invalid value: {"matchLabels":{"app":"c"}}: field is immutable']
+    assert update_errors(old, deployment_manifest("w", **other)) == immutable
     daemons = run_create(daemon_set())[0]
-    assert error_texts(run_update(daemons, other | {"kind": "DaemonSet"})[1]) == immutable
+    assert update_errors(daemons, daemon_set(**other)) == immutable
 
 
 def test_daemon_set_template_generation_counts_template_changes() -> None:
@@ -137,7 +129,7 @@ def test_daemon_set_template_generation_counts_template_changes() -> None:
         "numberMisscheduled": 0,
         "numberReady": 0,
     }
-    new_image = {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [{"name": "app", "image": "nginx:2"}]}}
+    new_image = pod_template("w", containers=[{"name": "c", "image": "nginx:2"}])
     updated = run_update(obj, daemon_set(template=new_image))[0]
     assert updated["metadata"]["annotations"] == {"deprecated.daemonset.template.generation": "2"}
     same_template = run_update(updated, daemon_set(template=new_image, minReadySeconds=3))[0]
@@ -147,7 +139,7 @@ def test_daemon_set_template_generation_counts_template_changes() -> None:
 
 @pytest.mark.parametrize("policy", ["Never", "OnFailure"])
 def test_daemon_set_requires_restart_policy_always(policy: str) -> None:
-    template = {"metadata": {"labels": {"a": "b"}}, "spec": {**POD, "restartPolicy": policy}}
+    template = pod_template("w", restartPolicy=policy)
     assert create_errors(daemon_set(template=template)) == [
         f'spec.template.spec.restartPolicy: Unsupported value: "{policy}": supported values: "Always"'
     ]
@@ -241,15 +233,15 @@ def test_invalid_job_is_rejected(spec: JsonObject, expected: str) -> None:
 def test_job_update_allows_only_mutable_fields() -> None:
     old = run_create(job())[0]
     body = job(suspend=True, parallelism=2, completions=1, **_generated_fields(old))
-    assert error_texts(run_update(old, body)[1]) == []
+    assert update_errors(old, body) == []
     body["spec"]["completions"] = 5
-    assert error_texts(run_update(old, body)[1]) == ["spec.completions: Invalid value: 5: field is immutable"]
+    assert update_errors(old, body) == ["spec.completions: Invalid value: 5: field is immutable"]
     other = job(completions=1, parallelism=1, **_generated_fields(old))
     other["spec"]["template"]["spec"]["nodeSelector"] = {"x": "y"}
     running = run_update(old, other)[1]
     assert [error.field for error in running] == ["spec.template"]
     old["spec"]["suspend"] = True
-    assert error_texts(run_update(old, other)[1]) == []
+    assert update_errors(old, other) == []
 
 
 def _generated_fields(old: JsonObject) -> JsonObject:
@@ -309,7 +301,7 @@ def test_cron_job_gets_defaults() -> None:
 
 def test_stateful_set_defaults_claims_and_rejects_immutable_field_update() -> None:
     def body(**spec: Any) -> JsonObject:
-        return deployment(serviceName="pg", **spec) | {"kind": "StatefulSet"}
+        return deployment_manifest("w", serviceName="pg", **spec) | {"kind": "StatefulSet"}
 
     old, errors, _ = run_create(body(volumeClaimTemplates=[CLAIM]))
     assert errors == []
@@ -322,7 +314,7 @@ def test_stateful_set_defaults_claims_and_rejects_immutable_field_update() -> No
     )
     old = run_create(body())[0]
     assert run_update(old, body(replicas=3, minReadySeconds=1))[1] == []
-    assert error_texts(run_update(old, body(podManagementPolicy="Parallel"))[1]) == [
+    assert update_errors(old, body(podManagementPolicy="Parallel")) == [
         "spec: Forbidden: updates to statefulset spec for fields other than 'replicas', 'ordinals', 'template', "
         "'updateStrategy', 'revisionHistoryLimit', 'persistentVolumeClaimRetentionPolicy' and 'minReadySeconds' are "
         "forbidden"
@@ -332,9 +324,9 @@ def test_stateful_set_defaults_claims_and_rejects_immutable_field_update() -> No
 def test_stateful_set_containers_can_mount_claim_templates() -> None:
     def errors_for(*, volumes: Any = (), **container: Any) -> list[str]:
         spec = {"containers": [POD["containers"][0] | container], "volumes": list(volumes)}
-        template = {"metadata": {"labels": {"a": "b"}}, "spec": spec}
-        body = deployment(serviceName="pg", volumeClaimTemplates=[CLAIM], template=template)
-        return error_texts(run_create(body | {"kind": "StatefulSet"})[1])
+        template = pod_template("w", **spec)
+        body = deployment_manifest("w", serviceName="pg", volumeClaimTemplates=[CLAIM], template=template)
+        return create_errors(body | {"kind": "StatefulSet"})
 
     assert errors_for(volumeMounts=[{"name": "data", "mountPath": "/data"}]) == []
     assert errors_for(volumeDevices=[{"name": "data", "devicePath": "/dev/x"}]) == []

@@ -8,7 +8,14 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.strategies import context_of, decoded, error_texts, resource_type_of, run_create, run_update
+from tests.support.strategies import (
+    context_of,
+    create_errors,
+    decoded,
+    resource_type_of,
+    run_create,
+    update_errors,
+)
 
 POD: JsonObject = {"containers": [{"name": "app", "image": "nginx:1.25"}]}
 CLAIM: JsonObject = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
@@ -28,10 +35,6 @@ def workload(kind: str, name: str = "w", pod: JsonObject | None = None, **spec: 
     selector: JsonObject = {"a": "b"} if kind == "ReplicationController" else {"matchLabels": {"a": "b"}}
     body: JsonObject = {"apiVersion": "v1" if kind == "ReplicationController" else "apps/v1", "kind": kind}
     return body | {"metadata": {"name": name}, "spec": {"selector": selector, "template": template} | spec}
-
-
-def create_errors(body: JsonObject) -> list[str]:
-    return error_texts(run_create(body)[1])
 
 
 def update_warnings(old: JsonObject, body: JsonObject) -> list[str]:
@@ -172,7 +175,7 @@ def test_replication_controller_without_template_is_rejected() -> None:
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "ReplicaSet", "DaemonSet", "ReplicationController"])
 def test_update_errors_are_reported_once(kind: str) -> None:
     old = run_create(workload(kind))[0]
-    errors = error_texts(run_update(old, workload(kind, minReadySeconds=-1))[1])
+    errors = update_errors(old, workload(kind, minReadySeconds=-1))
     cause = f"spec.minReadySeconds: Invalid value: -1: {NEGATIVE}"
     assert [error for error in errors if error == cause] == [cause]
 
@@ -262,4 +265,4 @@ def test_status_update_validates_counters(
     old = run_create(workload(kind))[0]
     old["status"] = before
     body = workload(kind) | {"status": copy.deepcopy(after)}
-    assert error_texts(run_update(old, body, "status")[1]) == expected
+    assert update_errors(old, body, "status") == expected

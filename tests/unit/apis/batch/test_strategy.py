@@ -10,7 +10,16 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.batch.status_validation import validate_job_status
 from tests.support import objects
-from tests.support.strategies import context_of, decoded, error_texts, resource_type_of, run_create, run_update
+from tests.support.strategies import (
+    context_of,
+    create_errors,
+    decoded,
+    error_texts,
+    resource_type_of,
+    run_create,
+    run_update,
+    update_errors,
+)
 
 POD: JsonObject = {"containers": [{"name": "app", "image": "busybox"}], "restartPolicy": "Never"}
 NEGATIVE = "must be greater than or equal to 0"
@@ -24,10 +33,6 @@ def job(**spec: Any) -> JsonObject:
 def cron_job(name: str = "c", schedule: str = "0 0 * * *", job: JsonObject | None = None, **spec: Any) -> JsonObject:
     full_spec = {"schedule": schedule, "jobTemplate": {"spec": {"template": {"spec": POD}} | (job or {})}} | spec
     return {"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": name}, "spec": full_spec}
-
-
-def create_errors(body: JsonObject) -> list[str]:
-    return error_texts(run_create(body)[1])
 
 
 @pytest.mark.parametrize(
@@ -141,7 +146,7 @@ def test_job_update_reports_spec_errors_twice_and_immutability_errors_once() -> 
     body = job(parallelism=-1, completions=4)
     body["spec"]["selector"] = old["spec"]["selector"]
     body["spec"]["template"] = old["spec"]["template"]
-    assert error_texts(run_update(old, body)[1]) == [
+    assert update_errors(old, body) == [
         f"spec.parallelism: Invalid value: -1: {NEGATIVE}",
         f"spec.parallelism: Invalid value: -1: {NEGATIVE}",
         "spec.completions: Invalid value: 4: field is immutable",
@@ -153,7 +158,7 @@ def test_indexed_job_completions_must_change_with_parallelism() -> None:
 
     def change(**spec: Any) -> list[str]:
         body = {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "j"}}
-        return error_texts(run_update(old, body | {"spec": copy.deepcopy(old["spec"]) | spec})[1])
+        return update_errors(old, body | {"spec": copy.deepcopy(old["spec"]) | spec})
 
     assert change(completions=3, parallelism=3) == []
     assert change(completions=3) == [
@@ -216,7 +221,7 @@ def test_cron_job_update_tolerates_existing_invalid_values() -> None:
     name = "c" * 53
     old = run_create(cron_job(name, "TZ=UTC * * * * *", timeZone="Mars/Phobos"))[0]
     body = cron_job(name, "TZ=UTC 1 * * * *", timeZone="Mars/Phobos")
-    assert [item.partition('": ')[2] for item in error_texts(run_update(old, body)[1])] == [
+    assert [item.partition('": ')[2] for item in update_errors(old, body)] == [
         "cannot use both timeZone field and TZ or CRON_TZ in schedule"
     ]
     del old["spec"]["timeZone"], body["spec"]["timeZone"]

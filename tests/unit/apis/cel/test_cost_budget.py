@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apis.cel.cost_sizes import Cardinality, CostBudget, SizedType, build_sized_type
+from tests.support.strategies import error_texts
 
 _HINT = (
     "(try simplifying the rule, or adding maxItems, maxProperties, and maxLength where arrays, maps, and strings are "
@@ -25,10 +26,6 @@ def _sized(schema: dict[str, Any]) -> SizedType:
 _TEXT = _sized({"type": "string"})
 
 
-def _messages(errors: list[Any]) -> list[str]:
-    return [str(error) for error in errors]
-
-
 @pytest.mark.parametrize(
     ("cost", "factor"),
     [
@@ -43,7 +40,7 @@ def _messages(errors: list[Any]) -> list[str]:
 )
 def test_rule_over_limit_is_rejected_with_factor(cost: int, factor: str) -> None:
     errors = CostBudget().add_rule(_RULE, cost, _TEXT, _ONCE)
-    assert _messages(errors) == [
+    assert error_texts(errors) == [
         f"{_RULE}: Forbidden: estimated rule cost exceeds budget by factor of {factor} {_HINT}"
     ]
     assert errors[0].reason == "FieldValueForbidden"
@@ -57,7 +54,7 @@ def test_message_expression_over_limit_has_distinct_error() -> None:
     path = "x-kubernetes-validations[1].messageExpression"
     errors = CostBudget().add_message_expression(path, 20_000_000)
     text = "estimated messageExpression cost exceeds budget by factor of 2.0x"
-    assert _messages(errors) == [f"{path}: Forbidden: {text} {_HINT}"]
+    assert error_texts(errors) == [f"{path}: Forbidden: {text} {_HINT}"]
 
 
 def test_an_unchanged_schema_may_keep_an_expensive_rule() -> None:
@@ -129,7 +126,7 @@ def test_total_cost_error_names_four_most_expensive_rules() -> None:
         budget.add_message_expression("cheap", 999_999)
     contributed = "contributed to estimated rule cost total exceeding cost limit for entire OpenAPIv3 schema"
     total = "x-kubernetes-validations estimated rule cost total for entire OpenAPIv3 schema exceeds budget by factor of"
-    assert _messages(budget.validate_total("spec.validation.openAPIV3Schema")) == [
+    assert error_texts(budget.validate_total("spec.validation.openAPIV3Schema")) == [
         f"rule2: Forbidden: {contributed}",
         f"rule3: Forbidden: {contributed}",
         f"rule0: Forbidden: {contributed}",

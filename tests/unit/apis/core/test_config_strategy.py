@@ -10,7 +10,7 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from tests.support.certificates import encode_request
 from tests.support.objects import manifest
-from tests.support.strategies import NOW, error_texts, run_create, run_update
+from tests.support.strategies import NOW, create_errors, run_create, run_update, update_errors
 
 
 def secret(**fields: Any) -> JsonObject:
@@ -19,10 +19,6 @@ def secret(**fields: Any) -> JsonObject:
 
 def make_object(api_version: str, kind: str, name: str = "x", **fields: Any) -> JsonObject:
     return {"apiVersion": api_version, "kind": kind, "metadata": {"name": name}} | fields
-
-
-def create_errors(body: JsonObject) -> list[str]:
-    return error_texts(run_create(body)[1])
 
 
 def test_configmap_keys_and_size_are_validated() -> None:
@@ -41,7 +37,7 @@ def test_configmap_keys_and_size_are_validated() -> None:
 def test_immutable_configmap_rejects_changes() -> None:
     old = run_create(manifest("ConfigMap", "c", immutable=True, data={"a": "1"}))[0]
     assert run_update(old, manifest("ConfigMap", "c", immutable=True, data={"a": "1"}))[1] == []
-    assert error_texts(run_update(old, manifest("ConfigMap", "c", data={"a": "2"}))[1]) == [
+    assert update_errors(old, manifest("ConfigMap", "c", data={"a": "2"})) == [
         "immutable: Forbidden: field is immutable when `immutable` is set",
         "data: Forbidden: field is immutable when `immutable` is set",
     ]
@@ -104,7 +100,7 @@ def test_secret_data_is_redacted_in_errors() -> None:
 
 def test_secret_type_is_immutable() -> None:
     old = run_create(secret(type="example.com/a"))[0]
-    assert error_texts(run_update(old, secret())[1]) == ['type: Invalid value: "Opaque": field is immutable']
+    assert update_errors(old, secret()) == ['type: Invalid value: "Opaque": field is immutable']
 
 
 def test_limit_range_defaults_container_limits() -> None:
@@ -140,7 +136,7 @@ def test_priority_class_is_defaulted_and_validated() -> None:
     assert (errors, old["preemptionPolicy"]) == ([], "PreemptLowerPriority")
     described = run_update(old, make_object(group, "PriorityClass", value=7, description="d"))
     assert (described[0]["metadata"]["generation"], described[1]) == (1, [])
-    assert error_texts(run_update(old, make_object(group, "PriorityClass", value=8))[1]) == [
+    assert update_errors(old, make_object(group, "PriorityClass", value=8)) == [
         "value: Forbidden: may not be changed in an update."
     ]
     assert create_errors(make_object(group, "PriorityClass", value=1_000_000_001)) == [
@@ -175,7 +171,7 @@ def test_binding_defaults_api_groups_and_validates_role_ref() -> None:
     assert errors == []
     assert old["roleRef"]["apiGroup"] == old["subjects"][0]["apiGroup"] == "rbac.authorization.k8s.io"
     other = body | {"roleRef": {"kind": "ClusterRole", "name": "r"}}
-    assert error_texts(run_update(old, other)[1]) == [
+    assert update_errors(old, other) == [
         'roleRef: Invalid value: {"APIGroup":"rbac.authorization.k8s.io","Kind":"ClusterRole","Name":"r"}: '
         "cannot change roleRef"
     ]
@@ -213,7 +209,7 @@ def test_csr_approval_changes_only_through_approval_subresource() -> None:
     body = make_object(group, "CertificateSigningRequest", spec=spec, status={"conditions": [approved]})
     old, errors, _ = run_create(body)
     assert (errors, old["status"], old["spec"]["username"]) == ([], {}, "system:admin")
-    assert error_texts(run_update(old, body, "status")[1]) == [
+    assert update_errors(old, body, "status") == [
         'status.conditions: Forbidden: updates may not add a condition of type "Approved"'
     ]
     result, errors = run_update(old, body, "approval")
@@ -221,10 +217,10 @@ def test_csr_approval_changes_only_through_approval_subresource() -> None:
     times = {"lastTransitionTime": NOW, "lastUpdateTime": NOW}
     assert result["status"]["conditions"] == [approved | times]
     both = body | {"status": {"conditions": [approved, approved | {"type": "Denied"}]}}
-    assert error_texts(run_update(old, both, "approval")[1]) == [
+    assert update_errors(old, both, "approval") == [
         'status.conditions: Invalid value: "Denied": Approved and Denied conditions are mutually exclusive'
     ]
-    assert error_texts(run_update(result, body | {"status": {}}, "approval")[1]) == [
+    assert update_errors(result, body | {"status": {}}, "approval") == [
         'status.conditions: Forbidden: updates may not remove a condition of type "Approved"'
     ]
 

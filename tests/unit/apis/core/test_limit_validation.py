@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.strategies import error_texts, run_create, run_update
+from tests.support.strategies import create_errors, run_create, run_update, update_errors
 
 SCOPES = "spec.scopeSelector.matchExpressions"
 
@@ -125,10 +125,10 @@ def quota_with_selector(scope: str, operator: str, *values: str, **hard: str) ->
     ],
 )
 def test_invalid_limit_range_or_quota_reports_upstream_errors(body: JsonObject, expected: list[str]) -> None:
-    assert error_texts(run_create(body)[1]) == expected
+    assert create_errors(body) == expected
 
 
 def test_quota_scopes_are_immutable() -> None:
     old = run_create(quota("Terminating"))[0]
-    assert error_texts(run_update(old, quota())[1]) == ["spec.scopes: Invalid value: null: field is immutable"]
+    assert update_errors(old, quota()) == ["spec.scopes: Invalid value: null: field is immutable"]
     assert run_update(old, quota("Terminating", hard={"pods": "2"}))[1] == []

@@ -11,7 +11,16 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.strategy import PodStrategy
 from kube32_sim.apis.core.strategy import NamespaceStrategy
 from kube32_sim.apis.strategies import get_strategy
-from tests.support.strategies import TABLE, context_of, error_texts, resource_type_of, run_create, run_update
+from tests.support.strategies import (
+    TABLE,
+    context_of,
+    create_errors,
+    error_texts,
+    resource_type_of,
+    run_create,
+    run_update,
+    update_errors,
+)
 
 
 def body(kind: str, api_version: str = "v1", **rest: Any) -> JsonObject:
@@ -62,7 +71,7 @@ def test_invalid_and_duplicate_taints_are_rejected() -> None:
         {"key": "c", "effect": "NoExecute"},
         {"key": "c", "effect": "NoExecute"},
     ]
-    assert error_texts(run_create(body("Node", spec={"taints": taints}))[1]) == [
+    assert create_errors(body("Node", spec={"taints": taints})) == [
         'metadata.taints[0].effect: Unsupported value: "Odd": supported values: "NoSchedule", "PreferNoSchedule", '
         '"NoExecute"',
         "metadata.taints[1].effect: Required value",
@@ -73,7 +82,7 @@ def test_invalid_and_duplicate_taints_are_rejected() -> None:
 
 def test_node_provider_id_and_pod_cidr_are_immutable() -> None:
     old = run_create(body("Node", spec={"providerID": "a", "podCIDR": "10.1.0.0/24"}))[0]
-    errors = error_texts(run_update(old, body("Node", spec={"providerID": "b", "podCIDR": "10.2.0.0/24"}))[1])
+    errors = update_errors(old, body("Node", spec={"providerID": "b", "podCIDR": "10.2.0.0/24"}))
     assert errors == [
         'spec.podCIDRs: Forbidden: node updates may not change podCIDR except from "" to valid',
         'spec.providerID: Forbidden: node updates may not change providerID except from "" to valid',
@@ -81,7 +90,7 @@ def test_node_provider_id_and_pod_cidr_are_immutable() -> None:
 
 
 def test_node_allows_one_pod_cidr_per_ip_family() -> None:
-    errors = error_texts(run_create(body("Node", spec={"podCIDRs": ["10.1.0.0/24", "10.1.0.0/24", "x"]}))[1])
+    errors = create_errors(body("Node", spec={"podCIDRs": ["10.1.0.0/24", "10.1.0.0/24", "x"]}))
     assert [text.partition(": ")[0] for text in errors] == ["spec.podCIDRs[2]", "spec.podCIDRs"]
     assert errors[1].endswith("may specify no more than one CIDR for each IP family")
 
@@ -89,7 +98,7 @@ def test_node_allows_one_pod_cidr_per_ip_family() -> None:
 def test_declared_features_must_be_sorted_unique_and_valid() -> None:
     old = run_create(body("Node"))[0]
     report = body("Node", status={"declaredFeatures": ["B", "A/b", "A/b", "c"]})
-    errors = error_texts(run_update(old, report, "status")[1])
+    errors = update_errors(old, report, "status")
     assert errors[:2] == [
         'status.declaredFeatures[1]: Invalid value: "A/b": list must be sorted alphabetically',
         'status.declaredFeatures[2]: Duplicate value: "A/b"',
@@ -101,7 +110,7 @@ def test_declared_features_must_be_sorted_unique_and_valid() -> None:
 def test_duplicate_node_address_is_rejected() -> None:
     old = run_create(body("Node"))[0]
     addresses = [{"type": "InternalIP", "address": "10.0.0.1"}] * 2
-    assert error_texts(run_update(old, body("Node", status={"addresses": addresses}), "status")[1]) == [
+    assert update_errors(old, body("Node", status={"addresses": addresses}), "status") == [
         'status.addresses[1]: Duplicate value: {"Type":"InternalIP","Address":"10.0.0.1"}'
     ]
 
@@ -111,7 +120,7 @@ def test_deprecated_node_fields_are_dropped_or_produce_warnings() -> None:
     assert not errors
     assert created["spec"] == {"externalID": "x"}
     assert warnings == ["spec.externalID: this field is deprecated, and is unused by Kubernetes"]
-    assert error_texts(run_update(created, body("Node", spec={"externalID": "y"}))[1]) == [
+    assert update_errors(created, body("Node", spec={"externalID": "y"})) == [
         "spec.externalID: Forbidden: may not be updated"
     ]
 
@@ -148,7 +157,7 @@ def test_namespace_update_preserves_spec_finalizers() -> None:
 
 def test_terminating_phase_requires_deletion_timestamp() -> None:
     old = run_create(body("Namespace"))[0]
-    errors = error_texts(run_update(old, body("Namespace", status={"phase": "Terminating"}), "status")[1])
+    errors = update_errors(old, body("Namespace", status={"phase": "Terminating"}), "status")
     assert errors == [
         "status.Phase: Invalid value: \"Terminating\": may only be 'Active' if `deletionTimestamp` is empty"
     ]
@@ -156,7 +165,7 @@ def test_terminating_phase_requires_deletion_timestamp() -> None:
 
 def test_lease_duration_and_transitions_are_validated() -> None:
     spec = {"leaseDurationSeconds": 0, "leaseTransitions": -1}
-    assert error_texts(run_create(body("Lease", "coordination.k8s.io/v1", spec=spec))[1]) == [
+    assert create_errors(body("Lease", "coordination.k8s.io/v1", spec=spec)) == [
         "spec.leaseDurationSeconds: Invalid value: 0: must be greater than 0",
         "spec.leaseTransitions: Invalid value: -1: must be greater than or equal to 0",
     ]
@@ -195,9 +204,7 @@ def test_enforce_mountable_secrets_annotation_warns_once() -> None:
 
 def event_errors(**rest: Any) -> list[str]:
     involved = {"kind": "Pod", "name": "p", "namespace": "ns"}
-    return error_texts(
-        run_create(body("Event", **{"involvedObject": involved, "reason": "R", "message": "m", **rest}))[1]
-    )
+    return create_errors(body("Event", **{"involvedObject": involved, "reason": "R", "message": "m", **rest}))
 
 
 def test_event_namespace_must_match_involved_object() -> None:
@@ -230,7 +237,7 @@ def test_reporter_field_name_in_error_depends_on_api_group(api_version: str, fie
     involved = {"kind": "Pod", "namespace": "ns"}
     request |= {"action": "A", "reason": "R", "type": "Normal"}
     request["involvedObject" if api_version == "v1" else "regarding"] = involved
-    assert f"{field}: Required value" in error_texts(run_create(request)[1])
+    assert f"{field}: Required value" in create_errors(request)
 
 
 def test_only_events_api_group_validates_event_names() -> None:

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.strategies import error_texts, run_create, run_update
+from tests.support.strategies import create_errors, run_create, run_update, update_errors
 
 NET = "networking.k8s.io/v1"
 BAD_IP = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)"
@@ -187,13 +187,13 @@ TO = "spec.egress[0].to[0]"
     ],
 )
 def test_invalid_object_reports_upstream_errors(body: JsonObject, expected: list[str]) -> None:
-    assert error_texts(run_create(body)[1]) == expected
+    assert create_errors(body) == expected
 
 
 def test_ingress_class_annotation_must_match_field() -> None:
     body = ingress(defaultBackend=backend(number=80), ingressClassName="a")
     body["metadata"]["annotations"] = {"kubernetes.io/ingress.class": "b"}
-    assert error_texts(run_create(body)[1]) == [
+    assert create_errors(body) == [
         'annotations.kubernetes.io/ingress.class: Invalid value: "b": must match `ingressClassName` when both are '
         "specified"
     ]
@@ -238,7 +238,7 @@ REFERENCE = {"resource": "services", "namespace": "ns", "name": "s"}
     ],
 )
 def test_immutable_fields_cannot_change(before: JsonObject, after: JsonObject, expected: list[str]) -> None:
-    assert error_texts(run_update(run_create(before)[0], after)[1]) == expected
+    assert update_errors(run_create(before)[0], after) == expected
 
 
 def test_empty_ingress_rules_are_dropped() -> None:
@@ -250,7 +250,7 @@ def test_empty_ingress_rules_are_dropped() -> None:
 def test_ingress_status_addresses_are_validated() -> None:
     body = ingress(defaultBackend=backend(number=80))
     report = body | {"status": {"loadBalancer": {"ingress": [{"ip": "x"}, {"hostname": "10.1.2.3"}]}}}
-    assert error_texts(run_update(run_create(body)[0], report, "status")[1]) == [
+    assert update_errors(run_create(body)[0], report, "status") == [
         f'status.loadBalancer.ingress[0].ip: Invalid value: "x": {BAD_IP}',
         'status.loadBalancer.ingress[1].hostname: Invalid value: "10.1.2.3": must be a DNS name, not an IP address',
     ]

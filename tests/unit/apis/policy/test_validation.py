@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.strategies import error_texts, run_create, run_update
+from tests.support.strategies import create_errors, run_create, run_update, update_errors
 
 TARGET = {"kind": "Deployment", "name": "web", "apiVersion": "apps/v1"}
 CPU = {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": 50}}
@@ -20,10 +20,6 @@ def autoscaler(**spec: Any) -> JsonObject:
 
 def flow(kind: str, name: str = "f", **spec: Any) -> JsonObject:
     return {"apiVersion": "flowcontrol.apiserver.k8s.io/v1", "kind": kind, "metadata": {"name": name}, "spec": spec}
-
-
-def create_errors(body: JsonObject) -> list[str]:
-    return error_texts(run_create(body)[1])
 
 
 @pytest.mark.parametrize(
@@ -116,7 +112,7 @@ def test_hpa_update_allows_legacy_target_but_validates_status() -> None:
     old["spec"]["scaleTargetRef"] = TARGET | {"apiVersion": "v1"}
     assert run_update(old, autoscaler(scaleTargetRef=TARGET | {"apiVersion": "v1"}))[1] == []
     status = autoscaler() | {"status": {"currentReplicas": -1, "desiredReplicas": -2}}
-    assert error_texts(run_update(old, status, "status")[1]) == [
+    assert update_errors(old, status, "status") == [
         "status.currentReplicas: Invalid value: -1: must be greater than or equal to 0",
         "status.desiredReplicas: Invalid value: -2: must be greater than or equal to 0",
     ]

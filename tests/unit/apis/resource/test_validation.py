@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.strategies import error_texts, run_create, run_update
+from tests.support.strategies import create_errors, run_create, update_errors
 
 DNS_LABEL_MESSAGE = (
     "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must start and end with "
@@ -84,7 +84,7 @@ def resource_slice(**spec: Any) -> JsonObject:
     ],
 )
 def test_create_reports_expected_field_errors(body: JsonObject, expected: list[str]) -> None:
-    assert error_texts(run_create(body)[1]) == expected
+    assert create_errors(body) == expected
 
 
 def test_claim_template_requests_get_defaults() -> None:
@@ -96,9 +96,7 @@ def test_claim_template_requests_get_defaults() -> None:
 
 def test_resource_slice_node_name_is_immutable() -> None:
     old = run_create(resource_slice())[0]
-    assert error_texts(run_update(old, resource_slice(nodeName="m"))[1]) == [
-        'spec.nodeName: Invalid value: "m": field is immutable'
-    ]
+    assert update_errors(old, resource_slice(nodeName="m")) == ['spec.nodeName: Invalid value: "m": field is immutable']
 
 
 @pytest.mark.parametrize(
@@ -137,6 +135,4 @@ def test_device_attributes_and_counters_are_validated(device: JsonObject, fields
 
 def test_slice_cannot_have_both_devices_and_counters() -> None:
     body = resource_slice(devices=[{"name": "a"}], sharedCounters=[{"name": "a", "counters": {"a": {}}}])
-    assert error_texts(run_create(body)[1]) == [
-        'spec: Invalid value: "": only one of `sharedCounters` or `devices` is allowed'
-    ]
+    assert create_errors(body) == ['spec: Invalid value: "": only one of `sharedCounters` or `devices` is allowed']

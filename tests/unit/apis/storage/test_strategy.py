@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from tests.support.objects import claim_manifest
-from tests.support.strategies import NOW, error_texts, run_create, run_update
+from tests.support.strategies import NOW, create_errors, run_create, run_update, update_errors
 
 
 def manifest(api_version: str, kind: str, **fields: Any) -> JsonObject:
@@ -33,11 +33,11 @@ def test_fractional_bytes_produce_warning() -> None:
 
 
 def test_invalid_claims_are_rejected() -> None:
-    assert error_texts(run_create(manifest("v1", "PersistentVolumeClaim"))[1]) == [
+    assert create_errors(manifest("v1", "PersistentVolumeClaim")) == [
         "spec.accessModes: Required value: at least 1 access mode is required",
         "spec.resources[storage]: Required value",
     ]
-    assert error_texts(run_create(claim_manifest("x", accessModes=["Odd"]))[1]) == [
+    assert create_errors(claim_manifest("x", accessModes=["Odd"])) == [
         'spec.accessModes: Unsupported value: "Odd": supported values: "ReadOnlyMany", "ReadWriteMany", '
         '"ReadWriteOnce", "ReadWriteOncePod"'
     ]
@@ -68,7 +68,7 @@ def test_volume_records_last_phase_transition_time() -> None:
 
 def test_volume_has_one_immutable_source() -> None:
     both = volume(csi={"driver": "d.example.com", "volumeHandle": "h"})
-    assert error_texts(run_create(both)[1]) == ["spec.csi: Forbidden: may not specify more than 1 volume type"]
+    assert create_errors(both) == ["spec.csi: Forbidden: may not specify more than 1 volume type"]
     old = run_create(volume())[0]
     assert [error.field for error in run_update(old, volume(hostPath={"path": "/other"}))[1]] == [
         "spec.persistentvolumesource"
@@ -83,7 +83,7 @@ def test_storage_class_parameters_are_immutable() -> None:
     old, errors, _ = run_create(storage_class())
     assert (errors, old["reclaimPolicy"], old["volumeBindingMode"]) == ([], "Delete", "Immediate")
     assert run_update(old, storage_class(allowVolumeExpansion=True))[1] == []
-    assert error_texts(run_update(old, storage_class(parameters={"a": "b"}))[1]) == [
+    assert update_errors(old, storage_class(parameters={"a": "b"})) == [
         'parameters: Invalid value: {"a":"b"}: field is immutable'
     ]
 
@@ -121,7 +121,7 @@ def test_autoscaler_defaults_to_cpu_utilization() -> None:
         {"type": "Percent", "value": 100, "periodSeconds": 15},
     ]
     invalid = manifest("autoscaling/v2", "HorizontalPodAutoscaler", spec={"minReplicas": 5, "maxReplicas": 3})
-    assert error_texts(run_create(invalid)[1]) == [
+    assert create_errors(invalid) == [
         "spec.maxReplicas: Invalid value: 3: must be greater than or equal to `minReplicas`",
         "spec.scaleTargetRef.kind: Required value",
         "spec.scaleTargetRef.name: Required value",

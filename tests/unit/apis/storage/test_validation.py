@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from tests.support.objects import claim_manifest
-from tests.support.strategies import error_texts, run_create, run_update
+from tests.support.strategies import create_errors, run_create, run_update, update_errors
 
 MODE_IMMUTABLE = 'volumeMode: Invalid value: "Block": field is immutable'
 CSI = {"driver": "d.example.com", "volumeHandle": "h"}
@@ -231,7 +231,7 @@ def sized(size: str) -> JsonObject:
     ],
 )
 def test_create_reports_expected_field_errors(body: JsonObject, expected: list[str]) -> None:
-    assert error_texts(run_create(body)[1]) == expected
+    assert create_errors(body) == expected
 
 
 def volume_attachment(node: str) -> JsonObject:
@@ -289,7 +289,7 @@ def volume_attachment(node: str) -> JsonObject:
     ],
 )
 def test_update_rejects_immutable_field_changes(before: JsonObject, after: JsonObject, expected: list[str]) -> None:
-    assert error_texts(run_update(run_create(before)[0], after)[1]) == expected
+    assert update_errors(run_create(before)[0], after) == expected
 
 
 SPEC_IMMUTABLE = (
@@ -323,7 +323,7 @@ SPEC_IMMUTABLE = (
 )
 def test_allowed_claim_updates_depend_on_phase(status: JsonObject, spec: JsonObject, expected: list[str]) -> None:
     old = run_create(claim_manifest("o"))[0] | {"status": status}
-    assert error_texts(run_update(old, claim_manifest("o", **spec))[1]) == expected
+    assert update_errors(old, claim_manifest("o", **spec)) == expected
 
 
 def test_unsupported_data_source_is_dropped() -> None:
@@ -344,7 +344,7 @@ def test_deprecated_volume_fields_produce_warnings() -> None:
 def test_attach_error_message_length_is_limited() -> None:
     old = run_create(volume_attachment("n"))[0]
     report = volume_attachment("n") | {"status": {"attached": False, "attachError": {"message": "x" * 1025}}}
-    assert error_texts(run_update(old, report, "status")[1]) == [
+    assert update_errors(old, report, "status") == [
         "status.attachError.message: Too long: may not be more than 262144 bytes"
     ]
 

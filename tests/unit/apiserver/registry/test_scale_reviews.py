@@ -37,7 +37,7 @@ def type_of(group: str, kind: str) -> ResourceType:
 DEPLOYMENT = type_of("apps", "Deployment")
 
 
-def deployment() -> JsonObject:
+def scaled_object() -> JsonObject:
     metadata = {"name": "d", "namespace": "ns", "uid": UID, "resourceVersion": "7", "creationTimestamp": NOW}
     selector = {"matchLabels": {"b": "2", "a": "1"}, "matchExpressions": [{"key": "c", "operator": "Exists"}]}
     return {
@@ -48,7 +48,7 @@ def deployment() -> JsonObject:
 
 
 def test_to_scale_copies_identity_replicas_and_selector() -> None:
-    assert to_scale(DEPLOYMENT, deployment()) == {
+    assert to_scale(DEPLOYMENT, scaled_object()) == {
         "kind": "Scale",
         "apiVersion": "autoscaling/v1",
         "metadata": {"name": "d", "namespace": "ns", "uid": UID, "resourceVersion": "7", "creationTimestamp": NOW},
@@ -64,7 +64,7 @@ def test_to_scale_omits_zero_replicas() -> None:
 
 
 def test_apply_scale_sets_replicas() -> None:
-    obj = deployment()
+    obj = scaled_object()
     scale = to_scale(DEPLOYMENT, obj)
     scale["spec"] = {}
     assert apply_scale(DEPLOYMENT, obj, scale)["spec"]["replicas"] == 0
@@ -90,7 +90,7 @@ def test_apply_scale_sets_replicas() -> None:
 )
 def test_apply_scale_rejects_invalid_scale(metadata: JsonObject, replicas: int, code: int, message: str) -> None:
     with pytest.raises(ApiError) as caught:
-        apply_scale(DEPLOYMENT, deployment(), {"metadata": metadata, "spec": {"replicas": replicas}})
+        apply_scale(DEPLOYMENT, scaled_object(), {"metadata": metadata, "spec": {"replicas": replicas}})
     assert (caught.value.code, caught.value.message[: len(message)]) == (code, message)
 
 

@@ -15,9 +15,10 @@ import pytest
 from kube32_sim.features.snapshot.files import open_writer
 from kube32_sim.features.snapshot.reader import read_snapshot
 from kube32_sim.options import CommandError
-from tests.support.snapshots import KIND, config_map
+from tests.support.objects import namespaced_config_map
+from tests.support.snapshots import KIND
 
-A, B = config_map("a"), config_map("b")
+A, B = namespaced_config_map("a"), namespaced_config_map("b")
 DEFINITION = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": {"name": "x"}}
 
 

@@ -14,7 +14,7 @@ from kube32_sim.features.snapshot import load as loading
 from kube32_sim.features.snapshot.load import LoadOptions, LoadResult, load
 from kube32_sim.features.snapshot.reader import SnapshotContents, SourceLocation
 from kube32_sim.options import CommandError
-from tests.support.snapshots import config_map
+from tests.support.objects import namespaced_config_map
 from tests.support.waiting import eventually
 
 
@@ -57,7 +57,7 @@ class Simulator:
 @pytest.fixture
 def lines(monkeypatch: pytest.MonkeyPatch) -> Lines:
     """Seven lines, with a size limit that allows three per part."""
-    result = Lines(orjson.dumps(config_map(f"c-{number}")) for number in range(7))
+    result = Lines(orjson.dumps(namespaced_config_map(f"c-{number}")) for number in range(7))
     monkeypatch.setattr(loading, "MAX_PART_BYTES", 4 * len(result[0]))
     return result
 

@@ -8,10 +8,6 @@ from kube32_sim.apimachinery.types import JsonObject
 from tests.support.waiting import eventually
 
 
-def config_map(name: str, **data: str) -> JsonObject:
-    return {"metadata": {"name": name, "namespace": "a", "uid": f"uid-{name}"}, "data": data}
-
-
 def increment_counter(current) -> JsonObject:
     obj = current.copy()
     obj["data"]["n"] = str(int(obj["data"].get("n", "0")) + 1)

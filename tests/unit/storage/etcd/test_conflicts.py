@@ -18,10 +18,11 @@ from kube32_sim.storage.interface import (
     TransactionConflictError,
 )
 from tests.support.etcd import Etcd, Stores, running_etcd, stores_on
+from tests.support.objects import stored_config_map
 from tests.support.store_model import MAPS
 from tests.support.stores import check_consistency
 from tests.support.waiting import WAIT_TIMEOUT
-from tests.unit.storage.etcd.helpers import PausedWatch, await_after_resume, config_map, increment_counter
+from tests.unit.storage.etcd.helpers import PausedWatch, await_after_resume, increment_counter
 
 
 @pytest_asyncio.fixture
@@ -53,7 +54,7 @@ async def test_successful_write_needs_no_follow_up_read(stores: Stores, monkeypa
 
     reads = before_conflict_read(store, monkeypatch, nothing)
     async with store.guard("seats"):
-        await store.create(MAPS, "a/x", config_map("x"))
+        await store.create(MAPS, "a/x", stored_config_map("x"))
     await store.update(MAPS, "a/x", increment_counter)
     await store.delete(MAPS, "a/x", lambda current: None)
     assert not reads
@@ -64,13 +65,13 @@ async def test_create_is_retried_if_conflicting_key_was_deleted(
 ) -> None:
     first, other = await stores.open(), await stores.open()
     paused = PausedWatch(other)
-    await first.create(MAPS, "a/x", config_map("x", by="one"))
+    await first.create(MAPS, "a/x", stored_config_map("x", by="one"))
 
     async def removed() -> None:
         await first.delete(MAPS, "a/x", lambda current: None)
 
     reads = before_conflict_read(other, monkeypatch, removed)
-    change = await await_after_resume(paused, other.create(MAPS, "a/x", config_map("x", by="other")))
+    change = await await_after_resume(paused, other.create(MAPS, "a/x", stored_config_map("x", by="other")))
     assert len(reads) == 1
     assert change.previous is None
     await stores.wait_until_all_synced()
@@ -81,13 +82,13 @@ async def test_create_is_retried_if_conflicting_key_was_deleted(
 
 async def test_update_is_retried_if_key_was_recreated(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
     first, other = await stores.open(), await stores.open()
-    await first.create(MAPS, "a/x", config_map("x"))
+    await first.create(MAPS, "a/x", stored_config_map("x"))
     await stores.wait_until_all_synced()
     paused = PausedWatch(other)
     await first.delete(MAPS, "a/x", lambda current: None)
 
     async def recreate() -> None:
-        await first.create(MAPS, "a/x", config_map("x", n="7"))
+        await first.create(MAPS, "a/x", stored_config_map("x", n="7"))
 
     before_conflict_read(other, monkeypatch, recreate)
     change = await await_after_resume(paused, other.update(MAPS, "a/x", increment_counter))
@@ -102,15 +103,15 @@ async def test_guard_conflict_catches_up_with_later_guarded_write(
 
     async def decide(name: str) -> None:
         async with first.guard("seats"):
-            await first.create(MAPS, f"a/{name}", config_map(name))
+            await first.create(MAPS, f"a/{name}", stored_config_map(name))
 
     await decide("first")
     before_conflict_read(other, monkeypatch, lambda: decide("second"))
     async with other.guard("seats"):
         with pytest.raises(TransactionConflictError):
-            await await_after_resume(paused, other.create(MAPS, "a/x", config_map("x")))
+            await await_after_resume(paused, other.create(MAPS, "a/x", stored_config_map("x")))
         assert [stored.name for stored in other.list(MAPS)] == ["first", "second"]
-        await other.create(MAPS, "a/x", config_map("x"))
+        await other.create(MAPS, "a/x", stored_config_map("x"))
 
 
 async def test_leadership_lost_before_follow_up_read_is_reported(
@@ -118,10 +119,10 @@ async def test_leadership_lost_before_follow_up_read_is_reported(
 ) -> None:
     first, other = await stores.open(), await stores.open()
     with acquire_term("other-1"):
-        await other.create(MAPS, "a/lease", config_map("lease"))
+        await other.create(MAPS, "a/lease", stored_config_map("lease"))
     await stores.wait_until_all_synced()
     PausedWatch(other)
-    await first.create(MAPS, "a/x", config_map("x"))
+    await first.create(MAPS, "a/x", stored_config_map("x"))
 
     async def lead() -> None:
         with acquire_term("one-2"):
@@ -129,25 +130,25 @@ async def test_leadership_lost_before_follow_up_read_is_reported(
 
     before_conflict_read(other, monkeypatch, lead)
     with fence_writes("other-1"), pytest.raises(LeadershipLostError, match="nothing was written"):
-        await other.create(MAPS, "a/x", config_map("x"))
+        await other.create(MAPS, "a/x", stored_config_map("x"))
 
 
 async def test_follow_up_read_timeout_reports_nothing_written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with running_etcd(tmp_path) as own_etcd:
         async with stores_on(own_etcd) as stores:
             first, other = await stores.open(), await stores.open()
-            await first.create(MAPS, "a/x", config_map("x"))
+            await first.create(MAPS, "a/x", stored_config_map("x"))
             await stores.wait_until_all_synced()
             PausedWatch(other)
             await first.update(MAPS, "a/x", increment_counter)
-            await first.create(MAPS, "a/y", config_map("y"))
+            await first.create(MAPS, "a/y", stored_config_map("y"))
 
             async def hang() -> None:
                 other._etcd.timeout = 0.2
                 own_etcd.pause()
 
             for work in (
-                lambda: other.create(MAPS, "a/y", config_map("y")),
+                lambda: other.create(MAPS, "a/y", stored_config_map("y")),
                 lambda: other.update(MAPS, "a/x", increment_counter),
                 lambda: other.delete(MAPS, "a/x", lambda current: None),
             ):
@@ -179,16 +180,16 @@ async def test_write_to_etcd_with_other_origin_reports_data_loss(
         if with_race:
             before_conflict_read(store, monkeypatch, delete_origin)
         with pytest.raises(StoreUnavailableError, match=r"has lost data .*\(nothing was written\); restart"):
-            await store.create(MAPS, "a/x", config_map("x"))
+            await store.create(MAPS, "a/x", stored_config_map("x"))
     assert not store.count(MAPS)
 
 
 async def test_stale_store_reports_key_exists_and_not_found_after_catching_up(stores: Stores) -> None:
     first, other = await stores.open(), await stores.open()
     paused = PausedWatch(other)
-    await first.create(MAPS, "a/x", config_map("x"))
+    await first.create(MAPS, "a/x", stored_config_map("x"))
     with pytest.raises(KeyExistsError):
-        await await_after_resume(paused, other.create(MAPS, "a/x", config_map("x")))
+        await await_after_resume(paused, other.create(MAPS, "a/x", stored_config_map("x")))
     paused = PausedWatch(other)
     await first.delete(MAPS, "a/x", lambda current: None)
     with pytest.raises(KeyNotFoundError):

@@ -17,10 +17,11 @@ from kube32_sim.storage.etcd.connection import EtcdConnection
 from kube32_sim.storage.etcd.store import EtcdStore
 from kube32_sim.storage.interface import CompactedError, StoreError, StoreUnavailableError
 from tests.support.etcd import Etcd, Stores, running_etcd, stores_on
+from tests.support.objects import stored_config_map
 from tests.support.store_model import MAPS
 from tests.support.stores import check_consistency
 from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually
-from tests.unit.storage.etcd.helpers import config_map, increment_counter
+from tests.unit.storage.etcd.helpers import increment_counter
 
 
 @pytest.fixture
@@ -38,7 +39,7 @@ async def stores(own_etcd: Etcd) -> AsyncIterator[Stores]:
 
 async def test_outage_fails_writes_serves_reads_and_recovers(stores: Stores, own_etcd: Etcd) -> None:
     one, other = await stores.open(), await stores.open()
-    await one.create(MAPS, "a/x", config_map("x"))
+    await one.create(MAPS, "a/x", stored_config_map("x"))
     await stores.wait_until_all_synced()
     last = one.revision
     own_etcd.kill()
@@ -46,7 +47,7 @@ async def test_outage_fails_writes_serves_reads_and_recovers(stores: Stores, own
     message = f"etcd at 127.0.0.1:{own_etcd.port} cannot be reached: "
     await eventually(lambda: one.health_error == f"{message}connection refused", "the error omits gRPC details")
     with pytest.raises(StoreUnavailableError, match=message) as caught:
-        await one.create(MAPS, "a/y", config_map("y"))
+        await one.create(MAPS, "a/y", stored_config_map("y"))
     assert "may or may not" not in caught.value.message
     with pytest.raises(StoreUnavailableError, match=message):
         await one.update(MAPS, "a/x", lambda current: None)
@@ -54,7 +55,7 @@ async def test_outage_fails_writes_serves_reads_and_recovers(stores: Stores, own
     assert one.list_events_since(MAPS, last - 1)[-1].stored.key == "a/x"
     own_etcd.start()
     await eventually(lambda: not (one.health_error or other.health_error), "both stores recover")
-    await one.create(MAPS, "a/y", config_map("y"))
+    await one.create(MAPS, "a/y", stored_config_map("y"))
     await other.update(MAPS, "a/x", increment_counter)
     await stores.wait_until_all_synced()
     for store in (one, other):
@@ -66,7 +67,7 @@ async def test_restarted_watch_delivers_missed_writes(stores: Stores) -> None:
     one, other = await stores.open(), await stores.open()
     await one._watcher.stop()
     for number in range(10):
-        await other.create(MAPS, f"a/{number}", config_map(str(number)))
+        await other.create(MAPS, f"a/{number}", stored_config_map(str(number)))
     one._watcher.start()
     await stores.wait_until_all_synced()
     assert [e.stored.key for e in one.list_events_since(MAPS, 0 + one.get_bucket(MAPS).oldest_revision)] == [
@@ -83,9 +84,9 @@ async def test_writes_are_not_sent_to_unresponsive_etcd(
     try:
         await eventually(lambda: store.connection_error, "the hang is detected")
         with pytest.raises(StoreUnavailableError, match=r"^nothing was written: "):
-            await store.create(MAPS, "a/refused", config_map("refused"))
+            await store.create(MAPS, "a/refused", stored_config_map("refused"))
         monkeypatch.setattr("kube32_sim.storage.etcd.store.RECONNECT_TIMEOUT", WAIT_TIMEOUT)
-        pending = asyncio.create_task(store.create(MAPS, "a/waited", config_map("waited")))
+        pending = asyncio.create_task(store.create(MAPS, "a/waited", stored_config_map("waited")))
         await asyncio.sleep(0)
     finally:
         own_etcd.resume()
@@ -100,13 +101,13 @@ async def test_write_timeout_reports_unknown_outcome(stores: Stores, own_etcd: E
     own_etcd.pause()
     try:
         with pytest.raises(StoreUnavailableError, match=r"no response within 0\.3 s; the write may or may not have"):
-            await store.create(MAPS, "a/x", config_map("x"))
+            await store.create(MAPS, "a/x", stored_config_map("x"))
         with pytest.raises(StoreUnavailableError, match=r"no response within 0\.3 s$"):
             await store.get_or_create_private("key", bytes)
     finally:
         own_etcd.resume()
     store._etcd.timeout = WAIT_TIMEOUT
-    await store.create(MAPS, "a/y", config_map("y"))
+    await store.create(MAPS, "a/y", stored_config_map("y"))
     check_consistency(store)
 
 
@@ -143,7 +144,7 @@ async def test_blocked_progress_request_is_detected(stores: Stores, monkeypatch:
 async def test_compacted_missed_history_is_replayed_as_diff(stores: Stores) -> None:
     one, other = await stores.open(), await stores.open()
     for name in ("stays", "changes", "goes", "comes-again"):
-        await one.create(MAPS, f"a/{name}", config_map(name))
+        await one.create(MAPS, f"a/{name}", stored_config_map(name))
     await stores.wait_until_all_synced()
     since = one.revision
     received: list = []
@@ -153,8 +154,8 @@ async def test_compacted_missed_history_is_replayed_as_diff(stores: Stores) -> N
     await other.update(MAPS, "a/changes", increment_counter)
     await other.delete(MAPS, "a/goes", lambda _: None)
     await other.delete(MAPS, "a/comes-again", lambda _: None)
-    await other.create(MAPS, "a/comes-again", config_map("comes-again", again="yes"))
-    await other.create(MAPS, "a/new", config_map("new"))
+    await other.create(MAPS, "a/comes-again", stored_config_map("comes-again", again="yes"))
+    await other.create(MAPS, "a/new", stored_config_map("new"))
     await other._etcd.compact(requests.build_compaction_request(other.revision))
     one._watcher.start()
     await eventually(lambda: one.get(MAPS, "a/new"), "the store catches up")
@@ -177,7 +178,7 @@ async def test_compacted_missed_history_is_replayed_as_diff(stores: Stores) -> N
 
 async def test_history_is_compacted_periodically(stores: Stores) -> None:
     store = await stores.open(compaction=0.05)
-    await store.create(MAPS, "a/x", config_map("x"))
+    await store.create(MAPS, "a/x", stored_config_map("x"))
     first = store.revision
     await store.update(MAPS, "a/x", increment_counter)
 
@@ -195,7 +196,7 @@ async def test_history_is_compacted_periodically(stores: Stores) -> None:
 async def test_watcher_detects_etcd_data_loss(stores: Stores, own_etcd: Etcd) -> None:
     store = await stores.open()
     for number in range(5):
-        await store.create(MAPS, f"a/{number}", config_map(str(number)))
+        await store.create(MAPS, f"a/{number}", stored_config_map(str(number)))
     own_etcd.kill()
     shutil.rmtree(own_etcd.directory / "data")
     own_etcd.start()
@@ -207,8 +208,8 @@ async def test_store_fails_over_to_next_endpoint(own_etcd: Etcd) -> None:
     endpoints = [("127.0.0.1", 1), own_etcd.endpoint]
     store = await EtcdStore.open(build_builtin_table(), RealClock(), endpoints, "/x")
     try:
-        await store.create(MAPS, "a/x", config_map("x"))
-        await store.create(MAPS, "a/y", config_map("y"))
+        await store.create(MAPS, "a/x", stored_config_map("x"))
+        await store.create(MAPS, "a/y", stored_config_map("y"))
         await eventually(lambda: not store.health_error, "the watch is established")
     finally:
         await store.close()
@@ -247,7 +248,7 @@ async def test_open_reports_dns_failure() -> None:
 async def test_writes_are_rejected_after_etcd_data_loss(stores: Stores, own_etcd: Etcd) -> None:
     store = await stores.open()
     for number in range(5):
-        await store.create(MAPS, f"a/{number}", config_map(str(number)))
+        await store.create(MAPS, f"a/{number}", stored_config_map(str(number)))
     await store._watcher.stop()  # so that a write is the first to detect the loss
     own_etcd.kill()
     shutil.rmtree(own_etcd.directory / "data")
@@ -255,7 +256,7 @@ async def test_writes_are_rejected_after_etcd_data_loss(stores: Stores, own_etcd
 
     async def write_error() -> str:
         with pytest.raises(StoreUnavailableError) as caught:
-            await store.create(MAPS, "a/new", config_map("new"))
+            await store.create(MAPS, "a/new", stored_config_map("new"))
         return caught.value.message
 
     message = "has lost data that this server read earlier (nothing was written); restart kube32-sim"
@@ -263,7 +264,7 @@ async def test_writes_are_rejected_after_etcd_data_loss(stores: Stores, own_etcd
     fresh = await stores.open()
     assert fresh.count(MAPS) == 0
     for number in range(store.revision):  # Advance etcd beyond its previous revision.
-        await fresh.create(MAPS, f"b/{number}", config_map(str(number)))
+        await fresh.create(MAPS, f"b/{number}", stored_config_map(str(number)))
     assert message in await write_error()
     store._watcher.start()
     await eventually(lambda: "cluster is missing or changed" in store.health_error, "data loss is detected")

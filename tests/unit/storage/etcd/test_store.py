@@ -25,11 +25,12 @@ from kube32_sim.storage.interface import (
     TransactionConflictError,
 )
 from tests.support.etcd import Etcd, Stores, stores_on
+from tests.support.objects import stored_config_map
 from tests.support.seeds import seeds
 from tests.support.store_model import MAPS, PODS, Model, step
 from tests.support.stores import check_consistency
 from tests.support.waiting import eventually
-from tests.unit.storage.etcd.helpers import PausedWatch, await_after_resume, config_map, increment_counter
+from tests.unit.storage.etcd.helpers import PausedWatch, await_after_resume, increment_counter
 
 
 @pytest_asyncio.fixture
@@ -73,7 +74,7 @@ async def test_writer_and_replica_match_reference_model(stores: Stores, seed: in
 async def test_store_reads_its_own_writes(stores: Stores) -> None:
     store = await stores.open()
     for number in range(50):
-        change = await store.create(MAPS, f"a/{number}", config_map(str(number)))
+        change = await store.create(MAPS, f"a/{number}", stored_config_map(str(number)))
         assert store.get(MAPS, f"a/{number}") is change.stored
         assert store.revision >= change.stored.revision
         assert [e.revision for e in store.list_events_since(MAPS, change.stored.revision - 1)] == [
@@ -83,7 +84,7 @@ async def test_store_reads_its_own_writes(stores: Stores) -> None:
 
 async def test_concurrent_updates_from_replicas_are_not_lost(stores: Stores) -> None:
     replicas = [await stores.open() for _ in range(3)]
-    await replicas[0].create(MAPS, "a/x", config_map("x"))
+    await replicas[0].create(MAPS, "a/x", stored_config_map("x"))
 
     async def count(store) -> None:
         for _ in range(15):
@@ -100,7 +101,7 @@ async def test_only_one_concurrent_create_succeeds(stores: Stores) -> None:
     replicas = [await stores.open() for _ in range(3)]
     for number in range(20):
         creates = [
-            store.create(MAPS, f"a/{number}", config_map(str(number), by=str(index)))
+            store.create(MAPS, f"a/{number}", stored_config_map(str(number), by=str(index)))
             for index, store in enumerate(replicas)
         ]
         outcomes = await asyncio.gather(*creates, return_exceptions=True)
@@ -115,7 +116,7 @@ async def test_only_one_concurrent_create_succeeds(stores: Stores) -> None:
 async def test_update_on_stale_replica_uses_latest_object(stores: Stores) -> None:
     store, other = await stores.open(), await stores.open()
     paused = PausedWatch(other)
-    await store.create(MAPS, "a/x", config_map("x"))
+    await store.create(MAPS, "a/x", stored_config_map("x"))
     change = await await_after_resume(paused, other.update(MAPS, "a/x", increment_counter))
     assert change.stored.get_object()["data"] == {"n": "1"}
     paused = PausedWatch(other)
@@ -124,18 +125,18 @@ async def test_update_on_stale_replica_uses_latest_object(stores: Stores) -> Non
     assert change.stored.get_object()["data"] == {"n": "3"}
     paused = PausedWatch(other)
     await store.update(MAPS, "a/x", increment_counter)
-    change = await await_after_resume(paused, other.update(MAPS, "a/x", lambda current: config_map("x", n="3")))
+    change = await await_after_resume(paused, other.update(MAPS, "a/x", lambda current: stored_config_map("x", n="3")))
     assert change.changed, "the update is a no-op only against the stale object"
     assert change.previous.get_object()["data"] == {"n": "4"}
 
 
 async def test_write_on_stale_replica_accounts_for_deletion(stores: Stores) -> None:
     store, other = await stores.open(), await stores.open()
-    await store.create(MAPS, "a/x", config_map("x"))
+    await store.create(MAPS, "a/x", stored_config_map("x"))
     await stores.wait_until_all_synced()
     paused = PausedWatch(other)
     await store.delete(MAPS, "a/x", lambda current: None)
-    change = await await_after_resume(paused, other.create(MAPS, "a/x", config_map("x", again="yes")))
+    change = await await_after_resume(paused, other.create(MAPS, "a/x", stored_config_map("x", again="yes")))
     assert change.previous is None
     await stores.wait_until_all_synced()
     paused = PausedWatch(other)
@@ -146,20 +147,20 @@ async def test_write_on_stale_replica_accounts_for_deletion(stores: Stores) -> N
 
 async def test_guarded_write_conflicts_or_retries_after_concurrent_guarded_write(stores: Stores) -> None:
     store, other = await stores.open(), await stores.open()
-    await store.create(MAPS, "a/x", config_map("x"))
+    await store.create(MAPS, "a/x", stored_config_map("x"))
     await stores.wait_until_all_synced()
     paused = PausedWatch(other)
     async with store.guard("seats"):
-        await store.create(MAPS, "a/y", config_map("y"))
+        await store.create(MAPS, "a/y", stored_config_map("y"))
     async with other.guard("seats"):
         with pytest.raises(TransactionConflictError):
-            await await_after_resume(paused, other.create(MAPS, "a/z", config_map("z")))
+            await await_after_resume(paused, other.create(MAPS, "a/z", stored_config_map("z")))
         assert other.get(MAPS, "a/y") is not None, "the conflicting write must be visible before the retry"
-        await other.create(MAPS, "a/z", config_map("z"))
+        await other.create(MAPS, "a/z", stored_config_map("z"))
     await stores.wait_until_all_synced()
     paused, observed_counts = PausedWatch(other), []
     async with store.guard("seats"):
-        await store.create(MAPS, "a/w", config_map("w"))
+        await store.create(MAPS, "a/w", stored_config_map("w"))
 
     def change(current):
         observed_counts.append(other.count(MAPS))
@@ -172,7 +173,7 @@ async def test_guarded_write_conflicts_or_retries_after_concurrent_guarded_write
 
 async def test_updater_exception_propagates_only_for_latest_state(stores: Stores) -> None:
     store, other = await stores.open(), await stores.open()
-    await store.create(MAPS, "a/x", config_map("x", open="no"))
+    await store.create(MAPS, "a/x", stored_config_map("x", open="no"))
 
     def updater(current) -> JsonObject:
         if current.get_object()["data"]["open"] == "no":
@@ -181,7 +182,7 @@ async def test_updater_exception_propagates_only_for_latest_state(stores: Stores
 
     with pytest.raises(LookupError):
         await store.update(MAPS, "a/x", updater)
-    await other.update(MAPS, "a/x", lambda current: config_map("x", open="yes"))
+    await other.update(MAPS, "a/x", lambda current: stored_config_map("x", open="yes"))
     await store.update(MAPS, "a/x", updater)
 
 
@@ -199,7 +200,7 @@ class ConfigMapQuota:
                 if self.store.count(MAPS) >= self.LIMIT:
                     return False
                 try:
-                    await self.store.create(MAPS, f"a/{name}", config_map(name))
+                    await self.store.create(MAPS, f"a/{name}", stored_config_map(name))
                     return True
                 except TransactionConflictError:
                     continue
@@ -221,15 +222,15 @@ async def test_task_spawned_in_guard_is_unguarded_after_exit(stores: Stores) -> 
 
     async def write_later() -> None:
         await proceed.wait()
-        await store.create(MAPS, "a/later", config_map("later"))
+        await store.create(MAPS, "a/later", stored_config_map("later"))
 
     async with store.guard("a", "b"):
-        await store.create(MAPS, "a/x", config_map("x"))
+        await store.create(MAPS, "a/x", stored_config_map("x"))
         await store.update(MAPS, "a/x", increment_counter)
         task = asyncio.create_task(write_later())
     await stores.wait_until_all_synced()
     async with other.guard("b"):
-        await other.create(MAPS, "a/y", config_map("y"))
+        await other.create(MAPS, "a/y", stored_config_map("y"))
     paused = PausedWatch(store)
     proceed.set()
     await eventually(lambda: task.done() or paused.has_waiters(), "the task has sent its write")
@@ -251,7 +252,7 @@ async def test_replicas_see_same_event_history_under_concurrent_writes(stores: S
         for number in range(15):
             key = f"a/{number % 4}-{index % 2}"
             try:
-                await store.create(MAPS, key, config_map(key[2:], by=str(index)))
+                await store.create(MAPS, key, stored_config_map(key[2:], by=str(index)))
             except KeyExistsError:
                 fallback = (
                     store.update(MAPS, key, increment_counter)
@@ -282,7 +283,7 @@ async def test_replica_waits_for_revision_of_another_replica(stores: Stores) -> 
     store, other = await stores.open(), await stores.open()
     assert await store.wait_for_revision(other.revision), "a replica must reach another's initial revision"
     for number in range(20):
-        revision = (await store.create(MAPS, f"a/{number}", config_map(str(number)))).stored.revision
+        revision = (await store.create(MAPS, f"a/{number}", stored_config_map(str(number)))).stored.revision
         assert await other.wait_for_revision(revision)
         assert other.get(MAPS, f"a/{number}").revision == revision
 
@@ -290,11 +291,11 @@ async def test_replica_waits_for_revision_of_another_replica(stores: Stores) -> 
 async def test_fencing_rejects_writes_of_former_leader(stores: Stores) -> None:
     store, other = await stores.open(), await stores.open()
     with fence_writes("one-1"), pytest.raises(LeadershipLostError):
-        await store.create(MAPS, "a/early", config_map("early"))
+        await store.create(MAPS, "a/early", stored_config_map("early"))
     with acquire_term("one-1"):
-        await store.create(MAPS, "a/lease", config_map("lease"))
+        await store.create(MAPS, "a/lease", stored_config_map("lease"))
     with fence_writes("one-1"):
-        await store.create(MAPS, "a/x", config_map("x"))
+        await store.create(MAPS, "a/x", stored_config_map("x"))
         task = asyncio.create_task(store.update(MAPS, "a/x", increment_counter))  # tasks inherit the fence
     await task
     with acquire_term("other-2"):
@@ -305,8 +306,8 @@ async def test_fencing_rejects_writes_of_former_leader(stores: Stores) -> None:
         with pytest.raises(LeadershipLostError):
             await store.delete(MAPS, "a/x", lambda current: None)
         with pytest.raises(LeadershipLostError):
-            await store.create(MAPS, "a/y", config_map("y"))
-    await store.create(MAPS, "a/z", config_map("z"))  # unfenced writes still succeed
+            await store.create(MAPS, "a/y", stored_config_map("y"))
+    await store.create(MAPS, "a/z", stored_config_map("z"))  # unfenced writes still succeed
     with fence_writes("other-2"):
         await other.update(MAPS, "a/x", increment_counter)
     assert other.get(MAPS, "a/x").get_object()["data"] == {"n": "2"}
@@ -315,24 +316,24 @@ async def test_fencing_rejects_writes_of_former_leader(stores: Stores) -> None:
 async def test_failed_lease_write_does_not_acquire_term(stores: Stores) -> None:
     store = await stores.open()
     with acquire_term("one"):
-        await store.create(MAPS, "a/lease", config_map("lease"))
+        await store.create(MAPS, "a/lease", stored_config_map("lease"))
     with acquire_term("two"), pytest.raises(KeyExistsError):
-        await store.create(MAPS, "a/lease", config_map("lease"))
+        await store.create(MAPS, "a/lease", stored_config_map("lease"))
     with fence_writes("one"):
-        await store.create(MAPS, "a/x", config_map("x"))
+        await store.create(MAPS, "a/x", stored_config_map("x"))
 
 
 async def test_prefixes_are_isolated(etcd: Etcd) -> None:
     async with stores_on(etcd) as first_prefix, stores_on(etcd) as second_prefix:
         store, other = await first_prefix.open(), await second_prefix.open()
-        await store.create(MAPS, "a/x", config_map("x"))
-        await other.create(MAPS, "a/x", config_map("x"))
+        await store.create(MAPS, "a/x", stored_config_map("x"))
+        await other.create(MAPS, "a/x", stored_config_map("x"))
         assert other.count(MAPS) == 1
 
 
 async def test_newer_storage_format_is_rejected_without_writes(stores: Stores) -> None:
     store = await stores.open()
-    await store.create(MAPS, "a/x", config_map("x"))
+    await store.create(MAPS, "a/x", stored_config_map("x"))
     await store._etcd.run_txn(Transaction().put(store.keys.format, b"2").message)
     before = store.revision
     with pytest.raises(StoreError, match=f"{stores.prefix}/ has format 2, but this version supports only 1"):
@@ -344,7 +345,7 @@ async def test_newer_storage_format_is_rejected_without_writes(stores: Stores) -
 async def test_history_before_open_is_compacted(stores: Stores) -> None:
     store = await stores.open()
     start = store.revision
-    await store.create(MAPS, "a/x", config_map("x"))
+    await store.create(MAPS, "a/x", stored_config_map("x"))
     with pytest.raises(CompactedError):
         store.list_events_since(MAPS, start - 1)
     assert len(store.list_events_since(MAPS, start)) == 1
@@ -363,9 +364,9 @@ async def test_object_above_etcd_limit_returns_413(stores: Stores) -> None:
     store = await stores.open()
     for size in (1_600_000, 3_000_000):
         with pytest.raises(ApiError, match="the object is too large for etcd") as caught:
-            await store.create(MAPS, "a/x", config_map("x", much="x" * size))
+            await store.create(MAPS, "a/x", stored_config_map("x", much="x" * size))
         assert caught.value.code == 413
-    await store.create(MAPS, "a/x", config_map("x", much="x" * 1_400_000))
+    await store.create(MAPS, "a/x", stored_config_map("x", much="x" * 1_400_000))
     late = await stores.open()
     assert late.get(MAPS, "a/x").raw == store.get(MAPS, "a/x").raw
 
@@ -373,7 +374,7 @@ async def test_object_above_etcd_limit_returns_413(stores: Stores) -> None:
 async def test_corrupt_value_is_logged_at_runtime_and_fails_open(stores: Stores, caplog) -> None:
     store = await stores.open()
     await store._etcd.run_txn(Transaction().put(store.keys.build_object_key(MAPS, "a/x"), b"[]").message)
-    await store.create(MAPS, "a/y", config_map("y"))
+    await store.create(MAPS, "a/y", stored_config_map("y"))
     assert store.count(MAPS) == 1, "the store must keep working"
     assert f"the value of etcd key {stores.prefix}/objects/core/configmaps/a/x is not a valid object" in caplog.text
     with pytest.raises(StoreError, match="/objects/core/configmaps/a/x is not a valid object: "):
@@ -400,7 +401,7 @@ META = '"metadata": {"name": "x", "namespace": "a", "uid": "u"'
 async def test_corrupt_value_error_states_cause(stores: Stores, value: str, message: str) -> None:
     store = await stores.open()
     await store._etcd.run_txn(Transaction().put(store.keys.build_object_key(MAPS, "a/x"), value.encode()).message)
-    await store.create(MAPS, "a/y", config_map("y"))
+    await store.create(MAPS, "a/y", stored_config_map("y"))
     assert store.count(MAPS) == 1, "the store must keep working"
     with pytest.raises(
         StoreError, match=rf"/objects/core/configmaps/a/x is not a valid object: .*{re.escape(message)}"
@@ -420,7 +421,7 @@ async def test_custom_object_may_have_any_spec_and_status(stores: Stores) -> Non
 async def test_malformed_key_fails_open(stores: Stores) -> None:
     store = await stores.open()
     await store._etcd.run_txn(Transaction().put(store.keys.objects + b"odd", b"{}").message)
-    await store.create(MAPS, "a/y", config_map("y"))
+    await store.create(MAPS, "a/y", stored_config_map("y"))
     with pytest.raises(StoreError, match="/objects/odd is not a valid object: "):
         await stores.open()
 
@@ -428,17 +429,17 @@ async def test_malformed_key_fails_open(stores: Stores) -> None:
 async def test_deleted_guard_key_does_not_block_writes(stores: Stores) -> None:
     store = await stores.open()
     async with store.guard("pods"):
-        await store.create(MAPS, "a/x", config_map("x"))
+        await store.create(MAPS, "a/x", stored_config_map("x"))
     await store._etcd.run_txn(Transaction().delete(store.keys.build_guard_key("pods")).message)
-    await store.create(MAPS, "a/y", config_map("y"))
+    await store.create(MAPS, "a/y", stored_config_map("y"))
     async with store.guard("pods"):
-        await store.create(MAPS, "a/z", config_map("z"))
+        await store.create(MAPS, "a/z", stored_config_map("z"))
     assert [stored.name for stored in (await stores.open()).list(MAPS)] == ["x", "y", "z"], "all writes must persist"
 
 
 async def test_deleting_prefix_makes_store_unavailable(stores: Stores, caplog) -> None:
     store, other = await stores.open(), await stores.open()
-    await other.create(MAPS, "a/x", config_map("x"))
+    await other.create(MAPS, "a/x", stored_config_map("x"))
     await stores.wait_until_all_synced()  # the watch must be established before the deletion
     everything = rpc.RequestOp(
         request_delete_range=rpc.DeleteRangeRequest(key=store.keys.root, range_end=store.keys.end)
@@ -447,7 +448,7 @@ async def test_deleting_prefix_makes_store_unavailable(stores: Stores, caplog) -
     await eventually(lambda: store.health_error.endswith("restart kube32-sim"), "the deletion is detected")
     assert f"etcd data was deleted under prefix {stores.prefix}/; restart kube32-sim" in caplog.text
     with pytest.raises(StoreUnavailableError, match=r"^nothing was written: .*restart kube32-sim$"):
-        await store.create(MAPS, "a/y", config_map("y"))
+        await store.create(MAPS, "a/y", stored_config_map("y"))
 
 
 async def test_timed_out_waits_leave_no_waiters(stores: Stores) -> None:

@@ -13,8 +13,8 @@ from kube32_sim.options import EtcdTlsOptions, OptionError, ServeOptions
 from kube32_sim.storage.interface import Store, StoreError
 from tests.support.certificates import CertificateAuthority, certificates_for
 from tests.support.etcd import running_etcd
+from tests.support.objects import stored_config_map
 from tests.support.store_model import MAPS
-from tests.unit.storage.etcd.helpers import config_map
 
 
 async def test_etcd_connection_requires_valid_ca_and_client_certificate(tmp_path: Path) -> None:
@@ -34,7 +34,7 @@ async def test_etcd_connection_requires_valid_ca_and_client_certificate(tmp_path
     good = EtcdTlsOptions(etcd_cafile=tmp_path / "authority", etcd_certfile=client_cert, etcd_keyfile=client_cert)
     with running_etcd(tmp_path, [str(flag) for flag in (*options, *client_auth_flags)]) as etcd:
         store = await connect(good)
-        await store.create(MAPS, "a/x", config_map("x"))
+        await store.create(MAPS, "a/x", stored_config_map("x"))
         await store.close()
         for bad in (
             EtcdTlsOptions(),

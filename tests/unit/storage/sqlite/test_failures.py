@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import sqlite3
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -15,16 +14,12 @@ from kube32_sim.storage.interface import CompactedError, KeyNotFoundError, Store
 from kube32_sim.storage.objects import Event, Heartbeat
 from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
+from tests.support.objects import stored_config_map, with_metadata
 from tests.support.stores import check_consistency, dump_store
 from tests.support.waiting import eventually
 
 MAPS, LEASES = ("", "configmaps"), ("coordination.k8s.io", "leases")
 FIRST, SECOND, THIRD = (f"2026-01-01T00:00:0{number}.000000Z" for number in (0, 5, 9))
-
-
-def config_map(name: str, size: int = 0, **data: str) -> dict[str, Any]:
-    metadata = {"name": name, "namespace": "a", "uid": f"uid-{name}", "ownerReferences": [{"uid": "owner"}]}
-    return {"metadata": metadata, "data": {**data, "room": "x" * size}}
 
 
 def summarize(events: list[Event]) -> list[tuple[str, str, int]]:
@@ -51,11 +46,13 @@ class StoreHarness:
         self.store.journal._file.database.execute("PRAGMA max_page_count = 1000000")
 
     async def create(self, name: str, size: int = 0) -> int:
-        change = await self.store.create(MAPS, f"a/{name}", config_map(name, size))
+        body = with_metadata(stored_config_map(name, room="x" * size), ownerReferences=[{"uid": "owner"}])
+        change = await self.store.create(MAPS, f"a/{name}", body)
         return change.stored.revision
 
     async def change(self, name: str, size: int = 0, **data: str) -> int:
-        change = await self.store.update(MAPS, f"a/{name}", lambda stored: {**config_map(name, size, **data)})
+        body = with_metadata(stored_config_map(name, **data, room="x" * size), ownerReferences=[{"uid": "owner"}])
+        change = await self.store.update(MAPS, f"a/{name}", lambda stored: body)
         return change.stored.revision
 
     async def wait_until_recovered(self) -> None:

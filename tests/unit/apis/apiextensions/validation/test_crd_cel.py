@@ -6,7 +6,8 @@ from typing import Any
 
 from kube32_sim.apis.apiextensions.validation.openapi import ValidationOptions
 from kube32_sim.apis.apiextensions.validation.schemas import validate_schema
-from tests.support.crd_objects import SCHEMA_PATH, crd, crd_create_errors, crd_update_errors, stored
+from tests.support.crd_objects import SCHEMA_PATH, crd, crd_update_errors, stored
+from tests.support.strategies import create_errors
 
 RULES = "x-kubernetes-validations"
 
@@ -17,20 +18,20 @@ def with_rule(**rule: Any) -> dict[str, Any]:
 
 
 def test_rules_are_compiled_on_create() -> None:
-    assert crd_create_errors(with_rule()) == []
-    (message,) = crd_create_errors(with_rule(rule="self.nope == 'x'"))
+    assert create_errors(with_rule()) == []
+    (message,) = create_errors(with_rule(rule="self.nope == 'x'"))
     assert message.startswith(
         f'{SCHEMA_PATH}.{RULES}[0].rule: Invalid value: {{"Rule":"self.nope == \'x\'","Message":"",'
     )
     assert "compilation failed" in message
-    (message,) = crd_create_errors(with_rule(messageExpression="1"))
+    (message,) = create_errors(with_rule(messageExpression="1"))
     assert message.endswith("messageExpression must evaluate to a string")
 
 
 def test_rules_are_not_compiled_if_schema_is_invalid() -> None:
     body = with_rule(rule="self.nope == 'x'")
     body["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["b"] = {}
-    assert crd_create_errors(body) == [
+    assert create_errors(body) == [
         f"{SCHEMA_PATH}.properties[b].type: Required value: must not be empty for specified object fields"
     ]
 

@@ -4,16 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.crd_objects import (
-    DNS_1035_MESSAGE,
-    SCHEMA_PATH,
-    crd,
-    crd_create_errors,
-    one_version,
-    version,
-    with_fields,
-)
-from tests.support.strategies import run_create
+from tests.support.crd_objects import DNS_1035_MESSAGE, SCHEMA_PATH, crd, one_version, version, with_fields
+from tests.support.strategies import create_errors, run_create
 
 COLUMN = {"name": "Size", "type": "integer", "jsonPath": ".spec.size"}
 SCALE = {"specReplicasPath": ".spec.replicas", "statusReplicasPath": ".status.replicas"}
@@ -84,14 +76,14 @@ def test_create_applies_defaults() -> None:
     ],
 )
 def test_invalid_spec_is_rejected(spec, expected) -> None:
-    errors = crd_create_errors(crd(**spec))
+    errors = create_errors(crd(**spec))
     if spec.get("group") == "nodots":
         errors = errors[1:]
     assert errors == expected
 
 
 def test_two_storage_versions_are_rejected() -> None:
-    first, second = crd_create_errors(crd(versions=[version(), version("v2", storage=True)]))
+    first, second = create_errors(crd(versions=[version(), version("v2", storage=True)]))
     assert first.endswith("must have exactly one version marked as storage version")
     assert second == 'status.storedVersions: Invalid value: ["v1"]: must have the storage version v2'
 
@@ -124,7 +116,7 @@ def test_two_storage_versions_are_rejected() -> None:
     ],
 )
 def test_invalid_names_are_rejected(names, expected) -> None:
-    assert crd_create_errors(crd(names={"plural": "widgets", "kind": "Widget"} | names)) == expected
+    assert create_errors(crd(names={"plural": "widgets", "kind": "Widget"} | names)) == expected
 
 
 @pytest.mark.parametrize(
@@ -143,16 +135,16 @@ def test_invalid_names_are_rejected(names, expected) -> None:
     ],
 )
 def test_printer_columns_are_validated(column, expected) -> None:
-    errors = crd_create_errors(one_version(additionalPrinterColumns=[COLUMN, COLUMN | column]))
+    errors = create_errors(one_version(additionalPrinterColumns=[COLUMN, COLUMN | column]))
     assert errors == [f"spec.additionalPrinterColumns[1].{text}" for text in expected]
 
 
 def test_errors_in_differing_versions_use_per_version_paths() -> None:
     bad = COLUMN | {"name": ""}
-    errors = crd_create_errors(crd(versions=[version(additionalPrinterColumns=[bad]), version("v2")]))
+    errors = create_errors(crd(versions=[version(additionalPrinterColumns=[bad]), version("v2")]))
     assert errors == ["spec.versions[0].additionalPrinterColumns[0].name: Required value"]
     typeless = {"type": "object", "properties": {"a": {}}}
-    errors = crd_create_errors(crd(versions=[version(schema=typeless), version("v2")]))
+    errors = create_errors(crd(versions=[version(schema=typeless), version("v2")]))
     assert errors == [
         "spec.versions[0].schema.openAPIV3Schema.properties[a].type: Required value: must not be empty for specified "
         "object fields"
@@ -184,7 +176,7 @@ def test_errors_in_differing_versions_use_per_version_paths() -> None:
     ],
 )
 def test_scale_paths_are_validated(scale, expected) -> None:
-    errors = crd_create_errors(one_version(subresources={"scale": SCALE | scale}))
+    errors = create_errors(one_version(subresources={"scale": SCALE | scale}))
     assert errors == ([f"spec.subresources.scale.{expected}"] if expected else [])
 
 
@@ -202,7 +194,7 @@ def test_scale_paths_are_validated(scale, expected) -> None:
     ],
 )
 def test_deprecation_warning_is_validated(fields, expected) -> None:
-    errors = [text.partition(": ") for text in crd_create_errors(one_version(**fields))]
+    errors = [text.partition(": ") for text in create_errors(one_version(**fields))]
     assert [path for path, _, _ in errors] == ["spec.versions[0].deprecationWarning"] * bool(expected)
     assert all(detail.endswith(f": {expected}") for _, _, detail in errors)
 
@@ -241,7 +233,7 @@ def test_deprecation_warning_is_validated(fields, expected) -> None:
     ],
 )
 def test_only_invalid_conversion_is_rejected(conversion, expected) -> None:
-    assert crd_create_errors(crd(conversion=conversion)) == [f"spec.conversion.{text}" for text in expected]
+    assert create_errors(crd(conversion=conversion)) == [f"spec.conversion.{text}" for text in expected]
 
 
 def test_conversion_webhook_port_defaults_to_443() -> None:
@@ -265,14 +257,12 @@ def test_conversion_webhook_port_defaults_to_443() -> None:
 )
 def test_protected_group_requires_approval_annotation(annotations, expected) -> None:
     body = crd(group="x.k8s.io") | {"metadata": {"name": "widgets.x.k8s.io", "annotations": annotations}}
-    assert crd_create_errors(body) == [f"metadata.annotations[api-approved.kubernetes.io]: {text}" for text in expected]
+    assert create_errors(body) == [f"metadata.annotations[api-approved.kubernetes.io]: {text}" for text in expected]
 
 
 def test_preserve_unknown_fields_forbids_defaults_and_conversion() -> None:
     schema = {"type": "object", "properties": {"a": {"type": "string", "default": "x"}}}
-    errors = crd_create_errors(
-        crd(schema, preserveUnknownFields=True, conversion={"strategy": "Webhook", "webhook": HOOK})
-    )
+    errors = create_errors(crd(schema, preserveUnknownFields=True, conversion={"strategy": "Webhook", "webhook": HOOK}))
     assert [text.rpartition(": ")[2] for text in errors[:2]] == [
         "must be false in order to use defaults in the schema",
         "must be None if spec.preserveUnknownFields is true",
@@ -310,7 +300,7 @@ def test_selectable_field_path_is_validated(path, expected) -> None:
     }
     metadata = {"type": "object", "properties": {"name": {"type": "string"}}}
     schema = {"type": "object", "properties": {"spec": {"type": "object", "properties": spec}, "metadata": metadata}}
-    errors = crd_create_errors(
+    errors = create_errors(
         one_version(schema=schema, selectableFields=[{"jsonPath": ".spec.size"}, {"jsonPath": path}])
     )
     assert errors == ([f"spec.selectableFields[1].jsonPath: {expected}"] if expected else [])
@@ -320,11 +310,11 @@ def test_selectable_fields_are_limited_unique_and_need_schema() -> None:
     fields = {f"f{index}": {"type": "string"} for index in range(9)}
     many = [{"jsonPath": f".f{index}"} for index in range(9)]
     schema = {"type": "object", "properties": fields}
-    errors = crd_create_errors(one_version(schema=schema, selectableFields=many))
+    errors = create_errors(one_version(schema=schema, selectableFields=many))
     assert errors == ["spec.selectableFields: Too many: 9: must have at most 8 items"]
-    errors = crd_create_errors(one_version(schema=schema, selectableFields=[*many[:8], many[0]]))
+    errors = create_errors(one_version(schema=schema, selectableFields=[*many[:8], many[0]]))
     assert errors == ['spec.selectableFields[8].jsonPath: Duplicate value: ".f0"']
-    errors = crd_create_errors(crd(versions=[version(selectableFields=many) | {"schema": None}]))
+    errors = create_errors(crd(versions=[version(selectableFields=many) | {"schema": None}]))
     assert errors[1:] == [
         'spec.selectableFields: Invalid value: "": may only be set when validations.schema is included'
     ]
@@ -332,10 +322,8 @@ def test_selectable_fields_are_limited_unique_and_need_schema() -> None:
 
 def test_status_subresource_restricts_root_schema_keywords() -> None:
     status = {"subresources": {"status": {}}}
-    assert crd_create_errors(one_version(schema={"type": "object", "maxProperties": 3})) == []
-    (error,) = crd_create_errors(
-        one_version(schema={"type": "object", "maxProperties": 3, "description": "d"}, **status)
-    )
+    assert create_errors(one_version(schema={"type": "object", "maxProperties": 3})) == []
+    (error,) = create_errors(one_version(schema={"type": "object", "maxProperties": 3, "description": "d"}, **status))
     assert error.startswith(
         f'{SCHEMA_PATH}: Invalid value: {{"ID":"","Schema":"","Ref":null,"Description":"d","Type":"object",'
     )
@@ -346,7 +334,7 @@ def test_status_subresource_restricts_root_schema_keywords() -> None:
         "XPreserveUnknownFields XValidations] fields are allowed at the root of the schema if the status subresource "
         "is enabled"
     )
-    assert crd_create_errors(one_version(schema={"type": "string"}, **status)) == [
+    assert create_errors(one_version(schema={"type": "string"}, **status)) == [
         f'{SCHEMA_PATH}.type: Invalid value: "string": only "object" is allowed as the type '
         "at the root of the schema if the "
         "status subresource is enabled",

@@ -9,8 +9,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.crd_objects import crd, crd_create_errors, crd_update_errors, stored, version
-from tests.support.strategies import run_create, run_update
+from tests.support.crd_objects import crd, crd_update_errors, stored, version
+from tests.support.strategies import create_errors, run_create, run_update
 
 STRING: JsonObject = {"type": "string"}
 STATUS = {"status": {}}
@@ -160,9 +160,9 @@ def test_realistic_crds_are_accepted(make) -> None:
 
 def test_versions_may_have_different_schemas() -> None:
     old = certificate() | {"name": "v1alpha1", "storage": False, "deprecated": True, "deprecationWarning": "use v1"}
-    assert crd_create_errors(crd(versions=[old, certificate()])) == []
+    assert create_errors(crd(versions=[old, certificate()])) == []
     other = http_route() | {"name": "v1beta1", "storage": False, "subresources": None}
-    assert crd_create_errors(crd(versions=[other, certificate()])) == []
+    assert create_errors(crd(versions=[other, certificate()])) == []
 
 
 LEAVES = st.fixed_dictionaries(
@@ -206,6 +206,6 @@ def _nested_schemas(inner: st.SearchStrategy[JsonObject]) -> st.SearchStrategy[J
 @given(schema=st.recursive(LEAVES, _nested_schemas, max_leaves=12), apart=st.booleans())
 def test_arbitrary_schema_accepted_on_create_is_accepted_on_update(schema: JsonObject, apart: bool) -> None:
     body = crd(versions=[version(schema=schema, subresources=STATUS if apart else None)])
-    errors = crd_create_errors(body)
+    errors = create_errors(body)
     if not errors:
         assert crd_update_errors(stored(body), body) == []

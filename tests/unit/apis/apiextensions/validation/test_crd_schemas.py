@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.crd_objects import SCHEMA_PATH, crd, crd_create_errors, one_version, version, with_fields
+from tests.support.crd_objects import SCHEMA_PATH, crd, one_version, version, with_fields
+from tests.support.strategies import create_errors
 
 PRESERVE_UNKNOWN = "x-kubernetes-preserve-unknown-fields"
 EMBEDDED = "x-kubernetes-embedded-resource"
@@ -19,14 +20,13 @@ def field_errors(schema):
     """Return the errors for a CRD with one field of this schema, with paths relative to that field."""
     return [
         error.removeprefix(f"{SCHEMA_PATH}.properties[a]").removeprefix(".")
-        for error in crd_create_errors(with_fields(a=schema))
+        for error in create_errors(with_fields(a=schema))
     ]
 
 
 def root_errors(schema):
     return [
-        error.removeprefix(SCHEMA_PATH).removeprefix(".")
-        for error in crd_create_errors(crd({"type": "object"} | schema))
+        error.removeprefix(SCHEMA_PATH).removeprefix(".") for error in create_errors(crd({"type": "object"} | schema))
     ]
 
 
@@ -378,7 +378,7 @@ def test_schema_deeper_than_100_levels_is_rejected() -> None:
     schema = STRING | {"default": "x"}
     for _ in range(200):
         schema = {"type": "object", "properties": {"a": schema}}
-    (error,) = crd_create_errors(crd(schema))
+    (error,) = create_errors(crd(schema))
     assert error.endswith(".properties[a]: Forbidden: must not be nested deeper than 100 levels")
 
 
@@ -386,7 +386,7 @@ def test_schema_of_every_version_is_validated() -> None:
     body = crd(
         versions=[version(schema={"type": "object", "properties": {"a": {}}}), version("v2", {"type": "string"})]
     )
-    assert [error.partition(": ")[0] for error in crd_create_errors(body)] == [
+    assert [error.partition(": ")[0] for error in create_errors(body)] == [
         "spec.versions[0].schema.openAPIV3Schema.properties[a].type",
         "spec.versions[1].schema.openAPIV3Schema.type",
     ]
@@ -399,7 +399,7 @@ def test_error_prints_schema_as_internal_go_struct() -> None:
         "properties": {"a": {"type": "array", "items": STRING, "maximum": 3.0}, "b": {"additionalProperties": STRING}},
         "additionalProperties": False,
     }
-    (message, *_) = crd_create_errors(one_version(schema=schema, subresources={"status": {}}))
+    (message, *_) = create_errors(one_version(schema=schema, subresources={"status": {}}))
     for part in (
         '"AdditionalProperties":{"Allows":false,"Schema":null}',
         '"Items":{"Schema":{"ID":"",',

@@ -7,7 +7,7 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from tests.support.objects import pod_manifest
 from tests.support.pod_validation import annotated_pod, pod_errors
-from tests.support.strategies import error_texts, run_create, run_update
+from tests.support.strategies import create_errors, error_texts, run_create, update_errors
 
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 SECCOMP = "seccomp.security.alpha.kubernetes.io/pod"
@@ -98,17 +98,17 @@ def test_invalid_pod_spec_errors_match_upstream(spec: JsonObject, expected: list
     ],
 )  # fmt: skip
 def test_well_known_annotations_are_validated(annotations: dict[str, str], expected: list[str]) -> None:
-    assert error_texts(run_create(annotated_pod(annotations))[1]) == expected
+    assert create_errors(annotated_pod(annotations)) == expected
 
 
 def test_security_profile_annotations_must_match_fields() -> None:
     body = annotated_pod({SECCOMP: "unconfined"}, securityContext={"seccompProfile": {"type": "RuntimeDefault"}})
-    assert error_texts(run_create(body)[1]) == [
+    assert create_errors(body) == [
         "spec.securityContext.seccompProfile.type: Forbidden: seccomp type in annotation and field must match"
     ]
     profile = {"type": "Localhost", "localhostProfile": "b"}
     body = annotated_pod({APP_ARMOR: "localhost/a"}, {"securityContext": {"appArmorProfile": profile}})
-    assert error_texts(run_create(body)[1]) == [
+    assert create_errors(body) == [
         "spec.containers[0].securityContext.appArmorProfile.localhostProfile: Forbidden: apparmor profile in "
         "annotation and field must match"
     ]
@@ -138,13 +138,13 @@ def test_update_allows_existing_invalid_deletion_cost() -> None:
     old = run_create(pod_manifest())[0]
     old["metadata"]["annotations"] = {COST: "high"}
     body = annotated_pod({COST: "high", "a": "b"})
-    assert error_texts(run_update(old, body)[1]) == []
-    assert len(set(error_texts(run_update(run_create(pod_manifest())[0], body)[1]))) == 1
+    assert update_errors(old, body) == []
+    assert len(set(update_errors(run_create(pod_manifest())[0], body))) == 1
 
 
 def test_apparmor_annotations_are_immutable() -> None:
     old = run_create(annotated_pod({APP_ARMOR: "unconfined"}))[0]
-    messages = error_texts(run_update(old, annotated_pod({APP_ARMOR: "runtime/default"}))[1])
+    messages = update_errors(old, annotated_pod({APP_ARMOR: "runtime/default"}))
     assert f"metadata.annotations[{APP_ARMOR}]: Forbidden: may not remove or update AppArmor annotations" in messages
 
 
@@ -174,7 +174,7 @@ def test_match_label_key_cannot_also_be_in_selector() -> None:
     term = {"topologyKey": "z", "labelSelector": {"matchLabels": {"app": "web"}}, "matchLabelKeys": ["app"]}
     body = pod_manifest(affinity={"podAffinity": {REQUIRED: [term]}})
     body["metadata"]["labels"] = {"app": "web"}
-    assert error_texts(run_create(body)[1]) == [
+    assert create_errors(body) == [
         f'spec.affinity.podAffinity.{REQUIRED}[0][0]: Invalid value: "app": exists in both matchLabelKeys and '
         "labelSelector"
     ]

@@ -14,7 +14,14 @@ from kube32_sim.apis.core.pod.validation.status import get_pod_status_warnings
 from kube32_sim.apis.core.pod.validation.warnings import get_overlapping_path_warnings, get_pod_template_warnings
 from tests.support.objects import pod_manifest
 from tests.support.pod_validation import pod_status_errors
-from tests.support.strategies import context_of, error_texts, resource_type_of, run_create, run_update
+from tests.support.strategies import (
+    context_of,
+    error_texts,
+    resource_type_of,
+    run_create,
+    run_update,
+    update_errors,
+)
 
 
 def test_qos_class_is_immutable() -> None:
@@ -126,7 +133,7 @@ def test_claim_user_and_resource_health_statuses_are_validated() -> None:
 
 
 def resize_errors(old: JsonObject, body: JsonObject) -> list[str]:
-    return error_texts(run_update(old, body, "resize")[1])
+    return update_errors(old, body, "resize")
 
 
 def pod_with_resources(*, limits: JsonObject | None = None, **requests: str) -> JsonObject:

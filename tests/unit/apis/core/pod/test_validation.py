@@ -12,12 +12,8 @@ from kube32_sim.apis.core.pod.defaults import set_pod_template_defaults
 from kube32_sim.apis.core.pod.validation.spec import validate_pod_template
 from kube32_sim.apis.core.pod.validation.warnings import get_pod_template_warnings
 from tests.support.objects import pod_manifest
-from tests.support.strategies import error_texts, run_create, run_update
-
-
-def create_errors(container: JsonObject | None = None, **spec: Any) -> list[str]:
-    return error_texts(run_create(pod_manifest(container, **spec))[1])
-
+from tests.support.pod_validation import pod_errors
+from tests.support.strategies import error_texts, run_create, run_update, update_errors
 
 AT = "spec.containers[0]"  # field path of the container under test
 GRPC = {"grpc": {"port": 1}}
@@ -112,7 +108,7 @@ CONTAINER_CASES: list[tuple[JsonObject, list[str]]] = [
 
 @pytest.mark.parametrize(("container", "expected"), CONTAINER_CASES)
 def test_container_fields_are_validated(container: JsonObject, expected: list[str]) -> None:
-    assert create_errors(container) == expected
+    assert pod_errors(container) == expected
 
 
 SPEC_CASES: list[tuple[JsonObject, list[str]]] = [
@@ -188,7 +184,7 @@ SPEC_CASES: list[tuple[JsonObject, list[str]]] = [
 
 @pytest.mark.parametrize(("spec", "expected"), SPEC_CASES)
 def test_invalid_pod_spec_errors_match_upstream(spec: JsonObject, expected: list[str]) -> None:
-    assert create_errors(**spec) == expected
+    assert pod_errors(**spec) == expected
 
 
 @pytest.mark.parametrize(
@@ -202,7 +198,7 @@ def test_invalid_pod_spec_errors_match_upstream(spec: JsonObject, expected: list
     ],
 )  # fmt: skip
 def test_valid_pod_specs_are_accepted(spec: JsonObject) -> None:
-    assert create_errors(**spec) == []
+    assert pod_errors(**spec) == []
 
 
 def test_template_validation_skips_pod_only_rules() -> None:
@@ -216,25 +212,25 @@ def test_template_validation_skips_pod_only_rules() -> None:
     assert messages[0].startswith('spec.template.labels: Invalid value: "b c": a valid label must be')
 
 
-def update_errors(change: JsonObject, **spec: Any) -> list[str]:
+def spec_update_errors(change: JsonObject, **spec: Any) -> list[str]:
     old, errors, _ = run_create(pod_manifest(**spec))
     assert not errors
     new = pod_manifest(**spec)
     new["spec"].update(change)
-    return error_texts(run_update(old, new)[1])
+    return update_errors(old, new)
 
 
 IMMUTABLE = "spec: Forbidden: pod updates may not change fields other than `spec.containers[*].image`,"
 
 
 def test_images_deadlines_and_tolerations_may_change() -> None:
-    assert update_errors({"containers": [{"name": "c", "image": "j"}], "activeDeadlineSeconds": 5}) == []
-    assert update_errors({"tolerations": [{"key": "a", "operator": "Exists"}]}) == []
+    assert spec_update_errors({"containers": [{"name": "c", "image": "j"}], "activeDeadlineSeconds": 5}) == []
+    assert spec_update_errors({"tolerations": [{"key": "a", "operator": "Exists"}]}) == []
 
 
 def test_update_rejects_changes_to_other_spec_fields() -> None:
     for change in ({"nodeName": "n"}, {"containers": [{"name": "c", "image": "i", "command": ["x"]}]}):
-        messages = update_errors(change)
+        messages = spec_update_errors(change)
         assert len(messages) == 1
         assert messages[0].startswith(IMMUTABLE)
 
@@ -242,27 +238,27 @@ def test_update_rejects_changes_to_other_spec_fields() -> None:
 def test_update_cannot_add_containers() -> None:
     containers = [{"name": "c", "image": "i"}, {"name": "d", "image": "i"}]
     text = "spec.containers: Forbidden: pod updates may not add or remove containers"
-    assert update_errors({"containers": containers}) == [text]
+    assert spec_update_errors({"containers": containers}) == [text]
 
 
 def test_active_deadline_can_only_decrease() -> None:
-    assert update_errors({"activeDeadlineSeconds": 9}, activeDeadlineSeconds=30) == []
+    assert spec_update_errors({"activeDeadlineSeconds": 9}, activeDeadlineSeconds=30) == []
     text = "spec.activeDeadlineSeconds: Invalid value: 60: must be less than or equal to previous value"
-    assert update_errors({"activeDeadlineSeconds": 60}, activeDeadlineSeconds=30) == [text]
+    assert spec_update_errors({"activeDeadlineSeconds": 60}, activeDeadlineSeconds=30) == [text]
 
 
 def test_update_cannot_remove_tolerations() -> None:
     old = [{"key": "a", "operator": "Exists", "effect": "NoExecute"}]
     text = "spec.tolerations: Forbidden: existing toleration can not be modified except its tolerationSeconds"
-    assert update_errors({"tolerations": []}, tolerations=old) == [text]
-    assert update_errors({"tolerations": [{**old[0], "tolerationSeconds": 3}]}, tolerations=old) == []
+    assert spec_update_errors({"tolerations": []}, tolerations=old) == [text]
+    assert spec_update_errors({"tolerations": [{**old[0], "tolerationSeconds": 3}]}, tolerations=old) == []
 
 
 def test_gated_pod_can_add_node_selector_but_not_gates() -> None:
     gates = [{"name": "g"}]
-    assert update_errors({"schedulingGates": [], "nodeSelector": {"a": "b"}}, schedulingGates=gates) == []
+    assert spec_update_errors({"schedulingGates": [], "nodeSelector": {"a": "b"}}, schedulingGates=gates) == []
     text = "spec.schedulingGates[0].name: Forbidden: only deletion is allowed, but found new scheduling gate 'h'"
-    assert update_errors({"schedulingGates": [{"name": "h"}]}, schedulingGates=gates) == [text]
+    assert spec_update_errors({"schedulingGates": [{"name": "h"}]}, schedulingGates=gates) == [text]
 
 
 def test_negative_grace_period_becomes_one_second() -> None:
@@ -280,7 +276,7 @@ def test_negative_grace_period_becomes_one_second() -> None:
 def status_update_errors(old_status: JsonObject, new_status: JsonObject, **spec: Any) -> list[str]:
     old, _, _ = run_create(pod_manifest(**spec))
     old["status"] |= old_status
-    return error_texts(run_update(old, {**pod_manifest(**spec), "status": new_status}, "status")[1])
+    return update_errors(old, {**pod_manifest(**spec), "status": new_status}, "status")
 
 
 def test_terminated_container_restart_depends_on_restart_policy() -> None:

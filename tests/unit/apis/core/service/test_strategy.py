@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators, allocate
 from tests.support.objects import service_manifest
-from tests.support.strategies import error_texts, run_create, run_update
+from tests.support.strategies import create_errors, run_create, run_update, update_errors
 
 
 def create_service(allocators: ServiceAllocators, **spec: Any) -> JsonObject:
@@ -176,9 +176,7 @@ def test_type_change_releases_node_ports_and_cluster_ip() -> None:
 def test_cluster_ip_is_immutable() -> None:
     old = create_service(ServiceAllocators())
     body = service_manifest(**(old["spec"] | {"clusterIP": "10.96.0.250"}))
-    assert error_texts(run_update(old, body)[1]) == [
-        'spec.clusterIPs[0]: Invalid value: ["10.96.0.250"]: may not change once set'
-    ]
+    assert update_errors(old, body) == ['spec.clusterIPs[0]: Invalid value: ["10.96.0.250"]: may not change once set']
 
 
 @pytest.mark.parametrize(
@@ -217,7 +215,7 @@ def test_cluster_ip_is_immutable() -> None:
     ],
 )
 def test_invalid_services_are_rejected(spec: JsonObject, expected: list[str]) -> None:
-    assert error_texts(run_create(service_manifest(**spec))[1]) == expected
+    assert create_errors(service_manifest(**spec)) == expected
 
 
 def test_network_policies_default_their_types_and_protocols() -> None:
@@ -232,7 +230,7 @@ def test_network_policies_default_their_types_and_protocols() -> None:
     assert obj["spec"]["policyTypes"] == ["Ingress", "Egress"]
     assert obj["spec"]["egress"][0]["ports"] == [{"port": 53, "protocol": "TCP"}]
     body["spec"]["egress"][0]["to"] = [{"ipBlock": {"cidr": "10.0.0.0/8", "except": ["11.0.0.0/16"]}}]
-    assert error_texts(run_create(body)[1]) == [
+    assert create_errors(body) == [
         'spec.egress[0].to[0].ipBlock.except[0]: Invalid value: "11.0.0.0/16": must be a strict subset of `cidr`'
     ]
 
@@ -245,7 +243,7 @@ def test_ingress_hosts_paths_and_backends_are_validated() -> None:
     obj, errors, _ = run_create(body(defaultBackend=good))
     assert (errors, obj["status"]) == ([], {"loadBalancer": {}})
     paths = [{"path": "x", "pathType": "Prefix", "backend": {"service": {"name": "s", "port": {}}}}]
-    assert error_texts(run_create(body(rules=[{"host": "10.0.0.1", "http": {"paths": paths}}]))[1]) == [
+    assert create_errors(body(rules=[{"host": "10.0.0.1", "http": {"paths": paths}}])) == [
         'spec.rules[0].host: Invalid value: "10.0.0.1": must be a DNS name, not an IP address',
         'spec.rules[0].http.paths[0].path: Invalid value: "x": must be an absolute path',
         "spec.rules[0].http.paths[0].backend: Required value: port name or number is required",

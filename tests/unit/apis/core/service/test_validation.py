@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators, allocate
 from tests.support.objects import service_manifest
-from tests.support.strategies import error_texts, run_create, run_update
+from tests.support.strategies import create_errors, error_texts, run_create, run_update, update_errors
 
 BALANCER = "may only be used when `type` is 'LoadBalancer'"
 RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges"
@@ -151,7 +151,7 @@ def allocation_error(obj: JsonObject, old: JsonObject | None, allocators: Servic
     ],
 )
 def test_invalid_services_are_rejected(spec: JsonObject, expected: list[str]) -> None:
-    assert error_texts(run_create(service_manifest(**spec))[1]) == expected
+    assert create_errors(service_manifest(**spec)) == expected
 
 
 @pytest.mark.parametrize(
@@ -180,9 +180,7 @@ def test_invalid_services_are_rejected(spec: JsonObject, expected: list[str]) ->
     ],
 )
 def test_invalid_updates_are_rejected(before: JsonObject, after: JsonObject, expected: list[str]) -> None:
-    assert (
-        error_texts(run_update(create_service(ServiceAllocators(), **before), service_manifest(**after))[1]) == expected
-    )
+    assert update_errors(create_service(ServiceAllocators(), **before), service_manifest(**after)) == expected
 
 
 @pytest.mark.parametrize(
@@ -349,7 +347,7 @@ def test_load_balancer_status_is_validated(entry: JsonObject, expected: list[str
     old = create_service(ServiceAllocators(), type="LoadBalancer")
     body = service_manifest(type="LoadBalancer") | {"status": {"loadBalancer": {"ingress": [entry]}}}
     prefix = "status.loadBalancer.ingress[0]."
-    assert error_texts(run_update(old, body, "status")[1]) == [prefix + item for item in expected]
+    assert update_errors(old, body, "status") == [prefix + item for item in expected]
 
 
 @pytest.mark.parametrize(

@@ -12,20 +12,20 @@ from kube32_sim.apimachinery.types import JsonObject
 from tests.support.policies import (
     Cluster,
     binding,
-    config_map,
-    deployment,
     mutate,
     mutating_policy,
     namespace,
+    param_object,
     params_of,
     request,
+    stored_deployment,
 )
 
 DENIED = "policy 'p' with binding 'b' denied request: "
 
 
 def mutated(*expressions: str, obj: JsonObject | None = None, **fields: Any) -> JsonObject:
-    return mutate(request(obj or deployment()), mutating_policy(*expressions, **fields))
+    return mutate(request(obj or stored_deployment()), mutating_policy(*expressions, **fields))
 
 
 def mutation_error(*expressions: str, obj: JsonObject | None = None, **fields: Any) -> str:
@@ -58,7 +58,7 @@ def test_apply_configuration_merges_like_server_side_apply() -> None:
 
 
 def test_result_is_defaulted_and_input_is_not_modified() -> None:
-    obj = deployment()
+    obj = stored_deployment()
     before = copy.deepcopy(obj)
     result = mutate(request(obj), mutating_policy(SIDECAR))
     assert obj == before
@@ -67,14 +67,14 @@ def test_result_is_defaulted_and_input_is_not_modified() -> None:
 
 def test_labels_are_merged_with_existing_labels() -> None:
     source = 'Object{metadata: Object.metadata{labels: {"added": "yes", "old": "new"}}}'
-    result = mutated(source, obj=deployment(labels={"old": "x", "kept": "y"}))
+    result = mutated(source, obj=stored_deployment(labels={"old": "x", "kept": "y"}))
     assert result["metadata"]["labels"] == {"added": "yes", "old": "new", "kept": "y"}
 
 
 def test_absent_optional_field_is_omitted() -> None:
     source = "Object{spec: Object.spec{?replicas: has(object.spec.paused) ? optional.of(7) : optional.none()}}"
     assert mutated(source)["spec"]["replicas"] == 1
-    paused = deployment()
+    paused = stored_deployment()
     paused["spec"]["paused"] = True
     assert mutated(source, obj=paused)["spec"]["replicas"] == 7
 
@@ -110,7 +110,7 @@ def test_absent_optional_field_is_omitted() -> None:
     ],
 )
 def test_json_patch_is_applied(operations: str, labels: JsonObject) -> None:
-    result = mutated(operations, obj=deployment(labels={"a": "1"}))
+    result = mutated(operations, obj=stored_deployment(labels={"a": "1"}))
     assert result["metadata"].get("labels", {}) == labels
 
 
@@ -175,7 +175,7 @@ def test_mutation_sees_result_of_previous_mutation() -> None:
 )
 def test_mutation_error_follows_failure_policy(expression: str, message: str) -> None:
     assert mutation_error(expression) == message
-    assert mutated(expression, failurePolicy="Ignore") == deployment()
+    assert mutated(expression, failurePolicy="Ignore") == stored_deployment()
 
 
 def test_denial_has_code_403_and_reason_invalid() -> None:
@@ -194,22 +194,22 @@ def test_denial_has_code_403_and_reason_invalid() -> None:
 def test_mutation_is_skipped_for_unmatched_condition_and_delete() -> None:
     condition = [{"name": "many", "expression": "object.spec.replicas > 5"}]
     source = "Object{spec: Object.spec{replicas: 2}}"
-    assert mutated(source, matchConditions=condition) == deployment()
-    assert mutated(source, matchConditions=condition, obj=deployment(replicas=6))["spec"]["replicas"] == 2
+    assert mutated(source, matchConditions=condition) == stored_deployment()
+    assert mutated(source, matchConditions=condition, obj=stored_deployment(replicas=6))["spec"]["replicas"] == 2
     broken = [{"name": "a", "expression": "object.none == 1"}]
     assert (
         mutation_error(source, matchConditions=broken)
         == "expression 'object.none == 1' resulted in error: no such key: none"
     )
-    assert mutate(request(None, deployment()), mutating_policy(source)) == {}
+    assert mutate(request(None, stored_deployment()), mutating_policy(source)) == {}
 
 
 def test_mutation_uses_binding_parameters() -> None:
-    cluster = Cluster(namespace(), config_map("p1", {"n": "4"}))
+    cluster = Cluster(namespace(), param_object("p1", {"n": "4"}))
     policy_obj = mutating_policy(
         "Object{spec: Object.spec{replicas: int(params.data.n)}}", paramKind={"apiVersion": "v1", "kind": "ConfigMap"}
     )
-    req = request(deployment(), cluster=cluster)
+    req = request(stored_deployment(), cluster=cluster)
     assert mutate(req, policy_obj, [binding(paramRef=params_of("p1"))])["spec"]["replicas"] == 4
     with pytest.raises(ApiError) as caught:
         mutate(req, policy_obj, [binding(paramRef=params_of("p2"))])
@@ -221,7 +221,7 @@ def test_mutation_uses_binding_parameters() -> None:
 def test_policy_configuration_error_omits_binding() -> None:
     policy_obj = mutating_policy("Object{}", paramKind={"apiVersion": "a.example/v1", "kind": "None"})
     with pytest.raises(ApiError, match="failed to find resource referenced by paramKind") as caught:
-        mutate(request(deployment()), policy_obj, [binding(paramRef=params_of("x"))])
+        mutate(request(stored_deployment()), policy_obj, [binding(paramRef=params_of("x"))])
     assert caught.value.message.startswith('policy "p" denied request: failed to configure policy: ')
 
 
@@ -230,7 +230,7 @@ def test_reinvocation_follows_reinvocation_policy(reinvocation_policy: str, repl
     counting = mutating_policy(
         "Object{spec: Object.spec{replicas: object.spec.replicas + 1}}", reinvocation_policy=reinvocation_policy
     )
-    req = request(deployment())
+    req = request(stored_deployment())
     mutate(req, counting)
     assert mutate(req, counting, reinvocation=True)["spec"]["replicas"] == replicas
 
@@ -240,9 +240,9 @@ def test_skipped_policy_is_not_reinvoked() -> None:
     policy_obj = mutating_policy(
         "Object{spec: Object.spec{replicas: 9}}", reinvocation_policy="IfNeeded", matchConditions=condition
     )
-    req = request(deployment())
+    req = request(stored_deployment())
     mutate(req, policy_obj)
-    req.obj = deployment(replicas=2)
+    req.obj = stored_deployment(replicas=2)
     assert mutate(req, policy_obj, reinvocation=True)["spec"]["replicas"] == 2
 
 
@@ -259,4 +259,4 @@ def test_equivalent_resource_is_mutated_in_version_of_rule() -> None:
 
 def test_policy_for_other_operation_is_skipped() -> None:
     rule = {"operations": ["UPDATE"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": ["*"]}
-    assert mutated("Object{spec: Object.spec{replicas: 9}}", rules=[rule]) == deployment()
+    assert mutated("Object{spec: Object.spec{replicas: 9}}", rules=[rule]) == stored_deployment()

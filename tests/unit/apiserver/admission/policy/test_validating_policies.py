@@ -14,19 +14,19 @@ from kube32_sim.apiserver.admission.policy.validating import MAX_MESSAGE_BYTES
 from tests.support.policies import (
     Cluster,
     binding,
-    config_map,
     denial_reason,
-    deployment,
     namespace,
+    param_object,
     params_of,
     policy,
     request,
+    stored_deployment,
     validate,
 )
 
 DENIED = "ValidatingAdmissionPolicy 'p' with binding 'b' denied request: "
-SMALL = request(deployment(replicas=2))
-LARGE = request(deployment(replicas=9))
+SMALL = request(stored_deployment(replicas=2))
+LARGE = request(stored_deployment(replicas=9))
 
 
 def denial(req: Any, policy_obj: JsonObject, bindings: list[JsonObject] | None = None, **options: Any) -> ApiError:
@@ -233,19 +233,28 @@ def test_match_condition_errors_are_aggregated() -> None:
 @pytest.mark.parametrize(
     ("req", "expression"),
     [
-        (request(deployment()), "request.operation == 'CREATE' && oldObject == null"),
-        (request(None, deployment()), "object == null && oldObject.metadata.name == 'web'"),
-        (request(deployment(replicas=3), deployment()), "object.spec.replicas > oldObject.spec.replicas"),
-        (request(deployment()), "object.kind == 'Deployment' && object.apiVersion == 'apps/v1'"),
-        (request(deployment()), "request.kind.kind == 'Deployment' && request.resource.resource == 'deployments'"),
-        (request(deployment()), "request.name == 'web' && request.namespace == 'default' && !request.dryRun"),
-        (request(deployment()), "!has(request.subResource) && !has(request.options)"),
-        (request(deployment(), options={"dryRun": ["All"]}), "request.options.dryRun == ['All']"),
-        (request(deployment(), deployment(), path="apps/v1/deployments/status"), "request.subResource == 'status'"),
-        (request(deployment(), user=User("eve", groups=("dev",))), "'dev' in request.userInfo.groups"),
-        (request(deployment(), user=User("eve", extra={"k": ["v"]})), "request.userInfo.extra['k'] == ['v']"),
-        (request(deployment(), cluster=Cluster(namespace(team="a"))), "namespaceObject.metadata.labels.team == 'a'"),
-        (request(deployment()), "namespaceObject.spec.finalizers == ['kubernetes']"),
+        (request(stored_deployment()), "request.operation == 'CREATE' && oldObject == null"),
+        (request(None, stored_deployment()), "object == null && oldObject.metadata.name == 'web'"),
+        (request(stored_deployment(replicas=3), stored_deployment()), "object.spec.replicas > oldObject.spec.replicas"),
+        (request(stored_deployment()), "object.kind == 'Deployment' && object.apiVersion == 'apps/v1'"),
+        (
+            request(stored_deployment()),
+            "request.kind.kind == 'Deployment' && request.resource.resource == 'deployments'",
+        ),
+        (request(stored_deployment()), "request.name == 'web' && request.namespace == 'default' && !request.dryRun"),
+        (request(stored_deployment()), "!has(request.subResource) && !has(request.options)"),
+        (request(stored_deployment(), options={"dryRun": ["All"]}), "request.options.dryRun == ['All']"),
+        (
+            request(stored_deployment(), stored_deployment(), path="apps/v1/deployments/status"),
+            "request.subResource == 'status'",
+        ),
+        (request(stored_deployment(), user=User("eve", groups=("dev",))), "'dev' in request.userInfo.groups"),
+        (request(stored_deployment(), user=User("eve", extra={"k": ["v"]})), "request.userInfo.extra['k'] == ['v']"),
+        (
+            request(stored_deployment(), cluster=Cluster(namespace(team="a"))),
+            "namespaceObject.metadata.labels.team == 'a'",
+        ),
+        (request(stored_deployment()), "namespaceObject.spec.finalizers == ['kubernetes']"),
         (request({"metadata": {"name": "n"}}, path="/v1/nodes", namespace=""), "namespaceObject == null"),
         (request({"metadata": {"name": "n"}}, path="/v1/namespaces", namespace=""), "namespaceObject == null"),
         (request({"metadata": {"name": "n"}}, path="/v1/namespaces", namespace=""), "request.namespace == 'n'"),
@@ -293,7 +302,7 @@ class GetOnlyAuthorizer(AlwaysAllowAuthorizer):
 )
 def test_expressions_can_call_authorizer(expression: str) -> None:
     variables = [{"name": "may", "expression": "authorizer.requestResource.check('get').allowed()"}]
-    req = request(deployment(), user=User("eve"))
+    req = request(stored_deployment(), user=User("eve"))
     assert validate(req, policy(expression, variables=variables), authorizer=GetOnlyAuthorizer()) == []
 
 
@@ -312,14 +321,14 @@ def test_binding_match_resources_narrow_policy() -> None:
     match = {"matchPolicy": "Equivalent", "namespaceSelector": {"matchLabels": {"env": "test"}}, "objectSelector": {}}
     bound = [binding(matchResources=match)]
     assert validate(LARGE, policy("false"), bound) == []
-    req = request(deployment(), cluster=Cluster(namespace(env="test")))
+    req = request(stored_deployment(), cluster=Cluster(namespace(env="test")))
     assert "denied request" in denial(req, policy("false"), bound).message
 
 
 def test_missing_namespace_is_configuration_error() -> None:
     selecting = policy("true")
     selecting["spec"]["matchConstraints"]["namespaceSelector"] = {"matchLabels": {"a": "b"}}
-    req = request(deployment(), namespace="gone")
+    req = request(stored_deployment(), namespace="gone")
     detail = 'denied request: failed to configure policy: namespaces "gone" not found'
     assert denial_reason(denial(req, selecting)) == f"ValidatingAdmissionPolicy 'p' {detail}"
     selecting["spec"]["failurePolicy"] = "Ignore"
@@ -329,9 +338,9 @@ def test_missing_namespace_is_configuration_error() -> None:
 LIMIT = {"apiVersion": "v1", "kind": "ConfigMap"}
 STORED = Cluster(
     namespace(),
-    config_map("limit", {"most": "3"}, env="test"),
-    config_map("generous", {"most": "10"}, env="test"),
-    config_map("elsewhere", {"most": "1"}, "kube-system"),
+    param_object("limit", {"most": "3"}, env="test"),
+    param_object("generous", {"most": "10"}, env="test"),
+    param_object("elsewhere", {"most": "1"}, "kube-system"),
 )
 
 
@@ -353,7 +362,7 @@ STORED = Cluster(
 )
 def test_params_are_resolved_from_binding_reference(reference: JsonObject | None, replicas: int, detail: str) -> None:
     policy_obj = policy("object.spec.replicas <= int(params.data.most)", paramKind=LIMIT)
-    req = request(deployment(replicas=replicas), cluster=STORED)
+    req = request(stored_deployment(replicas=replicas), cluster=STORED)
     bound = [binding(paramRef=reference)]
     if detail:
         assert detail in denial(req, policy_obj, bound).message
@@ -363,7 +372,9 @@ def test_params_are_resolved_from_binding_reference(reference: JsonObject | None
 
 def test_params_include_kind_and_api_version() -> None:
     policy_obj = policy("params.kind == 'ConfigMap' && params.apiVersion == 'v1'", paramKind=LIMIT)
-    assert validate(request(deployment(), cluster=STORED), policy_obj, [binding(paramRef=params_of("limit"))]) == []
+    assert (
+        validate(request(stored_deployment(), cluster=STORED), policy_obj, [binding(paramRef=params_of("limit"))]) == []
+    )
 
 
 @pytest.mark.parametrize(
