@@ -208,7 +208,7 @@ def register_virtual_resources(
             profile=options.profile,
             forecast=create_forecast(),
         )
-        return explanations.explain(request, obj)
+        return await explanations.explain(request, obj)
 
     clocks = ClockResource(
         registry.clock,

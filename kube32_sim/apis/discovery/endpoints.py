@@ -92,7 +92,7 @@ def with_headless_label(service: JsonObject, labels: dict[str, str]) -> dict[str
 
 def _build_pod_endpoint(service: JsonObject, pod: JsonObject, family: str, address: str) -> PodEndpoint:
     common = _build_common_fields(service, pod)
-    serving = _is_serving(pod)
+    serving = is_serving(pod)
     conditions = {"ready": serving, "serving": serving, "terminating": False}
     return PodEndpoint(
         family,
@@ -153,7 +153,7 @@ def resolve_target_port(port: JsonObject, pod: JsonObject) -> int | None:
     return None
 
 
-def _is_serving(pod: JsonObject) -> bool:
+def is_serving(pod: JsonObject) -> bool:
     return pod.get("status", {}).get("phase") == "Running" and is_ready(pod)
 
 

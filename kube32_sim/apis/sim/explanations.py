@@ -68,10 +68,10 @@ def _build_status_schema() -> JsonObject:
             "now": describe_ref(_TIME, "Time at which the explanation was generated."),
             "recordedSince": describe_ref(_TIME, "Time at which this server started recording causes."),
             "pod": describe_sim_ref("ExplainedState", "Current state of the pod."),
-            "object": describe_sim_ref("ExplainedObject", "The workload or node that is explained."),
+            "object": describe_sim_ref("ExplainedObject", "The workload, Service or node that is explained."),
             "summary": describe_string("One-sentence summary of the current state."),
             "problems": describe_string_array(
-                "Why pods fail or are not ready. For a workload or node, also its bad conditions and warning Events."
+                "Why pods fail or are not ready. For any other object, also its bad conditions and warning Events."
             ),
             "logs": describe_sim_ref_array(
                 "ExplainedLog", "The end of each failed container's log that the caller may read."
@@ -97,7 +97,7 @@ def build_definitions() -> dict[str, JsonObject]:
         'The pod to explain. The namespace defaults to "default". Without a uid, the latest pod of that name is used.',
     )
     other = describe_sim_ref(
-        "ExplainedObject", "A Pod, Deployment, ReplicaSet, StatefulSet, DaemonSet, Job or Node to explain."
+        "ExplainedObject", "A Pod, Deployment, ReplicaSet, StatefulSet, DaemonSet, Job, Service or Node to explain."
     )
     state = {
         **_IDENTITY,
@@ -118,7 +118,7 @@ def build_definitions() -> dict[str, JsonObject]:
     return {
         "Explanation": build_kind_schema(
             "Explanation",
-            "Explains why a pod is on its node, is pending, or was deleted, or the state of a workload or node.",
+            "Explains why a pod is on its node, is pending, or was deleted, or the state of another object.",
             spec=describe_sim_ref("ExplanationSpec", "The object to explain."),
             status=describe_sim_ref("ExplanationStatus", "The explanation."),
         ),

@@ -15,13 +15,14 @@ def add_parser(commands: Commands) -> None:
     parser = add_command(
         commands,
         "why",
-        "Explain the state of a pod, workload or node",
+        "Explain the state of a pod, workload, Service or node",
         usage="([KIND/]NAME | KIND NAME) [OPTION]...",
         details=[SERVER_LOOKUP_HELP],
         examples={
             "Explain the pod blinky": "pod/blinky",
             "Explain a pod in the namespace lab, as YAML": "blinky-5ffcfbb848-cv6x9 -n lab -o yaml",
             "Explain why a Deployment is not ready": "deployment/blinky",
+            "Explain why a Service has no ready endpoints": "service/blinky",
             "Explain what happened to a node": "node/esp32-node-02",
         },
     )
@@ -29,7 +30,8 @@ def add_parser(commands: Commands) -> None:
         "target",
         nargs="+",
         metavar="[KIND/]NAME",
-        help="The object. KIND is pod (the default), deployment, replicaset, statefulset, daemonset, job or node.",
+        help="The object. KIND is pod (the default), deployment, replicaset, statefulset, daemonset, job, service "
+        "or node.",
     )
     parser.add_argument(
         "-n",

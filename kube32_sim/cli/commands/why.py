@@ -24,6 +24,7 @@ SHORT_NAMES = {
     "StatefulSet": "sts",
     "DaemonSet": "ds",
     "Job": "job",
+    "Service": "svc",
     "Node": "no",
 }
 MAX_NODES = 10  # above this, nodes are counted by reason instead of listed

@@ -23,6 +23,7 @@ from kube32_sim.apimachinery.group_resources import (
     PODS,
     REPLICA_SETS,
     REPLICATION_CONTROLLERS,
+    SERVICES,
     STATEFUL_SETS,
 )
 from kube32_sim.apimachinery.meta import get_annotations
@@ -221,6 +222,7 @@ TRACKED_RESOURCES = {
     AUTOSCALERS: _diff_spec,
     CHECKPOINTS: _diff_spec,
     DEVICES: _diff_spec,
+    SERVICES: _diff_spec,
 }
 """Maps each tracked resource to a function that returns the relevant changes between two object versions."""
 

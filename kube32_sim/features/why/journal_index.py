@@ -21,6 +21,7 @@ from kube32_sim.apimachinery.group_resources import (
     PODS,
     REPLICA_SETS,
     REPLICATION_CONTROLLERS,
+    SERVICES,
     STATEFUL_SETS,
 )
 from kube32_sim.apimachinery.types import GroupResource
@@ -41,6 +42,7 @@ RESOURCE_BY_KIND: dict[str, GroupResource] = {
     "StatefulSet": STATEFUL_SETS,
     "Checkpoint": CHECKPOINTS,
     "Device": DEVICES,
+    "Service": SERVICES,
     "Job": JOBS,
     "CronJob": CRON_JOBS,
     "HorizontalPodAutoscaler": AUTOSCALERS,

@@ -1,4 +1,4 @@
-"""Describe the current state of a workload or node, and what is wrong with it."""
+"""Describe the current state of a workload, Service or node, and what is wrong with it."""
 
 from __future__ import annotations
 
@@ -13,19 +13,22 @@ from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.apis.kube32 import modules
 from kube32_sim.apis.printers.helpers import get_condition_status
 from kube32_sim.apis.sim.annotations import FAULT, parse_fault
+from kube32_sim.features.why import services
 from kube32_sim.features.why.diagnosis import join_details
 from kube32_sim.kubelet.runtime.interface import is_wasm_container
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
-KINDS = ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "Node")
+KINDS = ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "Service", "Node")
 MAX_PROBLEMS = 10  # of each sort
 _HEALTHY_WHEN_TRUE = ("Ready", "Available", "Progressing")
 _HEALTHY_WHEN_FALSE = ("Failed", "FailureTarget", "ReplicaFailure", "Suspended", "NetworkUnavailable")
 
 
 def list_pods(store: Store, kind: str, stored: StoredObject) -> list[JsonObject]:
-    """Return the pods on a node, or those that a workload owns directly or through ReplicaSets."""
+    """Return the pods on a node or of a Service, or those that a workload owns directly or through ReplicaSets."""
+    if kind == "Service":
+        return services.list_selected_pods(store, stored.get_object())
     if kind == "Node":
         return [pod.get_object() for pod in store.list_by_field(PODS, "spec.nodeName", stored.name)]
     return [item.get_object() for item in list_dependents(store, stored) if item.group_resource == PODS]
@@ -38,8 +41,8 @@ def list_dependents(store: Store, stored: StoredObject) -> list[StoredObject]:
     return [item for item in (*children, *grandchildren) if item.namespace == stored.namespace]
 
 
-def summarize(kind: str, obj: JsonObject) -> str:
-    """Describe a workload's progress or a node's state in one line."""
+def summarize(store: Store, kind: str, obj: JsonObject) -> str:
+    """Describe a workload's progress, a Service's endpoints or a node's state in one line."""
     spec = obj.get("spec") or {}
     status = obj.get("status") or {}
     conditions = {condition.get("type"): condition.get("status") for condition in get_conditions(obj)}
@@ -51,6 +54,8 @@ def summarize(kind: str, obj: JsonObject) -> str:
             parts.append(f"injected fault {fault}")
         if node_type := get_node_type_name(obj):
             parts.append(f"type {node_type}")
+    elif kind == "Service":
+        parts = [services.summarize(store, obj)]
     elif kind == "Job":
         ended = [name for name in ("Complete", "Failed", "Suspended") if conditions.get(name) == "True"]
         parts = [

@@ -12,7 +12,7 @@ from kube32_controllers.common.scheduler import Scheduler
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
-from kube32_sim.apimachinery.group_resources import EVENTS, NODES, PODS
+from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES, EVENTS, NODES, PODS
 from kube32_sim.apimachinery.meta import get_controller_of, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
@@ -26,7 +26,7 @@ from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.virtual_resources import authorize_read
 from kube32_sim.features.boards.hints import collect_hints
-from kube32_sim.features.why import claims, objects
+from kube32_sim.features.why import claims, objects, services
 from kube32_sim.features.why.causal_chain import EVENT, OBJECT, CausalLink, build_causal_chain
 from kube32_sim.features.why.diagnosis import PodDiagnoser, Problem
 from kube32_sim.features.why.journal import CREATED, Journal
@@ -140,7 +140,7 @@ class ExplanationResource:
         self._journal = journal
         self._scheduler = scheduler
 
-    def explain(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
+    async def explain(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         """Return the Explanation with its status filled in.
 
         Raises ApiError 422 if the spec is invalid, 403 if the user may not get the object, and 404 if the object is not
@@ -149,6 +149,8 @@ class ExplanationResource:
         spec = obj.get("spec") or {}
         field = "object" if spec.get("object") else "pod"
         target = _parse_target(spec, field)
+        if target.kind == "Service":
+            await self._registry.ensure_fresh(self._registry.table.get_by_group_resource(ENDPOINT_SLICES))
         explain = self._explain_pod if target.kind == "Pod" else self._explain_object
         now = self._registry.clock.now()
         status = {
@@ -165,7 +167,7 @@ class ExplanationResource:
         }
 
     def _explain_object(self, request: WriteRequest, target: ObjectRef) -> JsonObject:
-        """Return the status fields for a workload or node."""
+        """Return the status fields for a workload, Service or node."""
         store = self._registry.store
         resource = RESOURCE_BY_KIND[target.kind]
         group, plural = resource
@@ -187,7 +189,7 @@ class ExplanationResource:
 
         status: JsonObject = {
             "object": _serialize_ref(target._replace(uid=uid), with_kind=True),
-            "summary": "deleted" if stored is None else objects.summarize(target.kind, stored.get_object()),
+            "summary": "deleted" if stored is None else objects.summarize(store, target.kind, stored.get_object()),
             "causes": [_serialize_link(link) for link in build_causal_chain(index, uid)],
             "notes": self._build_notices(None),
         }
@@ -204,6 +206,8 @@ class ExplanationResource:
         status["hints"] = objects.describe_missing_heartbeat(stored.get_object()) if target.kind == "Node" else []
         if self._may_list(user, "pods", target.namespace):
             pods = objects.list_pods(store, target.kind, stored)
+            if target.kind == "Service":
+                status["problems"] += services.describe_problems(store, stored.get_object(), pods)
             # That a pod has restarted and recovered says nothing about its node.
             self._add_diagnosis(status, user, [pod for pod in pods if target.kind != "Node" or not is_ready(pod)])
             status["problems"] += self._describe_claims(user, target.namespace, pods)

@@ -83,7 +83,10 @@ def test_unknown_pod_gets_suggestion(server: Server, why: Callable[..., CommandR
 @pytest.mark.parametrize(
     ("reference", "message"),
     [
-        ("svc/web", "svc/web: the kind must be one of pod, deployment, replicaset, statefulset, daemonset, job, node"),
+        (
+            "cm/web",
+            "cm/web: the kind must be one of pod, deployment, replicaset, statefulset, daemonset, job, service, node",
+        ),
         ("pod/", "'pod/' is missing a pod name; use pod/NAME"),
     ],
 )

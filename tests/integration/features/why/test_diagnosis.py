@@ -8,8 +8,9 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cli.main import main
-from kube32_sim.client import DEPLOYMENTS, EXPLANATIONS, JOBS, PODS, Resource
+from kube32_sim.client import DEPLOYMENTS, JOBS, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
+from tests.support.explanations import explain
 from tests.support.objects import container, deployment, job, pod
 
 BEHAVIORS = Resource("sim.kube32.io", "v1alpha1", "containerbehaviors")
@@ -22,12 +23,6 @@ FAILING_EXEC = {"exec": {"command": ["sh", "-c", "echo no database; exit 1"]}}
 def cluster() -> Iterator[Cluster]:
     with Cluster(profile="kubernetes", clock="virtual") as cluster:
         yield cluster
-
-
-def explain(cluster: Cluster, kind: str, name: str) -> JsonObject:
-    body = {"spec": {"object": {"kind": kind, "name": name}}}
-    status: JsonObject = cluster.client.create(EXPLANATIONS, "", body)["status"]
-    return status
 
 
 def run_pod(cluster: Cluster, spec: JsonObject, behavior: JsonObject | None = None, seconds: int = 100) -> JsonObject:

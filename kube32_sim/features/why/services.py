@@ -1,0 +1,90 @@
+"""Count the ready endpoints of a Service, and say why pods are not among them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES, PODS
+from kube32_sim.apimachinery.meta import get_name, get_nested
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.terminal import format_names, format_noun_and_names, pluralize
+from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.apis.discovery.endpoint_slices import SERVICE_LABEL
+from kube32_sim.apis.discovery.endpoints import (
+    get_ip_families,
+    is_serving,
+    resolve_pod_endpoints,
+    resolve_target_port,
+    selects_pods,
+)
+from kube32_sim.apis.printers.helpers import format_labels
+from kube32_sim.storage.interface import Store
+from kube32_sim.storage.objects import StoredObject
+
+
+def summarize(store: Store, service: JsonObject) -> str:
+    """Describe a Service's endpoints in one line. The caller must refresh computed EndpointSlices first."""
+    if service["spec"].get("type") == "ExternalName":
+        return f"an alias for {service['spec'].get('externalName')}, which needs no endpoints"
+    count = _count_ready_endpoints(store, service)
+    return pluralize(count, "ready endpoint") if count else "no ready endpoints"
+
+
+def _count_ready_endpoints(store: Store, service: JsonObject) -> int:
+    """Count the ready endpoints that serve a port. A pod counts once, even if it is in several slices."""
+    stored = store.list(ENDPOINT_SLICES, service["metadata"]["namespace"])
+    slices = (item.get_object() for item in stored if item.labels.get(SERVICE_LABEL) == get_name(service))
+    ready = {
+        get_nested(endpoint, "targetRef.uid") or endpoint["addresses"][0]
+        for endpoint_slice in slices
+        if endpoint_slice.get("ports") or not service["spec"].get("ports")
+        for endpoint in endpoint_slice.get("endpoints") or ()
+        if get_nested(endpoint, "conditions.ready") is not False
+    }
+    return len(ready)
+
+
+def list_selected_pods(store: Store, service: JsonObject) -> list[JsonObject]:
+    pods = store.list(PODS, service["metadata"]["namespace"]) if selects_pods(service) else ()
+    return [pod.get_object() for pod in pods if service["spec"]["selector"].items() <= pod.labels.items()]
+
+
+def describe_problems(store: Store, service: JsonObject, pods: Sequence[JsonObject]) -> list[str]:
+    """Return why a Service has no pods, or why some of its `pods` are not ready endpoints."""
+    if lines := list(_describe_pods(service, pods)):
+        return lines
+    if service["spec"].get("type") == "ExternalName" or _count_ready_endpoints(store, service):
+        return []
+    if not selects_pods(service):
+        return ["the Service has no selector, so no pod becomes its endpoint; set spec.selector"]
+    if pods:
+        return ["no EndpointSlice lists the ready pods yet; check that --controllers leaves its controller enabled"]
+    namespace = service["metadata"]["namespace"]
+    selector = service["spec"]["selector"]
+    evidence = describe_label_values("pod", store.list(PODS, namespace), selector)
+    return [f"the selector {format_labels(selector)} matches no pod in namespace {namespace}; {evidence}"]
+
+
+def describe_label_values(noun: str, candidates: Sequence[StoredObject], selector: dict[str, str]) -> str:
+    """Say which labels the candidates have instead of those in a selector that matches none of them."""
+    if not candidates:
+        return f"there are no {noun}s"
+    found = ({key: item.labels[key] for key in selector if key in item.labels} for item in candidates)
+    if values := sorted({format_labels(labels) for labels in found if labels}):
+        return f"the {noun}s have {format_names(values)}"
+    return f"no {noun} has the label {' or '.join(sorted(selector))}"
+
+
+def _describe_pods(service: JsonObject, pods: Sequence[JsonObject]) -> Iterator[str]:
+    if unready := [get_name(pod) for pod in pods if is_terminating(pod) or not is_serving(pod)]:
+        verb = "is" if len(unready) == 1 else "are"
+        yield f"{len(unready)} of {pluralize(len(pods), 'selected pod')} {verb} not ready: {format_names(unready)}"
+    if names := [get_name(pod) for pod in pods if is_serving(pod) and not resolve_pod_endpoints(service, pod)]:
+        remedy = f"the kubelet must report an {get_ip_families(service)[0]} address in status.podIP"
+        yield f"{format_noun_and_names('pod', names)}: no IP for the Service; {remedy}"
+    for port in service["spec"].get("ports") or ():
+        if names := [get_name(pod) for pod in pods if resolve_target_port(port, pod) is None]:
+            yield (
+                f"{format_noun_and_names('pod', names)}: no container has a {port.get('protocol', 'TCP')} port named "
+                f"{port['targetPort']}, the targetPort of port {port['port']}; declare that port, or target a number"
+            )

@@ -1,0 +1,85 @@
+"""Test that explanations say why a Service has no ready endpoints."""
+
+from __future__ import annotations
+
+import pytest
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.cli.main import main
+from kube32_sim.client import NODES, PODS, SERVICES
+from kube32_sim.cluster.cluster import Cluster
+from tests.support.explanations import explain
+from tests.support.objects import node, pod, service
+
+WEB = {"app": "web"}
+READY = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
+ADDRESS = {"podIP": "192.0.2.1"}
+
+
+def explain_service(cluster: Cluster, body: JsonObject, pod_status: JsonObject = READY | ADDRESS) -> JsonObject:
+    """Explain a new Service after a script has reported the status of a pod with the label app=web."""
+    cluster.client.create(NODES, "", node("desk"))
+    cluster.client.create(PODS, "default", pod("p", labels=WEB, spec={"nodeName": "desk"}))
+    cluster.client.patch(PODS, "default", "p", {"status": pod_status}, subresource="status")
+    cluster.client.create(SERVICES, "default", body)
+    cluster.advance(2)
+    return explain(cluster, "Service", "web")
+
+
+def test_service_with_a_ready_pod_has_no_problems(fleet: Cluster) -> None:
+    status = explain_service(fleet, service("web", WEB))
+    assert status["summary"] == "1 ready endpoint"
+    assert "problems" not in status
+
+
+CAUSES = {
+    "selector": (
+        service("web", {"app": "wbe"}),
+        READY | ADDRESS,
+        "the selector app=wbe matches no pod in namespace default; the pods have app=web",
+    ),
+    "no-selector": (service("web", None), READY | ADDRESS, "the Service has no selector"),
+    "unready": (service("web", WEB), {"phase": "Running"} | ADDRESS, "1 of 1 selected pod is not ready: p"),
+    "address": (service("web", WEB), READY, "pod p: no IP for the Service; the kubelet must report an IPv4 address"),
+    "port": (
+        service("web", WEB, ports=[{"port": 80, "targetPort": "http"}]),
+        READY | ADDRESS,
+        "pod p: no container has a TCP port named http, the targetPort of port 80",
+    ),
+}
+
+
+@pytest.mark.parametrize(("body", "pod_status", "expected"), CAUSES.values(), ids=CAUSES)
+def test_service_without_endpoints_leads_with_the_cause(
+    fleet: Cluster, body: JsonObject, pod_status: JsonObject, expected: str
+) -> None:
+    status = explain_service(fleet, body, pod_status)
+    assert status["summary"] == "no ready endpoints"
+    assert status["problems"][0].startswith(expected)
+
+
+def test_external_name_service_has_no_problems(fleet: Cluster) -> None:
+    alias = service("web", None, type="ExternalName", externalName="example.com")
+    assert "problems" not in explain_service(fleet, alias)
+
+
+def test_service_with_endpoints_but_no_selector_has_no_problems() -> None:
+    with Cluster(clock="virtual", nodes=0) as cluster:
+        assert "problems" not in explain(cluster, "Service", "kubernetes")
+
+
+def test_ready_pods_are_not_counted_without_the_endpointslice_controller() -> None:
+    with Cluster(clock="virtual", profile="kubernetes", controllers="serviceaccount", nodes=0) as cluster:
+        status = explain_service(cluster, service("web", WEB))
+    assert status["summary"] == "no ready endpoints"
+    assert "--controllers" in status["problems"][0]
+
+
+def test_command_shows_the_change_that_broke_the_selector(fleet: Cluster, capsys: pytest.CaptureFixture[str]) -> None:
+    explain_service(fleet, service("web", WEB))
+    fleet.client.patch(SERVICES, "default", "web", {"spec": {"selector": {"app": "api"}}})
+    with pytest.raises(SystemExit, match=r"^0$"):
+        main(["why", "svc/web", "--server", fleet.url])
+    output = capsys.readouterr().out
+    assert output.startswith("service/web in default: no ready endpoints")
+    assert "spec.selector.app web -> api" in output
