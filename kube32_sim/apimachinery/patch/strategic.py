@@ -1,7 +1,8 @@
 """Strategic merge patch, which merges lists by the keys declared in the schema.
 
 Follows apimachinery's `strategicpatch`, including its list ordering rules and the directives `$patch`, `$retainKeys`,
-`$setElementOrder/LIST` and `$deleteFromPrimitiveList/LIST`.
+`$setElementOrder/LIST` and `$deleteFromPrimitiveList/LIST`. Errors have upstream's messages, but the code 400 where
+upstream responds with 500.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from typing import Any
 
 from kube32_sim.apimachinery import schema
 from kube32_sim.apimachinery.errors import ApiError, bad_request
-from kube32_sim.apimachinery.managedfields.gotext import format_value
+from kube32_sim.apimachinery.managedfields.gotext import format_value, get_type_name
 from kube32_sim.apimachinery.patch.json import PatchNotApplicableError
 from kube32_sim.apimachinery.serializer.decode.diagnose import get_json_type_name
 from kube32_sim.apimachinery.types import JsonObject
@@ -142,7 +143,7 @@ def _merge_map(original: JsonObject, patch: JsonObject, key: str) -> JsonObject:
         remaining = patch.copy()
         if RETAIN_KEYS in remaining:
             _apply_retain_keys(result, remaining)
-        _apply_element_order(result, remaining, lookup_patch_meta(key))
+        _apply_element_order(result, remaining, key)
     metas = lookup_patch_meta(key)
     for name, value in remaining.items():
         if value is None:
@@ -164,7 +165,7 @@ def _apply_map_directive(patch: JsonObject) -> JsonObject:
 
 
 def _build_invalid_directive_error(directive: Any, patch: JsonObject) -> ApiError:
-    return bad_request(f"unknown patch type [{format_value(directive)}] in map [{format_value(patch)}]")
+    return bad_request(f"unknown patch type: {format_value(directive)} in map: {format_value(patch)}")
 
 
 def _parse_directive_list_name(name: str, prefix: str, message: str) -> str:
@@ -192,9 +193,9 @@ def _apply_retain_keys(result: JsonObject, patch: JsonObject) -> None:
 def _apply_delete_from_list(result: JsonObject, name: str, value: Any) -> None:
     list_name = _parse_directive_list_name(name, DELETE_PREFIX, BAD_DELETE_LIST_MSG)
     current = result.get(list_name)
-    if current is None or type(current) is not type(value):
+    if not current or type(current) is not type(value):
         return
-    if not isinstance(current, list) or any(isinstance(item, dict | list) for item in [*current, *value]):
+    if not isinstance(current, list) or _infer_element_type(current, value) is dict:
         raise bad_request(BAD_DELETE_LIST_MSG)
     deleted = {to_hashable_key(item) for item in value}
     result[list_name] = normalize_order(
@@ -251,7 +252,7 @@ def merge_list(current: list[Any], patch: list[Any], meta: PatchMeta) -> list[An
         merged = list(dict.fromkeys([*current, *patch]))
         return normalize_order(merged, patch, current, "")
     if not meta.merge_key:
-        raise PatchNotApplicableError
+        raise bad_request("cannot merge lists without merge key")
     current, patch = _apply_list_directives(current, patch, meta.merge_key)
     merged = _merge_items(current, patch, meta)
     return normalize_order(merged, patch, current, meta.merge_key)
@@ -259,18 +260,25 @@ def merge_list(current: list[Any], patch: list[Any], meta: PatchMeta) -> list[An
 
 def _infer_element_type(current: Sequence[Any], patch: Sequence[Any]) -> type:
     kinds = {type(item) for item in (*current, *patch)}
-    if list in kinds:
+    if isinstance((current or patch)[0], list):
         raise PatchNotApplicableError
     if len(kinds) != 1 or type(None) in kinds:
-        raise bad_request("list element types are not identical")
+        raise bad_request(f"list element types are not identical: {format_value([current, patch])}")
     return kinds.pop()
 
 
 def get_merge_key_value(item: Any, merge_key: str) -> Any:
-    """Return a list item's merge key value, raising a 422 if it is missing."""
-    if not isinstance(item, dict) or merge_key not in item:
-        raise PatchNotApplicableError
+    """Return a list item's merge key value, raising a 400 if it is missing."""
+    _require_type_of({}, item)
+    if merge_key not in item:
+        raise bad_request(f"map: {format_value(item)} does not contain declared merge key: {merge_key}")
     return item[merge_key]
+
+
+def _require_type_of(example: Any, value: Any) -> None:
+    if not isinstance(value, type(example)):
+        received = "<nil>" if value is None else get_type_name(value)
+        raise bad_request(f"expected a {get_type_name(example)}, but received a {received}")
 
 
 def _apply_list_directives(current: list[Any], patch: list[Any], merge_key: str) -> tuple[list[Any], list[Any]]:
@@ -294,6 +302,7 @@ def _apply_list_directives(current: list[Any], patch: list[Any], merge_key: str)
         else:
             raise _build_invalid_directive_error(directive, item)
     if replace:
+        _require_merge_keys(plain, merge_key)
         return plain, []
     return [item for item in current if to_hashable_key(item[merge_key]) not in deleted] if deleted else current, plain
 
@@ -306,7 +315,7 @@ def _require_merge_keys(items: list[Any], merge_key: str) -> None:
 def _merge_items(current: list[Any], patch: list[Any], meta: PatchMeta) -> list[Any]:
     """Return `current` with each patch item merged into the first item that has the same merge key.
 
-    Patch items without a match are appended. Raise a 422 if a patch item has no merge key, or if the search for its
+    Patch items without a match are appended. Raise a 400 if a patch item has no merge key, or if the search for its
     match reaches an item that has none.
     """
     result = current[:]
@@ -315,7 +324,7 @@ def _merge_items(current: list[Any], patch: list[Any], meta: PatchMeta) -> list[
         key = to_hashable_key(get_merge_key_value(item, meta.merge_key))
         index = positions.get(key, len(result))
         if keyless is not None and keyless <= index:
-            raise PatchNotApplicableError
+            _require_merge_keys(result, meta.merge_key)
         if index == len(result):
             positions[key] = index
             result.append(item)
@@ -338,15 +347,19 @@ def _index_positions(items: list[Any], merge_key: str) -> tuple[dict[Hashable, i
     return positions, keyless
 
 
-def _apply_element_order(result: JsonObject, patch: JsonObject, metas: Mapping[str, PatchMeta]) -> None:
+def _apply_element_order(result: JsonObject, patch: JsonObject, key: str) -> None:
     """Apply the `$setElementOrder` directives, and remove them and their lists from `patch`."""
     for name in [name for name in patch if name.startswith(ORDER_PREFIX)]:
         order = patch.pop(name)
         list_name = _parse_directive_list_name(name, ORDER_PREFIX, BAD_ORDER_LIST_MSG)
         current = result.get(list_name)
         patch_items = patch.get(list_name)
-        if not all(isinstance(value, list | None) for value in (current, patch_items)) or not isinstance(order, list):
-            raise bad_request(BAD_ORDER_LIST_MSG)
+        for value in (order, [] if current is None else current, patch.get(list_name, [])):
+            _require_type_of([], value)
+        metas = lookup_patch_meta(key)
+        if metas and list_name not in metas:
+            struct = key.rpartition(".")[2]
+            raise bad_request(f'unable to find api field in struct {struct} for the json field "{list_name}"')
         meta = metas.get(list_name, _UNKNOWN)
         if patch_items:
             _check_order(patch_items, order, meta.merge_key)
@@ -356,6 +369,8 @@ def _apply_element_order(result: JsonObject, patch: JsonObject, metas: Mapping[s
             merged = current or []
         else:
             merged = merge_list(current, patch_items, meta) if current is not None else strip_directives(patch_items)[1]
+        if meta.merge_key:
+            _require_merge_keys(order, meta.merge_key)
         result[list_name] = normalize_order(merged, order, current or [], meta.merge_key)
         patch.pop(list_name, None)
 
@@ -374,7 +389,7 @@ def _check_order(patch_items: list[Any], order: list[Any], merge_key: str) -> No
             index += 1
     if index < len(items):
         raise bad_request(
-            f"the order in patch list:\n{format_value(patch_items)}\n"
+            f"The order in patch list:\n{format_value(patch_items)}\n"
             f" doesn't match {ORDER_PREFIX} list:\n{format_value(order)}\n"
         )
 

@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.serializer.decode.types import GoField, GoStruct, G
 MAX_UNKNOWN_FIELDS = 100
 
 # The names that apimachinery's converter uses for target and source types in its errors.
-_CONVERTER_KINDS = {"list": "slice", "bytes": "slice", "map": "map", "struct": "struct"}
+_CONVERTER_PHRASES = {"list": "slice from", "bytes": "slice from", "map": "map from", "struct": "struct from:"}
 _GO_KINDS = {"bool": "bool", "number": "int64", "string": "string", "array": "slice", "object": "map"}
 
 # The kinds to which Go can convert an integer and a float, respectively. These get a different error message.
@@ -99,8 +99,8 @@ class DiagnosticDecoder:
     def _format_conversion_error(self, go_type: GoType, value: Any) -> str:
         """Format a type error like apimachinery's converter, which decodes strategic merge patch results."""
         json_type = get_json_type_name(value)
-        if go_type.kind in _CONVERTER_KINDS:
-            return f"cannot restore {_CONVERTER_KINDS[go_type.kind]} from {_GO_KINDS[json_type]}"
+        if go_type.kind in _CONVERTER_PHRASES:
+            return f"cannot restore {_CONVERTER_PHRASES[go_type.kind]} {_GO_KINDS[json_type]}"
         if json_type == "number" and go_type.kind in _CONVERTIBLE[isinstance(value, float)]:
             return f"cannot convert {'float64' if isinstance(value, float) else 'int64'} to {go_type.go_name}"
         return f"unrecognized type: {go_type.kind if go_type.kind in ('string', 'bool') else go_type.go_name}"

@@ -179,19 +179,29 @@ def test_null_patch_is_a_noop() -> None:
     ("patch", "code", "message"),
     [
         ([], 400, "json: cannot unmarshal array into Go value of type map[string]interface {}"),
-        ({"$patch": "odd"}, 400, "unknown patch type [odd] in map [map[$patch:odd]]"),
-        ({"spec": {"containers": [{"name": "a", "$patch": "odd"}]}}, 400, "unknown patch type [odd] in map"),
+        ({"$patch": "odd"}, 400, "unknown patch type: odd in map: map[$patch:odd]"),
+        ({"spec": {"containers": [{"name": "a", "$patch": "odd"}]}}, 400, "unknown patch type: odd in map"),
         ({"spec": {"containers": [{"$patch": "merge"}]}}, 400, "merging lists cannot yet be specified in the patch"),
-        ({"spec": {"containers": [{"image": "x"}]}}, 422, "the server rejected our request"),
-        ({"spec": {"containers": [{"$patch": "delete"}]}}, 422, "the server rejected our request"),
+        (
+            {"spec": {"containers": [{"image": "x"}]}},
+            400,
+            "map: map[image:x] does not contain declared merge key: name",
+        ),
+        ({"spec": {"containers": [{"$patch": "delete"}]}}, 400, "map: map[$patch:delete] does not contain"),
+        ({"spec": {"containers": [{"$patch": "replace"}, {}]}}, 400, "map: map[] does not contain"),
+        ({"spec": {"$setElementOrder/containers": [{}]}}, 400, "map: map[] does not contain"),
+        ({"spec": {"$setElementOrder/containers": ["x"]}}, 400, "expected a map[string]interface {}, but"),
+        ({"spec": {"$setElementOrder/containers": [], "containers": None}}, 400, "expected a []interface {}, but"),
+        ({"spec": {"$setElementOrder/nope": []}}, 400, "unable to find api field in struct PodSpec"),
+        ({"metadata": {"$deleteFromPrimitiveList/finalizers": [1]}}, 400, "list element types are not identical: [["),
         ({"spec": {"containers": ["x"]}}, 400, "list element types are not identical"),
-        ({"spec": {"containers": [[]]}}, 422, "the server rejected our request"),
+        ({"spec": {"containers": [[]]}}, 400, "list element types are not identical"),
         ({"spec": {"$retainKeys": "x"}}, 400, "invalid patch format of retainKeys"),
         ({"spec": {"$retainKeys": ["a"], "b": 1}}, 400, "invalid patch format of retainKeys"),
-        ({"spec": {"$setElementOrder/containers": 5}}, 400, "invalid patch format of setElementOrder list"),
+        ({"spec": {"$setElementOrder/containers": 5}}, 400, "expected a []interface {}, but received a int64"),
         ({"spec": {"$setElementOrder": []}}, 400, "invalid patch format of setElementOrder list"),
         ({"metadata": {"$deleteFromPrimitiveList": []}}, 400, "invalid patch format of primitive list"),
-        ({"metadata": {"$deleteFromPrimitiveList/finalizers": [{}]}}, 400, "invalid patch format of primitive list"),
+        ({"metadata": {"$deleteFromPrimitiveList/finalizers": [{}]}}, 400, "list element types are not identical"),
         (
             {
                 "spec": {
@@ -200,7 +210,7 @@ def test_null_patch_is_a_noop() -> None:
                 }
             },
             400,
-            "the order in patch list:\n[map[name:b]]\n doesn't match $setElementOrder list:\n[map[name:a]]\n",
+            "The order in patch list:\n[map[name:b]]\n doesn't match $setElementOrder list:\n[map[name:a]]\n",
         ),
     ],
 )
@@ -273,7 +283,7 @@ LARGE = 400
             LARGE,
         ),
         ({"x": counted(LARGE)}, {"$deleteFromPrimitiveList/x": counted(LARGE)[LARGE // 2 :]}, LARGE // 2),
-        ({"x": counted(LARGE)}, {"$setElementOrder/x": counted(LARGE)[::-1]}, LARGE),
+        ({"tolerations": counted(LARGE)}, {"$setElementOrder/tolerations": counted(LARGE)[::-1]}, LARGE),
     ],
     ids=["merge", "delete", "ordered merge", "delete scalars", "order scalars"],
 )
@@ -287,7 +297,8 @@ def test_list_merge_uses_linear_number_of_comparisons(
 
 
 def test_deleting_boolean_true_does_not_delete_integer_one() -> None:
-    assert patched({"x": None, "$deleteFromPrimitiveList/y": [True]}, {"x": 1, "y": [1, 2]}) == {"y": [1, 2]}
+    with pytest.raises(ApiError, match="list element types are not identical"):
+        patched({"$deleteFromPrimitiveList/y": [True]}, {"y": [1, 2]})
 
 
 def test_keyless_item_is_rejected_only_if_lookup_reaches_it() -> None:

@@ -301,7 +301,7 @@ def test_strategic_merge_errors_use_converter_messages() -> None:
     assert message({"spec": {"replicas": 1.5}}, DEPLOYMENT) == "cannot convert float64 to int32"
     assert message({"spec": {"paused": 1}}, DEPLOYMENT) == "unrecognized type: bool"
     assert message({"data": "x"}) == "cannot restore map from string"
-    assert message({"metadata": 1}) == "cannot restore struct from int64"
+    assert message({"metadata": 1}) == "cannot restore struct from: int64"
     assert message({"spec": {"containers": "x"}}, POD) == "cannot restore slice from string"
     assert message(pod_manifest({"resources": {"limits": {"cpu": "x"}}}), POD).startswith("quantities must match")
 
