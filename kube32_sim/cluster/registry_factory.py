@@ -29,10 +29,10 @@ from kube32_sim.apiserver.registry.write import KindHook
 from kube32_sim.cluster.dependencies import ClusterDependencies
 from kube32_sim.cluster.profile import Profile
 from kube32_sim.cluster.wiring import build_admission_config, register_metrics_api
-from kube32_sim.features.boards.deployment_counts import DeploymentCountHook
 from kube32_sim.features.boards.external_faults import UnsupportedFaultHook
 from kube32_sim.features.boards.lease_warning import LeaseWarningHook
 from kube32_sim.features.boards.pod_warnings import PodWarningHook
+from kube32_sim.features.boards.workload_counts import WorkloadCountHook
 from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.storage import FlashUsage, limit_events_and_logs
 from kube32_sim.kubelet.runtime.usage import simulate_usage
@@ -150,7 +150,7 @@ def _build_board_hooks(profile: Profile, deps: ClusterDependencies, *, has_sched
     if profile.api.lenient or "node-lifecycle" in profile.controllers:
         hooks.append(LeaseWarningHook(deps.store, deps.clock))
     if profile.api.lenient and "deployment" in profile.controllers:
-        hooks.append(DeploymentCountHook())
+        hooks.append(WorkloadCountHook())
     if profile.api.strict:
         hooks.append(FlashUsage(deps.store))
     return hooks

@@ -123,12 +123,11 @@ def reconcile_daemonset(daemonset: JsonObject, pods: Sequence[WorkloadPod], node
         "currentNumberScheduled": sum(pod.node == node for node, pod in by_node.items()),
         "numberMisscheduled": sum(reason == "NotWanted" and bool(pod.node) for pod, reason in to_delete),
         "numberReady": ready,
+        "updatedNumberScheduled": len(by_node) - len(stale),
+        "numberAvailable": ready,
     }
     status |= drop_zero_counts(
-        observedGeneration=daemonset["metadata"].get("generation", 0),
-        updatedNumberScheduled=len(by_node) - len(stale),
-        numberAvailable=ready,
-        numberUnavailable=len(eligible) - ready,
+        observedGeneration=daemonset["metadata"].get("generation", 0), numberUnavailable=len(eligible) - ready
     )
     return ReconcileResult((*actions, *build_status_patches(DAEMONSETS, daemonset, status)))
 

@@ -19,7 +19,7 @@ from kube32_controllers.common.util.pod_control import (
     filter_owned_pods,
 )
 from kube32_controllers.kube32.ownership import get_controller_or_first_owner
-from kube32_controllers.kube32.workload_controller import build_status_patches, drop_zero_counts
+from kube32_controllers.kube32.workload_controller import build_status_patches
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339
@@ -56,9 +56,7 @@ def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> Re
     failed = phases.count("Failed")
     reference = build_object_reference("batch/v1", "Job", job)
     owner = build_object_ref("Job", job)
-    status = {
-        key: value for key, value in job.get("status", {}).items() if key not in ("active", "succeeded", "failed")
-    }
+    status = dict(job.get("status", {}))
     # kube32 does not use the tracking finalizer, but imported pods and pods stored by older versions may have it.
     actions: list[Action] = [build_remove_finalizer_patch(pod) for pod in owned if has_tracking_finalizer(pod)]
     events = [] if find_finished_condition(job) else _update_outcome(job, status, succeeded, failed, now)
@@ -81,7 +79,7 @@ def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> Re
         cause = Cause(COMPONENT, "JobEnded", f"Job {owner.name} has failed ({outcome.get('reason', '')})", owner)
         actions += (build_pod_deletion(pod, cause) for pod in active[:BURST])
         active = []
-    status |= drop_zero_counts(active=len(active), succeeded=succeeded, failed=failed)
+    status |= {"active": len(active), "succeeded": succeeded, "failed": failed}
     status["ready"] = sum(is_ready(pod) and pod["status"].get("phase") == "Running" for pod in active)
     actions += build_status_patches(JOBS, job, status, counter="active", created=created)
     return ReconcileResult((*actions, *events))

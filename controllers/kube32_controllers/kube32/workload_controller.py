@@ -40,7 +40,7 @@ def is_running_and_ready(pod: WorkloadPod) -> bool:
 
 
 def drop_zero_counts(**counts: int) -> JsonObject:
-    """Return the non-zero counts as a dict, because the API omits zero counts from a status."""
+    """Return the non-zero counts as a dict, for the few status fields that kube32 omits at zero."""
     return {name: count for name, count in counts.items() if count}
 
 

@@ -32,7 +32,7 @@ async def test_job_runs_pods_until_completions_are_reached(env: ClusterEnv):
     assert current["status"]["succeeded"] == 5
     assert conditions(current) == [("Complete", "True", *REACHED)]
     assert await phases(env, owner) == ["Succeeded"] * 5
-    assert "failed" not in current["status"]
+    assert current["status"]["failed"] == 0
 
 
 @pytest.mark.upstream

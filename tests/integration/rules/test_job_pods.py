@@ -136,7 +136,7 @@ async def test_pod_on_deleted_node_is_rescheduled(env: ClusterEnv):
     await env.wait(90)
     after = await wait_for_ready_pod(env, owner)
     assert after["metadata"]["uid"] == before["metadata"]["uid"]
-    assert "failed" not in (await get_job(env))["status"]
+    assert (await get_job(env))["status"]["failed"] == 0
 
 
 @pytest.mark.upstream

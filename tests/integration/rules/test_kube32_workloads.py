@@ -170,7 +170,10 @@ async def test_job_counts_only_existing_pods_and_fails_at_once(make_env: MakeEnv
     for name in (first, second):
         await delete_pod(env, name)
     await env.wait(1)
-    assert (await get_job(env))["status"].keys() == {"active", "ready", "startTime"}
+    status = (await get_job(env))["status"]
+    assert status.keys() == {"active", "succeeded", "failed", "ready", "startTime"}
+    assert status["succeeded"] == 0
+    assert status["failed"] == 0
     failed, _ = await pod_names(env)
     await patch_pod_status(env, failed, phase="Failed")
     await env.wait(1)
