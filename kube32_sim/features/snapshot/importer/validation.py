@@ -26,6 +26,7 @@ from kube32_sim.apimachinery.validation.meta import validate_metadata
 from kube32_sim.apis import conversion
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 from kube32_sim.apiserver.admission.plugins import board_annotations
+from kube32_sim.features.boards import workload_counts
 from kube32_sim.options import DEFAULT_LIMITS
 from kube32_sim.storage.objects import NO_LABELS, EncodedObject, encode_object
 
@@ -128,10 +129,16 @@ class ImportValidator:
         resource_type = self._get_type(api_version, kind)
         del value["apiVersion"], value["kind"]
         obj = self._decode(value, kind, resource_type)
+        if resource_type.group_resource in workload_counts.COUNTS and value.get("status"):
+            # Decoding has dropped the counts of 0 that kube32 writes.
+            saved = (name for name in workload_counts.COUNTS[resource_type.group_resource] if name in value["status"])
+            obj["status"] = dict.fromkeys(saved, 0) | obj["status"]
         metadata = obj.setdefault("metadata", {})
         metadata.pop("resourceVersion", None)
         metadata.pop("selfLink", None)
-        if not resource_type.namespaced:
+        if resource_type.namespaced:
+            metadata["namespace"] = metadata.get("namespace") or "default"
+        else:
             metadata.pop("namespace", None)
         metadata.setdefault("creationTimestamp", self.now)
         resource_type.strategy.set_defaults(obj)

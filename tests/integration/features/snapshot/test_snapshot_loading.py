@@ -19,7 +19,8 @@ from kube32_sim.features.snapshot.importer import resource
 from kube32_sim.options import CommandError
 from tests.support.http import Http
 from tests.support.objects import namespaced_config_map
-from tests.support.snapshots import load_objects, owner_reference
+from tests.support.servers import CLONE
+from tests.support.snapshots import load_files, load_objects, owner_reference
 from tests.support.stores import check_consistency
 from tests.support.waiting import eventually
 
@@ -48,7 +49,7 @@ async def find_config_map(cluster: Cluster, name: str) -> JsonObject | None:
         ({"apiVersion": "v1", "kind": "ConfigMap", "metadata": []}, "metadata: Invalid value"),
         (namespaced_config_map("A"), 'metadata.name: Invalid value: "A"'),
         (namespaced_config_map(""), "metadata.name: Required value"),
-        (namespaced_config_map("a", ""), "metadata.namespace: Required value"),
+        (namespaced_config_map("a", "A"), 'metadata.namespace: Invalid value: "A"'),
         (namespaced_config_map("a") | {"data": {"a": 7}}, "ConfigMap default/a: json: cannot unmarshal number"),
         (namespaced_config_map("a") | {"data": {"a": "x" * 1_600_000}}, "--max-object-bytes"),
         (namespaced_config_map("a", creationTimestamp="today"), "today"),
@@ -331,3 +332,11 @@ async def test_load_is_forbidden_for_non_admin() -> None:
         status, response = await asyncio.to_thread(http.request, "POST", PATH, body, jane)
         http.close()
         assert (status, response["reason"]) == (403, "Forbidden")
+
+
+async def test_example_for_previews_loads_with_its_pod_in_the_default_namespace(cluster: Cluster) -> None:
+    await load_files(cluster, str(CLONE / "examples/lab.yaml"))
+    await cluster.advance("10m")
+    logger = await cluster.client.get(PODS, "default", "logger")
+    assert logger["spec"]["nodeName"] == "s3-b"
+    assert logger["status"]["phase"] == "Running"
