@@ -40,6 +40,11 @@ def test_oversized_pod_reports_expected_scheduling_failure(kubectl: Kubectl) -> 
     )
 
 
+def test_oversized_pod_is_also_at_the_path_in_kube32s_documentation() -> None:
+    copy = yaml.safe_load((CLONE / "examples/oversized-pod.yaml").read_bytes())
+    assert copy == yaml.safe_load((MANIFESTS / "oversized-pod.yaml").read_bytes())
+
+
 def events_of(kubectl: Kubectl, name: str) -> list[dict[str, Any]]:
     items: list[dict[str, Any]] = kubectl.json("get", "events", f"--field-selector=involvedObject.name={name}")["items"]
     return items
