@@ -216,13 +216,15 @@ class Scheduler(SweepingController):
             return "the node does not exist"
         return self.algorithm.explain(self.cache.read_pod(pod), [self.cache.table.nodes[node]])[node]
 
-    def explain_by_node(self, pod: JsonObject) -> dict[str, str]:
+    def explain_by_node(self, pod: JsonObject, only: str = "") -> dict[str, str]:
         """Return a dict that maps each node name, in sorted order, to the reason why the pod does not fit on that node.
 
-        The reason is "" if the pod fits and no node has been selected for it yet.
+        The reason is "" if the pod fits and no node has been selected for it yet. If `only` names a node, the others
+        are not evaluated.
         """
         info = self.cache.waiting.get(get_pod_key(pod)) or self.cache.read_pod(pod)
-        reasons = self.algorithm.explain(info, self.cache.table.nodes.values())
+        nodes = self.cache.table.nodes
+        reasons = self.algorithm.explain(info, [nodes[only]] if only in nodes else nodes.values())
         if reservation := self._reservations.get(info.key):
             claims = ", ".join(claim for claim, _ in reservation.decision.volumes)
             reasons = {node: reason or "fits, but was not selected" for node, reason in reasons.items()}

@@ -345,6 +345,14 @@ class ConditionWaiter:
         lines += format_section("conditions", [format_condition(condition) for condition in get_conditions(obj)])
         pods = await self._list_owned_pods(obj)
         subjects = [obj] if self._target.resource == PODS else pods
+        if self._target.resource in ROLLOUT_RESOURCES:
+            # A late import saves about 10 ms at startup, because this loads the controllers of both profiles.
+            from kube32_sim.features.why import workloads
+
+            nodes = self._cluster.registry.store.list(NODES.group_resource)
+            upstream = self._cluster.options.profile == "kubernetes"
+            problems = workloads.describe_problems(self._target.resource_type.kind, obj, pods, nodes, upstream=upstream)
+            lines += format_section("problems", problems)
         lines += format_pod_problems(self._cluster.registry, subjects)
         hints = collect_hints(self._cluster.registry.store, subjects, self._cluster.options.profile)
         lines += [f"  hint: {hint}" for hint in hints]

@@ -1,25 +1,30 @@
 """Say what is wrong with pods, for `why`, the dashboard, pytest's failure report and the timeouts of `wait_for`.
 
-The diagnosis uses only what a client could read: the pod, its Events and its logs.
+The diagnosis uses only what a client could read: the pod, its node, its Events and its logs.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple
+
+from kube32_controllers.common.util.daemons import get_target_node
+from kube32_controllers.common.util.unbinding import is_daemon_pod
 
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.group_resources import EVENTS, PODS
-from kube32_sim.apimachinery.meta import get_conditions, get_name, get_nested
+from kube32_sim.apimachinery.group_resources import EVENTS, NODES, PODS
+from kube32_sim.apimachinery.meta import find_condition, get_conditions, get_name, get_nested
 from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
 from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_noun_and_names
+from kube32_sim.apis.core.node_state import has_simulated_kubelet, is_node_ready
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
 from kube32_sim.apiserver.registry import logs
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.scheduler.cache import HOSTNAME_LABEL, get_scheduled_condition
 from kube32_sim.storage.objects import StoredObject
 
 LOG_LINES = 5
@@ -45,6 +50,7 @@ class Problem(NamedTuple):
         exit: The exit code and reason of the container's last failed run.
         log: The last lines that this run logged.
         similar_pods: The other pods that have the same problem.
+        cause: What similar pods have in common, if the message also names something that differs, such as a node.
     """
 
     pod: str
@@ -54,23 +60,30 @@ class Problem(NamedTuple):
     exit: tuple[int, str] | None = None
     log: Sequence[str] = ()
     similar_pods: Sequence[str] = ()
+    cause: str = ""
 
     def describe(self) -> str:
         """Return the message with the names of the pods."""
-        if self.exit is None or not self.similar_pods:
+        if not (self.exit or self.cause) or not self.similar_pods:
             return f"{format_noun_and_names('pod', [self.pod, *self.similar_pods])}: {self.message}"
-        # The restart counts and logs of the other pods may differ.
+        # The nodes, restart counts and logs of the other pods may differ.
         return f"pod {self.pod}: {self.message}; likewise {format_noun_and_names('pod', self.similar_pods)}"
 
 
 class PodDiagnoser:
-    """Diagnoses pods at one point in time, without the Events and logs that `user` may not read.
+    """Diagnoses pods at one point in time, without the nodes, Events and logs that `user` may not read.
+
+    Args:
+        explain_fit: Maps a pending pod and a node's name to why the scheduler rejects that node, or to "".
 
     Attributes:
         missing_permissions: The permissions, such as `list events`, that would have revealed more.
     """
 
-    def __init__(self, registry: Registry, user: User = ADMIN) -> None:
+    def __init__(
+        self, registry: Registry, user: User = ADMIN, explain_fit: Callable[[JsonObject, str], str] | None = None
+    ) -> None:
+        self._explain_fit = explain_fit
         self.missing_permissions: set[str] = set()
         self._registry = registry
         self._user = user
@@ -81,7 +94,11 @@ class PodDiagnoser:
         groups: dict[object, list[Problem]] = {}
         for pod in pods:
             for problem in self._diagnose_pod(pod):
-                key = (pod["metadata"]["namespace"], problem.container, problem.exit or problem.message)
+                key = (
+                    pod["metadata"]["namespace"],
+                    problem.container,
+                    problem.exit or problem.cause or problem.message,
+                )
                 groups.setdefault(key, []).append(problem)
         ordered = sorted(groups.values(), key=lambda group: (not group[0].reason, -len(group)))
         return [
@@ -97,18 +114,78 @@ class PodDiagnoser:
             return []
         if is_terminating(pod) and not is_finished(pod):
             hook_failures = (event["message"] for event in self._list_events(pod, "FailedPreStopHook"))
-            return [Problem(name, join_details("being deleted", next(hook_failures, "")))]
+            return [
+                Problem(name, join_details("being deleted", next(hook_failures, "") or self._explain_deletion(pod)))
+            ]
+        if phase == "Pending" and not pod["spec"].get("nodeName"):
+            return [self._diagnose_unscheduled(pod)]
         if status.get("reason"):  # The states of the containers only follow from this, as after an eviction.
             return [Problem(name, join_details(phase, status["reason"], status.get("message")), status["reason"])]
         problems = [problem for entry in _list_containers(pod) if (problem := self._diagnose_container(pod, *entry))]
         if problems or is_ready(pod):
             return problems
-        if phase == "Pending" and pod["spec"].get("nodeName") and not status.get("podIP"):
+        if phase == "Pending" and not status.get("podIP"):
             for event in self._list_events(pod, *_SETUP_FAILURES):
                 message = f"waiting for its {_SETUP_FAILURES[event['reason']]}: {event['reason']}: {event['message']}"
                 return [Problem(name, message, event["reason"])]
         messages = (entry.get("message") for entry in get_conditions(pod) if entry.get("status") != "True")
-        return [Problem(name, join_details(phase, next(filter(None, messages), "not ready")))]
+        return [Problem(name, join_details(phase, next(filter(None, messages), "") or self._explain_unready(pod)))]
+
+    def _diagnose_unscheduled(self, pod: JsonObject) -> Problem:
+        status = pod.get("status") or {}
+        message = get_scheduled_condition(pod).get("message") or "not scheduled yet"
+        cause = ""
+        if node := self._read_node(get_pinned_node(pod)):
+            if mismatch := self._describe_hostname_mismatch(pod, node):
+                message = mismatch
+            elif is_daemon_pod(pod):
+                # The scheduler's message also counts all other nodes, for a selector that the user did not write.
+                cause = (self._explain_fit and self._explain_fit(pod, node.name)) or message
+                message = f"it must run on node {node.name}: {cause}"
+        if status.get("reason"):  # kube32 returns an evicted pod to Pending.
+            message = f"{message.removesuffix('.')}; earlier: {join_details(status['reason'], status.get('message'))}"
+        return Problem(get_name(pod), f"Pending: {message}", status.get("reason", ""), cause=cause)
+
+    def _describe_hostname_mismatch(self, pod: JsonObject, node: StoredObject) -> str:
+        """Return the problem and remedy if a pod selects a node by a hostname label that it lacks, and otherwise ""."""
+        actual = node.labels.get(HOSTNAME_LABEL)
+        if actual == node.name or _get_selected_hostname(pod) != node.name:
+            return ""
+        problem = f"the label {HOSTNAME_LABEL}={actual}" if actual else f"no label {HOSTNAME_LABEL}"
+        subject = "a DaemonSet's pod" if is_daemon_pod(pod) else "the pod"
+        return (
+            f"node {node.name} has {problem}, but {subject} finds its node by {HOSTNAME_LABEL}={node.name}; "
+            "set that label when the kubelet registers the node"
+        )
+
+    def _explain_unready(self, pod: JsonObject) -> str:
+        """Say what the kubelet has not reported for a pod whose status does not say why it is not ready."""
+        name = pod["spec"].get("nodeName", "")
+        if is_finished(pod) or not name or find_condition(pod, "Ready"):
+            return "not ready"
+        node = self._read_node(name)
+        if node is None and "list nodes" not in self.missing_permissions:
+            return f"node {name} does not exist, so no kubelet reports the pod"
+        if pod["status"].get("phase") == "Running" or pod["status"].get("containerStatuses"):
+            return f"not ready: the kubelet of node {name} has not reported the pod's Ready condition"
+        text = f"the kubelet of node {name} has not reported the pod's status"
+        if node is None or node.summarize(has_simulated_kubelet):
+            return text
+        return f"{text}; it must list the pods with spec.nodeName={name}, and write their status subresource"
+
+    def _explain_deletion(self, pod: JsonObject) -> str:
+        """Return what a terminating pod waits for, or "" if a simulated kubelet is stopping it."""
+        metadata = pod["metadata"]
+        if metadata.get("finalizers") and not metadata.get("deletionGracePeriodSeconds"):
+            return f"waiting for {format_noun_and_names('finalizer', metadata['finalizers'])}"
+        node = self._read_node(pod["spec"].get("nodeName", ""))
+        if node is None or (node.summarize(has_simulated_kubelet) and node.summarize(is_node_ready)):
+            return ""
+        return f"waiting for the kubelet of node {node.name} to stop it and delete it with gracePeriodSeconds=0"
+
+    def _read_node(self, name: str) -> StoredObject | None:
+        is_readable = name and self._is_allowed(AuthorizationAttributes("list", "", "v1", "nodes"), "list nodes")
+        return self._registry.store.get(NODES, name) if is_readable else None
 
     def _diagnose_container(self, pod: JsonObject, noun: str, spec: JsonObject, status: JsonObject) -> Problem | None:
         state = status.get("state") or {}
@@ -201,6 +278,15 @@ class PodDiagnoser:
         if not allowed:
             self.missing_permissions.add(permission)
         return allowed
+
+
+def get_pinned_node(pod: JsonObject) -> str:
+    """Return the node that a pod is bound to, or that it selects by name as a DaemonSet's pod does, or ""."""
+    return get_target_node(pod) or _get_selected_hostname(pod)
+
+
+def _get_selected_hostname(pod: JsonObject) -> str:
+    return str((pod["spec"].get("nodeSelector") or {}).get(HOSTNAME_LABEL, ""))
 
 
 def _list_containers(pod: JsonObject) -> Iterator[tuple[str, JsonObject, JsonObject]]:

@@ -193,13 +193,13 @@ def _diff_node(old: JsonObject, new: JsonObject) -> tuple[FieldChange, ...]:
     cordoned = [bool(spec.get("unschedulable")) for spec in specs]
     if cordoned[0] != cordoned[1]:
         changes.append(FieldChange("spec.unschedulable", _format_value(cordoned[0]), _format_value(cordoned[1])))
-    taints = [", ".join(map(_format_taint, spec.get("taints") or ())) for spec in specs]
+    taints = [", ".join(map(format_taint, spec.get("taints") or ())) for spec in specs]
     if taints[0] != taints[1]:
         changes.append(FieldChange("spec.taints", *taints))
     return tuple(changes)
 
 
-def _format_taint(taint: Mapping[str, Any]) -> str:
+def format_taint(taint: Mapping[str, Any]) -> str:
     value = f"={taint['value']}" if taint.get("value") else ""
     return f"{taint.get('key', '')}{value}:{taint.get('effect', '')}"
 

@@ -14,7 +14,7 @@ from kube32_sim.apis.kube32 import modules
 from kube32_sim.apis.printers.helpers import get_condition_status
 from kube32_sim.apis.sim.annotations import FAULT, parse_fault
 from kube32_sim.features.why import services
-from kube32_sim.features.why.diagnosis import join_details
+from kube32_sim.features.why.diagnosis import get_pinned_node, join_details
 from kube32_sim.kubelet.runtime.interface import is_wasm_container
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
@@ -32,6 +32,12 @@ def list_pods(store: Store, kind: str, stored: StoredObject) -> list[JsonObject]
     if kind == "Node":
         return [pod.get_object() for pod in store.list_by_field(PODS, "spec.nodeName", stored.name)]
     return [item.get_object() for item in list_dependents(store, stored) if item.group_resource == PODS]
+
+
+def list_waiting_pods(store: Store, node: str) -> list[JsonObject]:
+    """Return the unscheduled pods that select a node by name."""
+    pending = store.list_by_field(PODS, "spec.nodeName", "")
+    return [pod.get_object() for pod in pending if pod.summarize(get_pinned_node) == node]
 
 
 def list_dependents(store: Store, stored: StoredObject) -> list[StoredObject]:
@@ -65,7 +71,10 @@ def summarize(store: Store, kind: str, obj: JsonObject) -> str:
             f"{status.get('failed', 0)} failed",
         ]
     elif kind == "DaemonSet":
-        parts = [f"{status.get('numberReady', 0)} of {pluralize(status.get('desiredNumberScheduled', 0), 'pod')} ready"]
+        parts = [
+            f"{status.get('numberReady', 0)} of {pluralize(status.get('desiredNumberScheduled', 0), 'pod')} ready",
+            f"{status.get('updatedNumberScheduled', 0)} up to date",
+        ]
     else:
         parts = [f"{status.get('readyReplicas', 0)} of {pluralize(spec.get('replicas', 1), 'replica')} ready"]
         if kind != "ReplicaSet":

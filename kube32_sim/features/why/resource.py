@@ -9,6 +9,7 @@ from math import floor, inf
 from typing import Any
 
 from kube32_controllers.common.scheduler import Scheduler
+from kube32_controllers.common.util.unbinding import is_daemon_pod
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
@@ -26,9 +27,9 @@ from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.virtual_resources import authorize_read
 from kube32_sim.features.boards.hints import collect_hints
-from kube32_sim.features.why import claims, objects, services
+from kube32_sim.features.why import claims, objects, services, workloads
 from kube32_sim.features.why.causal_chain import EVENT, OBJECT, CausalLink, build_causal_chain
-from kube32_sim.features.why.diagnosis import PodDiagnoser, Problem
+from kube32_sim.features.why.diagnosis import PodDiagnoser, Problem, get_pinned_node
 from kube32_sim.features.why.journal import CREATED, Journal
 from kube32_sim.features.why.journal_index import RESOURCE_BY_KIND, JournalIndex
 from kube32_sim.features.why.upcoming import Forecast
@@ -208,6 +209,14 @@ class ExplanationResource:
             pods = objects.list_pods(store, target.kind, stored)
             if target.kind == "Service":
                 status["problems"] += services.describe_problems(store, stored.get_object(), pods)
+            elif target.kind == "Node":
+                pods += objects.list_waiting_pods(store, target.name)
+            elif target.kind in workloads.KINDS and (target.kind != "DaemonSet" or self._may_list(user, "nodes")):
+                status["problems"] += workloads.describe_problems(
+                    target.kind, stored.get_object(), pods, store.list(NODES), upstream=self._profile == "kubernetes"
+                )
+            elif target.kind == "DaemonSet":
+                status["notes"].append("the state of the rollout requires permission to list nodes")
             # That a pod has restarted and recovered says nothing about its node.
             self._add_diagnosis(status, user, [pod for pod in pods if target.kind != "Node" or not is_ready(pod)])
             status["problems"] += self._describe_claims(user, target.namespace, pods)
@@ -242,7 +251,7 @@ class ExplanationResource:
 
     def _add_diagnosis(self, status: JsonObject, user: User, pods: Sequence[JsonObject]) -> list[Problem]:
         """Add the problems of some pods and the logs that go with them, and return the problems."""
-        diagnoser = PodDiagnoser(self._registry, user)
+        diagnoser = PodDiagnoser(self._registry, user, self._explain_fit)
         problems = diagnoser.diagnose(pods)
         shown = problems[: objects.MAX_PROBLEMS]
         status["problems"] += [problem.message if "pod" in status else problem.describe() for problem in shown]
@@ -293,7 +302,7 @@ class ExplanationResource:
         status["notes"] = notices
         status["problems"] = []
         status["hints"] = []
-        if pod is not None and pod["spec"].get("nodeName"):
+        if pod is not None and (pod["spec"].get("nodeName") or is_daemon_pod(pod)):
             problems = self._add_diagnosis(status, request.user, [pod])
             if problems and problems[0].reason and "deletionTimestamp" not in pod["metadata"]:
                 status["summary"] += f" ({problems[0].reason})"
@@ -431,9 +440,16 @@ class ExplanationResource:
         """Return whether the pod is waiting for the built-in scheduler."""
         return self._scheduler is not None and self._scheduler.handles(pod)
 
+    def _explain_fit(self, pod: JsonObject, node: str) -> str:
+        if self._scheduler is None or not self._is_pending(pod):
+            return ""
+        return self._scheduler.explain_by_node(pod, only=node).get(node, "")
+
     def _evaluate_nodes(self, pod: JsonObject) -> tuple[list[JsonObject], int]:
         """Return the per-node results for a pending pod, and the number of nodes omitted."""
         if self._scheduler is None or not self._is_pending(pod):
+            return [], 0
+        if is_daemon_pod(pod) and get_pinned_node(pod):  # Its diagnosis covers the only node that matters.
             return [], 0
         results = self._scheduler.explain_by_node(pod)
         listed = list(results.items())[:MAX_NODES]

@@ -20,8 +20,8 @@ from fnmatch import fnmatchcase
 from typing import Any
 
 import orjson
+from kube32_controllers.common.util.daemons import get_target_node
 from kube32_controllers.common.util.source import to_resource
-from kube32_controllers.upstream.daemonset.pods import get_target_node
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError

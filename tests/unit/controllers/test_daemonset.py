@@ -1,9 +1,10 @@
 """Test the DaemonSet controller's pod management and status."""
 
 import pytest
+from kube32_controllers.common.util.daemons import get_target_node
 from kube32_controllers.common.util.pod_control import compute_template_hash
 from kube32_controllers.upstream.daemonset.controller import DaemonSetController, NodeBackoff
-from kube32_controllers.upstream.daemonset.pods import build_daemon_pod, get_target_node
+from kube32_controllers.upstream.daemonset.pods import build_daemon_pod
 
 from kube32_sim.client import DAEMONSETS, NODES
 from kube32_sim.client.runtime.controller import Create, Delete, Emit, Patch

@@ -8,6 +8,7 @@ from typing import Generic, TypeVar
 from kube32_controllers.common.util.pod_control import resolve_int_or_percent
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
+from kube32_sim.apis.core.pod import REQUIRED
 from kube32_sim.client import DAEMONSETS, NODES
 from kube32_sim.client.runtime.controller import Lister
 
@@ -36,6 +37,18 @@ def compute_max_unavailable(spec: JsonObject, desired: int) -> int:
     """Resolve a DaemonSet's maxUnavailable for `desired` nodes. The result is rounded up and is at least 1."""
     rolling = spec.get("updateStrategy", {}).get("rollingUpdate", {})
     return max(1, resolve_int_or_percent(rolling.get("maxUnavailable", 1), desired, up=True))
+
+
+def get_target_node(pod: JsonObject) -> str:
+    """Return the node that the pod is bound to or that its node affinity names, or ""."""
+    terms = (get_required_affinity(pod["spec"]) or {}).get("nodeSelectorTerms", ())
+    pinned = (item["values"][0] for term in terms for item in term.get("matchFields", ()) if item["operator"] == "In")
+    return str(pod["spec"].get("nodeName") or next(pinned, ""))
+
+
+def get_required_affinity(spec: JsonObject) -> JsonObject | None:
+    affinity: JsonObject = spec.get("affinity", {}).get("nodeAffinity", {})
+    return affinity.get(REQUIRED)
 
 
 class NodeTracker(Generic[T]):

@@ -15,6 +15,7 @@ from kube32_controllers.common.util.daemons import (
     build_creation_cause,
     build_deletion_cause,
     compute_max_unavailable,
+    get_target_node,
 )
 from kube32_controllers.common.util.history import RevisionHistory
 from kube32_controllers.common.util.ownership import MIN_AGE, PodSetController
@@ -32,7 +33,6 @@ from kube32_controllers.common.util.status import build_status_patch
 from kube32_controllers.upstream.daemonset.pods import (
     build_daemon_pod,
     build_revision_labels,
-    get_target_node,
     match_nodes,
 )
 from kube32_sim.apimachinery.meta import get_controller_of, get_name

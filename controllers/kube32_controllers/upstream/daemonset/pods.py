@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from kube32_controllers.common.util.daemons import HASH_LABEL
+from kube32_controllers.common.util.daemons import HASH_LABEL, get_required_affinity
 from kube32_controllers.common.util.pod_control import build_pod_from_template
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
@@ -31,8 +31,8 @@ def match_nodes(daemonset: JsonObject, nodes: Iterable[JsonObject]) -> dict[str,
     """
     spec = daemonset["spec"]["template"]["spec"]
     selector = spec.get("nodeSelector", {}).items()
-    terms = parse_node_selector(_get_required_affinity(spec))
-    tolerations = _build_tolerations(spec)
+    terms = parse_node_selector(get_required_affinity(spec))
+    tolerations = build_tolerations(spec)
     matching = {}
     for node in sorted(nodes, key=get_name):
         name = get_name(node)
@@ -71,25 +71,13 @@ def build_daemon_pod(daemonset: JsonObject, node: str, revision_hash: str) -> Js
     pod = build_pod_from_template(daemonset["spec"]["template"], reference, prefix, labels)
     spec = pod["spec"]
     term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
-    spec["tolerations"] = _build_tolerations(spec)
+    spec["tolerations"] = build_tolerations(spec)
     node_affinity = spec.setdefault("affinity", {}).setdefault("nodeAffinity", {})
     node_affinity[REQUIRED] = {"nodeSelectorTerms": [term]}
     return pod
 
 
-def get_target_node(pod: JsonObject) -> str:
-    """Return the node that the pod is bound or pinned to, or ""."""
-    terms = (_get_required_affinity(pod["spec"]) or {}).get("nodeSelectorTerms", ())
-    pinned = (item["values"][0] for term in terms for item in term.get("matchFields", ()) if item["operator"] == "In")
-    return str(pod["spec"].get("nodeName") or next(pinned, ""))
-
-
-def _get_required_affinity(spec: JsonObject) -> JsonObject | None:
-    affinity: JsonObject = spec.get("affinity", {}).get("nodeAffinity", {})
-    return affinity.get(REQUIRED)
-
-
-def _build_tolerations(spec: JsonObject) -> list[JsonObject]:
+def build_tolerations(spec: JsonObject) -> list[JsonObject]:
     """Return the pod spec's tolerations plus the default tolerations of DaemonSet pods.
 
     A default replaces an existing toleration that has the same key, operator and effect.

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.cli.main import main
 from kube32_sim.client import NODES, PODS, SERVICES
 from kube32_sim.cluster.cluster import Cluster
+from tests.support.commands import RunCommand
 from tests.support.explanations import explain
 from tests.support.objects import node, pod, service
 
@@ -75,11 +75,9 @@ def test_ready_pods_are_not_counted_without_the_endpointslice_controller() -> No
     assert "--controllers" in status["problems"][0]
 
 
-def test_command_shows_the_change_that_broke_the_selector(fleet: Cluster, capsys: pytest.CaptureFixture[str]) -> None:
+def test_command_shows_the_change_that_broke_the_selector(fleet: Cluster, run_cli: RunCommand) -> None:
     explain_service(fleet, service("web", WEB))
     fleet.client.patch(SERVICES, "default", "web", {"spec": {"selector": {"app": "api"}}})
-    with pytest.raises(SystemExit, match=r"^0$"):
-        main(["why", "svc/web", "--server", fleet.url])
-    output = capsys.readouterr().out
+    output = run_cli("why", "svc/web", "--server", fleet.url).stdout
     assert output.startswith("service/web in default: no ready endpoints")
     assert "spec.selector.app web -> api" in output

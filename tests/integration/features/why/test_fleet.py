@@ -1,0 +1,173 @@
+"""Test that explanations name the cause of stalled rollouts, unscheduled pods and silent kubelets."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, NODES, PODS, STATEFUL_SETS, Resource
+from kube32_sim.cluster.cluster import Cluster
+from tests.support.explanations import explain
+from tests.support.objects import container, node, pod, pod_template, workload
+
+HOSTNAME = "kubernetes.io/hostname"
+TOO_LARGE = "8Mi"
+
+
+@pytest.fixture
+def upstream() -> Iterator[Cluster]:
+    with Cluster(clock="virtual", nodes=3, board="generic", profile="kubernetes") as cluster:
+        yield cluster
+
+
+def wasm_template(memory: str = "16Ki", **spec: Any) -> JsonObject:
+    echo = container(image="wasm://embedded/echo", resources={"requests": {"memory": memory}})
+    return pod_template("app", containers=[echo], **spec)
+
+
+def start(cluster: Cluster, resource: Resource, **spec: Any) -> None:
+    cluster.client.create(resource, "default", workload("app", **{"template": wasm_template(), **spec}))
+    cluster.advance(10)
+
+
+def roll_out(cluster: Cluster, resource: Resource, memory: str = "32Ki", **spec: Any) -> None:
+    cluster.client.patch(resource, "default", "app", {"spec": {"template": wasm_template(memory), **spec}})
+    cluster.advance(120)
+
+
+def stall_rollout(cluster: Cluster) -> None:
+    start(cluster, DAEMONSETS)
+    cluster.fault("esp32-node-02", "stopped")
+    roll_out(cluster, DAEMONSETS)
+
+
+def test_stalled_rollout_names_the_dead_board_and_the_limit(fleet: Cluster) -> None:
+    stall_rollout(fleet)
+    status = explain(fleet, "DaemonSet", "app")
+    assert status["summary"].endswith(", 1 up to date")
+    assert "waiting for node esp32-node-02 (NotReady), and maxUnavailable is 1" in status["problems"][0]
+    with pytest.raises(TimeoutError, match="waiting for node esp32-node-02"):
+        fleet.wait_for("daemonset/app", "rollout", timeout="1s")
+
+
+def test_deleting_the_dead_board_as_advised_ends_the_problems(fleet: Cluster) -> None:
+    stall_rollout(fleet)
+    fleet.delete("node/esp32-node-02")
+    fleet.advance(180)
+    status = explain(fleet, "DaemonSet", "app")
+    assert status["summary"] == "2 of 2 pods ready, 2 up to date"
+    assert "problems" not in status
+
+
+def test_rollout_of_a_pod_that_does_not_fit_blames_only_its_own_node(fleet: Cluster) -> None:
+    start(fleet, DAEMONSETS)
+    roll_out(fleet, DAEMONSETS, TOO_LARGE)
+    rollout, pending = explain(fleet, "DaemonSet", "app")["problems"]
+    assert rollout.startswith("the rollout has updated 1 of 3 pods; it is waiting for node esp32-node-01,")
+    assert pending.endswith("Pending: it must run on node esp32-node-01: Insufficient memory")
+
+
+def test_daemon_pods_that_are_rejected_for_one_reason_are_one_problem(fleet: Cluster) -> None:
+    start(fleet, DAEMONSETS, template=wasm_template(TOO_LARGE))
+    (problem,) = explain(fleet, "DaemonSet", "app")["problems"]
+    assert "Insufficient memory; likewise pods app-" in problem
+
+
+def test_rollout_names_the_on_delete_strategy(fleet: Cluster) -> None:
+    start(fleet, DAEMONSETS, updateStrategy={"type": "OnDelete"})
+    roll_out(fleet, DAEMONSETS)
+    assert "0 of 3 pods; updateStrategy is OnDelete" in explain(fleet, "DaemonSet", "app")["problems"][0]
+
+
+SURGE = {"updateStrategy": {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}}
+PARTITION = {"updateStrategy": {"rollingUpdate": {"partition": 1}}}
+
+
+@pytest.mark.parametrize(
+    ("kind", "resource", "spec", "expected"),
+    [
+        ("DaemonSet", DAEMONSETS, SURGE, "it is waiting for node esp32-node-01, and maxSurge is 1"),
+        ("Deployment", DEPLOYMENTS, {}, "the rollout has updated 1 of 2 pods; it is waiting for pod app-"),
+        ("Deployment", DEPLOYMENTS, {"paused": True}, "kubectl rollout resume"),
+        ("StatefulSet", STATEFUL_SETS, PARTITION, "the partition is 1"),
+    ],
+    ids=["surge", "new-pod", "paused", "partition"],
+)
+def test_kubernetes_rollout_says_what_holds_it_up(
+    upstream: Cluster, kind: str, resource: Resource, spec: JsonObject, expected: str
+) -> None:
+    start(upstream, resource)
+    roll_out(upstream, resource, TOO_LARGE, **spec)
+    assert expected in explain(upstream, kind, "app")["problems"][0]
+
+
+def test_evicted_pod_that_fits_nowhere_shows_the_schedulers_reason(fleet: Cluster) -> None:
+    start(fleet, DEPLOYMENTS, replicas=3, template=wasm_template("1Mi"))
+    fleet.fault("esp32-node-02", "stopped")
+    fleet.advance("7m")
+    assert "2 Insufficient memory" in "\n".join(explain(fleet, "Deployment", "app")["problems"])
+
+
+def test_daemonset_names_the_selector_that_matches_no_node(fleet: Cluster) -> None:
+    start(fleet, DAEMONSETS, template=wasm_template(nodeSelector={"room": "attic"}))
+    assert explain(fleet, "DaemonSet", "app")["problems"] == [
+        "the nodeSelector room=attic matches no node; no node has the label room"
+    ]
+
+
+def test_daemonset_names_the_taint_of_its_only_node(upstream: Cluster) -> None:
+    upstream.patch("node/esp32-node-02", {"spec": {"taints": [{"key": "lab", "effect": "NoSchedule"}]}})
+    start(upstream, DAEMONSETS, template=wasm_template(nodeSelector={HOSTNAME: "esp32-node-02"}))
+    assert explain(upstream, "DaemonSet", "app")["problems"] == [
+        "no node is eligible: the pods do not tolerate the taint lab:NoSchedule"
+    ]
+
+
+def test_daemonset_names_the_affinity_that_matches_no_node(upstream: Cluster) -> None:
+    terms = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "room", "operator": "Exists"}]}]}
+    affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}
+    start(upstream, DAEMONSETS, template=wasm_template(affinity=affinity))
+    assert explain(upstream, "DaemonSet", "app")["problems"] == ["the required node affinity matches no node"]
+
+
+@pytest.mark.parametrize("strict", [False, True])
+@pytest.mark.parametrize(
+    ("labels", "expected"),
+    [({}, f"node desk has no label {HOSTNAME}"), ({HOSTNAME: "pc"}, f"node desk has the label {HOSTNAME}=pc")],
+    ids=["missing", "different"],
+)
+def test_daemonset_pod_and_node_all_name_the_hostname_label(strict: bool, labels: JsonObject, expected: str) -> None:
+    with Cluster(clock="virtual", nodes=0, strict=strict) as cluster:
+        cluster.client.create(NODES, "", node("desk", metadata={"labels": labels}))
+        start(cluster, DAEMONSETS)
+        (pending,) = cluster.list("pods")
+        for kind, name in [("DaemonSet", "app"), ("Pod", pending["metadata"]["name"]), ("Node", "desk")]:
+            status = explain(cluster, kind, name)
+            assert expected in status["problems"][0]
+            assert "nodes" not in status
+
+
+def test_pod_of_a_script_says_what_its_kubelet_has_to_do_next(fleet: Cluster) -> None:
+    fleet.client.create(NODES, "", node("desk"))
+    fleet.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
+    assert "the kubelet of node desk has not reported the pod's status" in explain(fleet, "Pod", "p")["problems"][0]
+
+    fleet.patch("pod/p", {"status": {"phase": "Running"}}, subresource="status")
+    assert "has not reported the pod's Ready condition" in explain(fleet, "Pod", "p")["problems"][0]
+
+    fleet.client.delete(PODS, "default", "p")
+    assert "waiting for the kubelet of node desk to stop it" in explain(fleet, "Pod", "p")["problems"][0]
+
+
+def test_pod_on_a_missing_node_says_so(upstream: Cluster) -> None:
+    upstream.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
+    assert "node desk does not exist" in explain(upstream, "Pod", "p")["problems"][0]
+
+
+def test_stopped_pod_names_the_finalizer_that_keeps_it(upstream: Cluster) -> None:
+    upstream.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}, finalizers=["example.com/keep"]))
+    upstream.client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 0})
+    assert explain(upstream, "Pod", "p")["problems"] == ["being deleted: waiting for finalizer example.com/keep"]
