@@ -10,6 +10,19 @@ permissions:
   contents: read
 
 jobs:
+  static:
+    name: Lint, types, layers and documentation
+    runs-on: ubuntu-latest
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.11"
+      - run: bash .ci/run static
+
   check:
     name: Python ${{ matrix.python }}
     runs-on: ubuntu-latest
@@ -38,7 +51,7 @@ jobs:
         run: echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
       - name: Take over the checkout, because root cannot write to another user's files in a user namespace
         run: chown -R 0:0 .
-      - run: bash .ci/run
+      - run: bash .ci/run tests
       - uses: actions/upload-artifact@v4
         with:
           name: dist-${{ matrix.python }}

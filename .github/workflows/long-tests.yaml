@@ -1,6 +1,6 @@
 name: Long tests
 
-# CI runs a sample of the crashes, fuzzed requests and soak rounds. This runs all of them.
+# CI runs a sample of the crashes, fuzzed requests and soak rounds. This runs all of them, and measures coverage.
 on:
   schedule:
     - cron: "17 3 * * *"
@@ -11,14 +11,22 @@ permissions:
 
 jobs:
   check:
+    name: ${{ matrix.name }}
     runs-on: ubuntu-latest
     container:
-      image: python:3.11
-      # The comparison with real shells creates namespaces and mounts.
-      options: --init --shm-size=1g --cap-add SYS_ADMIN --security-opt apparmor=unconfined
+      image: python:${{ matrix.python }}
+      # ci.yaml explains these options.
+      options: >-
+        --init --shm-size=1g --cap-add SYS_ADMIN --security-opt apparmor=unconfined
+        --security-opt seccomp=unconfined --security-opt systempaths=unconfined
     timeout-minutes: 120
-    env:
-      LONG_TESTS: "1"
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - {name: Long tests, python: "3.11", command: LONG_TESTS=1 PYTEST_TIMEOUT=3000 bash .ci/run tests}
+          # Before Python 3.14, measuring branches makes the tests several times slower.
+          - {name: Coverage, python: "3.14", command: bash .ci/run packages && bash .ci/coverage}
     steps:
       - uses: actions/checkout@v4
         with:
@@ -27,4 +35,13 @@ jobs:
         with:
           path: .tools
           key: tools-${{ hashFiles('tests/support/programs.py') }}
-      - run: bash .ci/run
+      - name: Allow unprivileged user namespaces, which the Ubuntu runner restricts
+        run: echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
+      - name: Take over the checkout, because root cannot write to another user's files in a user namespace
+        run: chown -R 0:0 .
+      - run: ${{ matrix.command }}
+      - uses: actions/upload-artifact@v4
+        if: ${{ !cancelled() && matrix.name == 'Coverage' }}
+        with:
+          name: coverage
+          path: build/coverage/missing.txt
