@@ -22,7 +22,7 @@ from kube32_controllers.kube32.eviction import build_eviction_actions, compute_e
 from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause
-from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time, parse_time
 from kube32_sim.apis.core.taints import NO_EXECUTE, NO_SCHEDULE, UNREACHABLE
 from kube32_sim.client import NODES
 from kube32_sim.client.runtime.controller import (
@@ -82,17 +82,15 @@ def _build_desired_taints(node: JsonObject, execute: bool, now: float) -> dict[s
     return taints
 
 
-def _get_toleration_start(taint: JsonObject | None, due: float, now: float) -> float:
+def _get_toleration_start(taint: JsonObject | None, due: float) -> float:
     """Return the time from which tolerationSeconds count, or infinity if there is no taint.
 
-    This is the taint's timeAdded, or `now` if that is missing. Because timeAdded is truncated to seconds, `due` (the
-    exact time for which the taint was scheduled) is returned instead if it falls in the same second.
+    This is the taint's timeAdded. Because that is truncated to seconds, `due` (the exact time for which the taint was
+    scheduled) is returned instead if it falls in the same second.
     """
     if taint is None:
         return inf
-    added = parse_optional_time(taint.get("timeAdded"))
-    if added is None:
-        return now
+    added = parse_time(taint["timeAdded"])
     return due if added < due < added + 1 else added
 
 
@@ -137,7 +135,7 @@ def reconcile_node(observed: NodeObservation, eviction_timeout: float, now: floa
     # An Unknown node without taints means that an earlier pass stopped before it recorded the event.
     if not unknown or not has_unreachable_taint(node):
         actions.append(build_status_event(node, "NodeNotReady", "Warning", " (lease not renewed)"))
-    added = _get_toleration_start(taints.get(NO_EXECUTE), due, now)
+    added = _get_toleration_start(taints.get(NO_EXECUTE), due)
     pod_actions, next_eviction = _plan_pod_actions(observed, added, now)
     requeue_at = next_eviction if NO_EXECUTE in taints else due
     return ReconcileResult((*actions, *pod_actions), None if requeue_at == inf else requeue_at)

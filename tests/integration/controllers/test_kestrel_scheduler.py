@@ -11,6 +11,7 @@ from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import NODES, PODS
+from kube32_sim.kestrel import selection
 from tests.integration.controllers.scheduler_harness import (
     CLASSES,
     HOSTNAME,
@@ -57,7 +58,10 @@ async def test_taint_blocks_pods_without_toleration(harness: SchedulerHarness) -
     assert await harness.node_of("p") == "n1"
 
 
-async def test_anti_affinity_spreads_pods_across_zones(harness: SchedulerHarness) -> None:
+@pytest.mark.parametrize("max_scan_nodes", [100, 0], ids=["scan", "vectorized"])
+async def test_anti_affinity_spreads_pods_across_zones(harness: SchedulerHarness, monkeypatch, max_scan_nodes) -> None:
+    monkeypatch.setattr(selection, "MAX_SCAN_NODES", max_scan_nodes)
+    monkeypatch.setattr(selection, "NUMPY_IMPORT_THRESHOLD", 0)
     await harness.node("n1", zone="a")
     await harness.node("n2", zone="a")
     await harness.node("n3", zone="b")

@@ -2,6 +2,7 @@
 
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.apis.kube32.migration import find_blockers, find_entry_point
 from kube32_sim.client import CHECKPOINTS, DEPLOYMENTS, EXPLANATIONS, NODES, PODS, Resource
 from tests.integration.kube32_api.helpers import (
@@ -171,3 +172,41 @@ async def test_pod_is_unmarked_if_server_stopped_right_after_completing_its_move
     await cluster.advance(5)
     pod = await cluster.client.get(PODS, "default", "p")
     assert (pod["spec"]["nodeName"], pod["metadata"].get("annotations")) == (CONTROL_PLANE, None)
+
+
+async def test_move_fails_if_target_contradicts_the_pods_selector(cluster):
+    await run_pod(cluster, wasm_pod(spec={"nodeSelector": {"kube32.io/board": "generic"}}))
+    status = await checkpoint(cluster, action="Move", target={"nodeSelector": {"kube32.io/board": "cardputer"}})
+    assert status["message"] == "no node fits: spec.target.nodeSelector contradicts the pod's nodeSelector"
+
+
+async def test_move_fails_without_a_scheduler():
+    async with Cluster(clock="virtual", controllers="*,-scheduler") as cluster:
+        await run_pod(cluster, wasm_pod(spec={"nodeName": WORKER}))
+        assert (await checkpoint(cluster, action="Move"))["message"] == "no node fits: the scheduler is disabled"
+
+
+@pytest.fixture
+async def stalled_move(cluster):
+    """The name of a Checkpoint that is moving the pod `p` to a board that has just lost power."""
+    await run_pod(cluster, wasm_pod())
+    await set_fault(cluster, WORKER, "stopped")
+    await checkpoint(cluster, 1, action="Move")
+    return (await names(cluster, CHECKPOINTS))[0]
+
+
+async def test_checkpoint_waits_while_its_pod_is_being_moved(cluster, stalled_move):
+    assert (await checkpoint(cluster))["phase"] == "Pending"
+
+
+async def test_move_fails_if_its_pod_is_deleted(cluster, stalled_move):
+    await cluster.client.delete(PODS, "default", "p")
+    await cluster.advance(1)
+    status = (await cluster.client.get(CHECKPOINTS, "default", stalled_move))["status"]
+    assert status["message"] == "the pod was changed or deleted during the move"
+
+
+async def test_failed_move_leaves_pod_to_the_scheduler_if_its_old_node_is_down(cluster, stalled_move):
+    await set_fault(cluster, CONTROL_PLANE, "stopped")
+    await cluster.advance(65)
+    assert "nodeName" not in (await cluster.client.get(PODS, "default", "p"))["spec"]

@@ -17,6 +17,7 @@ from tests.integration.kube32_api.helpers import (
     wasm_pod,
 )
 from tests.support import objects
+from tests.support.snapshots import load_objects
 
 PATH = f"{GROUP}/namespaces/default/devices"
 
@@ -165,3 +166,25 @@ async def test_device_is_created_for_detected_chip_and_later_marked_absent(clust
     await cluster.client.delete(DEVICES, "default", name)
     await cluster.advance(1)
     assert await names(cluster, DEVICES) == ["d"]
+
+
+async def test_foreign_pod_with_the_drivers_name_is_reported_and_kept(cluster):
+    await cluster.client.create(PODS, "default", wasm_pod("d-driver"))
+    await cluster.client.create(DEVICES, "default", device())
+    assert (await status_after(cluster, 5))["message"] == "pod d-driver already exists and is not owned by this Device"
+    assert await names(cluster, PODS) == ["d-driver"]
+
+
+async def test_invalid_device_from_a_snapshot_fails(cluster):
+    await load_objects(cluster, [{"apiVersion": "kube32.io/v1", "kind": "Device", **device(driver="other")}])
+    status = await status_after(cluster, 1)
+    assert status["phase"] == "Failed"
+    assert status["message"].startswith("spec.driver: ")
+
+
+async def test_names_of_detected_devices_are_shortened_and_stay_unique(cluster):
+    for number in (1, 2):
+        body = objects.node(f"{'n' * 60}{number}", metadata={"labels": {"i2c.kube32.io/0x77": "bus-0"}})
+        await cluster.client.create(NODES, "", body)
+    await cluster.advance(1)
+    assert [len(name) for name in await names(cluster, DEVICES)] == [63, 63]

@@ -8,7 +8,7 @@ import pytest
 from kube32_controllers.common.util.pod_control import compute_template_hash
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.client import DAEMONSETS, JOBS, NODES, PODS
+from kube32_sim.client import DAEMONSETS, EVENTS, JOBS, NODES, PODS
 from tests.integration.rules import jobs, workloads
 from tests.integration.rules.deployments import (
     HASH,
@@ -28,7 +28,7 @@ from tests.integration.rules.deployments import (
 from tests.integration.rules.environment import ClusterEnv, MakeEnv, condition, events_of, pods_of
 from tests.integration.rules.scheduling import add_node, patch_pod_status
 from tests.integration.rules.workloads import HOSTNAME, daemonset, get_daemonset, get_job, job
-from tests.support.objects import container, pod
+from tests.support.objects import container, pod, with_metadata, workload
 
 READY = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
 
@@ -179,3 +179,26 @@ async def test_job_counts_only_existing_pods_and_fails_at_once(make_env: MakeEnv
     await env.wait(1)
     assert jobs.conditions(await get_job(env)) == [("Failed", "True", *jobs.BACKOFF)]
     assert await pod_names(env) == [failed]
+
+
+async def test_daemonset_that_is_being_deleted_creates_no_pods(env: ClusterEnv) -> None:
+    await env.client.create(
+        DAEMONSETS, env.namespace, with_metadata(workload("agent"), finalizers=["example.com/hold"])
+    )
+    await env.client.delete(DAEMONSETS, env.namespace, "agent")
+    before = await pod_names(env)
+    await add_node(env, "new")
+    await env.wait(5)
+    assert await pod_names(env) == before
+
+
+async def test_large_scale_down_deletes_all_pods_but_limits_its_events(make_env: MakeEnv, monkeypatch) -> None:
+    monkeypatch.setattr("kube32_controllers.kube32.deployment.MAX_EVENTS", 2)
+    env = await make_env(nodes=0)
+    await create(env, deployment(5))
+    await env.wait(2)
+    await patch(env, {"spec": {"replicas": 0}})
+    await env.wait(2)
+    assert await pod_names(env) == []
+    reasons = [event["reason"] for event in (await env.client.list(EVENTS, env.namespace)).items]
+    assert reasons.count("SuccessfulDelete") == 2

@@ -5,6 +5,7 @@ import hashlib
 import pytest
 
 from kube32_sim.kestrel import run
+from kube32_sim.kestrel.operations import count_steps
 from tests.unit.kestrel.shorthand import LONG, UNSCHEDULABLE, last, node, pod, term
 
 INVALID = "error: invalid arguments"
@@ -213,3 +214,15 @@ def test_conflict_is_detected_for_5000_digit_index():
 def test_limit_below_5000_digit_request_is_invalid():
     spec = {"requests": {"cpu": 10**5000, "mem": 0}, "limits": {"cpu": 1}}
     assert run([["submit", "p", spec]]) == ["error: invalid pod spec"]
+
+
+@pytest.mark.parametrize(("operation", "steps"), [(nodes(), 3), (pods(), 12), (pods(count=0), 1), (["events", 5], 1)])
+def test_progress_adds_up_to_the_predicted_steps(operation, steps):
+    progress = []
+    run([operation], progress.append)
+    assert sum(progress) == steps
+    assert count_steps([operation]) == steps
+
+
+def test_invalid_operation_is_predicted_as_one_step():
+    assert count_steps([nodes(cpu=""), 7]) == 2

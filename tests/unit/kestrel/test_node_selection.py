@@ -6,7 +6,7 @@ from collections import Counter
 import pytest
 
 from kube32_sim.kestrel import columns, ranking, selection
-from kube32_sim.kestrel.filters import evaluate_node
+from kube32_sim.kestrel.filters import REASON_NODE_NAME, REASON_NODE_SELECTOR, evaluate_node
 from kube32_sim.kestrel.models import Node, Request, ResourceCheck, Taint, Toleration
 from kube32_sim.kestrel.nodes import NodeTable
 from kube32_sim.kestrel.policies import KESTREL
@@ -182,3 +182,33 @@ def test_ranking_rebuilds_after_journal_is_trimmed():
     table.reserve(table.nodes["n0000"], (1000, 0))
     assert cached.get_best()[1].name == "n0001"
     assert cached.count_rejections() == {"Insufficient cpu": 1}
+
+
+def test_ranking_discards_outdated_scores():
+    table = table_of(2)
+    cached = ranking.Ranking(table, request_for(1, 1))
+    for _ in range(200):
+        for change in (table.reserve, table.release):
+            change(table.nodes["n0001"], (500, 0))
+            assert cached.count_rejections() == {}
+    assert len(cached._heap) < 100
+
+
+def test_requests_that_never_repeat_do_not_fill_the_caches(use_strategy):
+    use_strategy(RANKED)
+    table = table_of(3)
+    picker, vectorized = NodePicker(table), columns.NodeColumns(table)
+    vectorized.refresh()
+    for number in range(3000):
+        picker.choose(request_for(0, number))
+        vectorized.compute_static_feasibility_mask(request_for(1, 1)._replace(selector=(("disk", str(number)),)))
+    assert len(picker._stats) <= selection.MAX_TRACKED_REQUESTS
+    assert len(vectorized._static_masks) <= columns.MAX_CACHED_MASKS
+    assert len(vectorized._label_masks) <= columns.MAX_CACHED_MASKS
+
+
+@ALL_STRATEGIES
+def test_node_name_is_checked_before_the_selector(strategy, use_strategy):
+    use_strategy(strategy)
+    request = request_for(1, 1)._replace(node_name="n0001", selector=(("disk", "ssd"),))
+    assert NodePicker(table_of(200)).count_rejections(request) == {REASON_NODE_NAME: 199, REASON_NODE_SELECTOR: 1}
