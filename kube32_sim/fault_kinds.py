@@ -29,8 +29,9 @@ class FaultKind(NamedTuple):
 
 
 NodeFaultName: TypeAlias = (
-    Annotated[Literal["partitioned"], FaultKind(silences_node=True)]
-    | Annotated[Literal["stopped"], FaultKind(silences_node=True)]
+    Annotated[Literal["partitioned"], FaultKind("DURATION", limits=("1s", "720h"), silences_node=True)]
+    | Annotated[Literal["stopped"], FaultKind("DURATION", limits=("1s", "720h"), silences_node=True)]
+    | Annotated[Literal["flapping"], FaultKind("PERIOD", default="20s", limits=("5s", "24h"), silences_node=True)]
     | Annotated[Literal["brownout"], FaultKind("INTERVAL", default="1m", limits=("10s", "24h"))]
     | Annotated[Literal["slow"], FaultKind("DELAY", default="5s", limits=("1ms", "1h"))]
     | Annotated[Literal["memory-pressure"], FaultKind(needs_linux=True)]
@@ -89,10 +90,19 @@ def format_fault_syntax(kinds: Mapping[str, FaultKind]) -> str:
         if not kind.needs_value:
             forms.append(name)
         if kind.parameter:
-            details = f" ({' to '.join(kind.limits)}, default {kind.default})" if kind.limits else ""
+            default = f", default {kind.default}" if kind.default else ""
+            details = f" ({' to '.join(kind.limits)}{default})" if kind.limits else ""
             forms.append(f"{name}:{kind.parameter}{details}")
     return f"{', '.join(forms[:-1])} and {forms[-1]}"
 
 
 NODE_FAULT_SYNTAX = format_fault_syntax(NODE_FAULTS)
 POD_FAULT_SYNTAX = format_fault_syntax(POD_FAULTS)
+
+
+def explain_invalid_node_fault(text: str, choices: str = NODE_FAULT_SYNTAX) -> str:
+    """Return the allowed range if only the duration of an invalid node fault is wrong, or else list `choices`."""
+    name = text.partition(":")[0]
+    if (kind := NODE_FAULTS.get(name)) and kind.limits:
+        return f"must have a duration from {' to '.join(kind.limits)}, as in {name}:{kind.default or '2m'}"
+    return f"must be one of {choices}"

@@ -9,6 +9,7 @@ from __future__ import annotations
 from kube32_controllers.common.event_ttl import EventTTLController
 from kube32_controllers.common.garbage_collector import GarbageCollector
 from kube32_controllers.common.namespace import UPSTREAM_DELAY, NamespaceController
+from kube32_controllers.common.node_fault import NodeFaultController
 from kube32_controllers.common.pod_garbage_collector import CHECK_PERIOD, PodGarbageCollector
 from kube32_controllers.common.resource_quota import ResourceQuotaController
 from kube32_controllers.common.serviceaccount import ServiceAccountController, ServiceAccountTokenController
@@ -47,6 +48,7 @@ from kube32_sim.apis.csi import MIGRATED_SOURCES
 from kube32_sim.apis.kube32 import GROUP as KUBE32_GROUP
 from kube32_sim.apis.kube32 import I2C_DEVICES, I2C_LABEL_PREFIX
 from kube32_sim.apis.networking import SERVICE_CIDR_FINALIZER
+from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client.runtime.controller import Controller
 from kube32_sim.cluster.controller_descriptor import (
     ControllerContext,
@@ -344,6 +346,12 @@ CONTROLLERS = (
         create=lambda context: EventTTLController(),
         interval=lambda context: EVENT_TTL_INTERVAL,
         enabled=Enabled.ALWAYS,  # upstream, kube-apiserver expires Events
+    ),
+    ControllerDescriptor(
+        name="node-fault",
+        create=lambda context: NodeFaultController(),
+        triggers={NODES: (FAULT.encode(),)},
+        enabled=Enabled.ALWAYS,  # Faults belong to the simulated hardware, so they also work without a control plane.
     ),
     ControllerDescriptor(
         name="scheduler",

@@ -29,7 +29,7 @@ from kube32_sim.apiserver.registry.write import KindHook
 from kube32_sim.cluster.dependencies import ClusterDependencies
 from kube32_sim.cluster.profile import Profile
 from kube32_sim.cluster.wiring import build_admission_config, register_metrics_api
-from kube32_sim.features.boards.external_faults import UnsupportedFaultHook
+from kube32_sim.features.boards.external_faults import NodeFaultHook
 from kube32_sim.features.boards.lease_warning import LeaseWarningHook
 from kube32_sim.features.boards.pod_warnings import PodWarningHook
 from kube32_sim.features.boards.workload_counts import WorkloadCountHook
@@ -143,7 +143,7 @@ def _attach_features(registry: Registry, profile: Profile) -> None:
 
 
 def _build_board_hooks(profile: Profile, deps: ClusterDependencies, *, has_scheduler: bool) -> list[KindHook]:
-    hooks: list[KindHook] = [UnsupportedFaultHook(ignores_pressure=profile.api.lenient and has_scheduler)]
+    hooks: list[KindHook] = [NodeFaultHook(ignores_pressure=profile.api.lenient and has_scheduler)]
     if profile.api.warn_about_boards and profile.has_controllers:
         blobs = BlobStore(deps.store, deps.clock, deps.ids)
         hooks.append(PodWarningHook(deps.store, blobs, has_scheduler=has_scheduler))

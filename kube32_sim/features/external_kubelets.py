@@ -15,7 +15,7 @@ from math import ceil, inf
 from kube32_controllers.common.node_monitor import NodeMonitorBase, is_marked_unknown, is_self_reported
 
 from kube32_sim.apimachinery.group_resources import LEASES, NODES
-from kube32_sim.apimachinery.meta import find_condition, get_name, get_nested
+from kube32_sim.apimachinery.meta import find_condition, get_annotations, get_name, get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, RealClock, parse_optional_time
@@ -25,7 +25,7 @@ from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apimachinery.util.ticking_clock import TickingClock
 from kube32_sim.apimachinery.util.timers import Callback
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, is_node_ready
-from kube32_sim.apis.sim.annotations import get_node_fault
+from kube32_sim.apis.sim.annotations import FAULT, get_fault_period, get_node_fault, get_reconnect_time
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.storage.interface import Store
 
@@ -64,6 +64,12 @@ def _is_reading_of(timestamp: float, now: float, delay: float = 0.0) -> bool:
     """Return whether a clock that shows `now` gave `timestamp` at most `delay` seconds ago, at its precision."""
     precision = 1.0 if timestamp.is_integer() else 0.001
     return 0 <= now - timestamp + 1e-6 < precision + delay
+
+
+def _is_flapping_off(old: JsonObject, new: JsonObject) -> bool:
+    """Return whether a write ends a period in which a flapping node was online."""
+    period = get_fault_period(old)
+    return period is not None and period.is_online and get_node_fault(new).silences_node
 
 
 class ExternalKubelets(KindHook):
@@ -113,6 +119,9 @@ class ExternalKubelets(KindHook):
         name = get_name(write.obj)
         if monitor is None or write.request.dry_run or monitor.has_local_kubelet(name):
             return
+        # A kubelet that works would have renewed its Lease until its flapping node went offline, even in skipped time.
+        if write.old and _is_flapping_off(write.old, write.obj) and self.is_alive(write.old):
+            self._credited_times[name] = self._clock.now()
         old, new = _get_heartbeat_timestamps(write, monitor)
         time = parse_optional_time(new)
         # A node's timeout starts when it registers. While the cluster's clock is paused, a timestamp that is read from
@@ -210,7 +219,7 @@ class ExternalKubelets(KindHook):
         """Say how a script avoids the failure of its node, or return "" if the clock cannot have caused it."""
         monitor = self._monitor
         name = get_name(node)
-        if monitor is None or monitor.has_local_kubelet(name) or get_node_fault(node).kind:
+        if monitor is None or monitor.has_local_kubelet(name) or FAULT in get_annotations(node):
             return ""
         timeout = format_duration(monitor.get_timeout(node))
         if self._repeats_renew_time.get(name):
@@ -287,13 +296,33 @@ class ExternalKubelets(KindHook):
             self._seen_in_jump = set()
             try:
                 if seconds > 0 and isinstance(self._clock, TickingClock):
-                    await self._wait_for_evidence(self._clock, seconds)
+                    seconds = await self._gather_evidence(self._clock, seconds)
                 return await self._clock.advance(seconds)
             finally:
                 self._end_jump(warn)
 
-    async def _wait_for_evidence(self, clock: TickingClock, seconds: float) -> None:
+    async def _gather_evidence(self, clock: TickingClock, seconds: float) -> float:
+        """Wait for the evidence that a jump needs, and return the seconds of the jump that are left.
+
+        A kubelet that a timed or flapping fault has cut off can give evidence only once it is online again. The clock
+        is therefore advanced to that time first.
+        """
         since = self._real.monotonic()
+        await self._wait_for_evidence(clock, seconds, since)
+        if not self._last_heartbeats and not self._recovery_deadlines:
+            return seconds
+        await clock.settle()  # This starts the period of a fault that has just been injected.
+        nodes = (self._store.get(NODES, name) for name in self._last_heartbeats | self._recovery_deadlines)
+        times = [stored.summarize(get_reconnect_time) for stored in nodes if stored is not None]
+        # Round the times up, so that the nodes which got their fault from one command share a wait.
+        for time in sorted({ceil(time) for time in times if time < inf}):
+            if (step := max(0.0, time - clock.now())) < seconds:
+                await clock.advance(step)
+                seconds -= step
+                await self._wait_for_evidence(clock, seconds, since)
+        return seconds
+
+    async def _wait_for_evidence(self, clock: TickingClock, seconds: float, since: float) -> None:
         if self.get_unproven_expiry(since) <= clock.now() + seconds:
             self._driver.set_ceiling(clock.now())
             await clock.settle()  # This also starts the kubelets of nodes that have just been imported.
@@ -306,7 +335,10 @@ class ExternalKubelets(KindHook):
 
     def _end_jump(self, warn: Callable[[Sequence[str]], None] | None) -> None:
         if isinstance(self._clock, TickingClock):
-            self._credited_times.update(dict.fromkeys(self._seen_in_jump or (), self._clock.now()))
+            for name in self._seen_in_jump or ():
+                # A flapping node may have gone offline again since its heartbeat.
+                if (stored := self._store.get(NODES, name)) is None or self._may_be_alive(stored.get_object()):
+                    self._credited_times[name] = self._clock.now()
             self._driver.set_ceiling(inf)
         self._seen_in_jump = None
         self.wait_notice = ""

@@ -35,7 +35,7 @@ def has_simulated_kubelet(node: JsonObject) -> bool:
 def find_fault_obstacle(node: JsonObject, fault: NodeFault) -> str:
     """Return why a node cannot be given a fault, or "" if it can."""
     if not fault.silences_node and not has_simulated_kubelet(node):
-        return "the simulator does not run this node's kubelet, so only stopped and partitioned are supported"
+        return "the simulator does not run this node's kubelet, so only stopped, partitioned and flapping are supported"
     if fault.kind in LINUX_FAULT_KINDS and reports_free_resources(node):
         return "it is a board, and kube32's kubelet neither evicts pods nor shuts down gracefully; use a Linux node"
     return ""

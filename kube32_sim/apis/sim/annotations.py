@@ -12,6 +12,7 @@ from typing import Any, Literal, NamedTuple, cast
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import format_rfc3339_micro, parse_optional_time
 from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.fault_kinds import (
     NODE_FAULT_SYNTAX,
@@ -33,6 +34,7 @@ LOG = PREFIX + "log"
 CPU_USAGE = PREFIX + "cpu-usage"
 MEMORY_USAGE = PREFIX + "memory-usage"
 FAULT = PREFIX + "fault"
+FAULT_PERIOD = PREFIX + "fault-period"  # on a Node: see `FaultPeriod`
 BOARD_DEFINITION = PREFIX + "board-definition"  # fields of a user-defined board type, as JSON
 RUNS_AS = PREFIX + "runs-as"  # node type used to simulate an imported node (see `kubelet.takeover.imported_nodes`)
 ALLOWED_UNSAFE_SYSCTLS = PREFIX + "allowed-unsafe-sysctls"  # on a Node: the kubelet flag of the same name
@@ -72,7 +74,7 @@ class NodeFault(NamedTuple):
 
     Attributes:
         kind: Empty for a healthy node.
-        seconds: The interval between resets for `brownout`, the added delay for `slow`, and otherwise 0.
+        seconds: The duration after the colon, as in `slow:5s`, or else its default, or else 0.
     """
 
     kind: NodeFaultName | Literal[""] = ""
@@ -102,10 +104,52 @@ def parse_fault(text: str) -> NodeFault | None:
     return NodeFault(kind, seconds) if minimum <= seconds <= maximum else None
 
 
+class FaultPeriod(NamedTuple):
+    """The current period of a timed or flapping fault, which the `node-fault` controller records on the Node.
+
+    Attributes:
+        fault: The value of the fault annotation. If a user changes that, the period no longer applies.
+        end: The Unix time at which the node goes online or offline.
+    """
+
+    fault: str
+    is_online: bool
+    end: float
+
+    @property
+    def state(self) -> str:
+        return "online" if self.is_online else "offline"
+
+    def format(self) -> str:
+        return f"{self.fault} {self.state} until {format_rfc3339_micro(self.end)}"
+
+
+def get_fault_period(node: JsonObject) -> FaultPeriod | None:
+    """Return the current period of a node's fault, or None if the fault is not timed or has only just been set."""
+    annotations = get_annotations(node)
+    match annotations.get(FAULT_PERIOD, "").split():
+        case [fault, state, "until", time] if fault == annotations.get(FAULT) and (end := parse_optional_time(time)):
+            return FaultPeriod(fault, state == "online", end)
+    return None
+
+
+def get_reconnect_time(node: JsonObject) -> float:
+    """Return the Unix time at which a node that a fault has cut off goes online by itself, or infinity."""
+    period = get_fault_period(node)
+    return math.inf if period is None or period.is_online else period.end
+
+
 def get_node_fault(node: JsonObject) -> NodeFault:
-    """Return the fault in a Node's annotation, or NO_FAULT if it is missing or invalid."""
+    """Return the fault that affects a node now, or NO_FAULT if its annotation is missing or invalid.
+
+    A flapping node has either `partitioned` or no fault. The duration of a timed fault is left out.
+    """
     text = get_annotations(node).get(FAULT, "")
-    return (parse_fault(text) if text else None) or NO_FAULT
+    fault = (parse_fault(text) if text else None) or NO_FAULT
+    if fault.kind == "flapping":
+        period = get_fault_period(node)
+        return NO_FAULT if period and period.is_online else NodeFault("partitioned")
+    return NodeFault(fault.kind) if fault.silences_node else fault
 
 
 class PodFault(NamedTuple):
@@ -178,6 +222,7 @@ KNOWN_ANNOTATIONS: Mapping[str, Mapping[str, ValueRule]] = {
     },
     "Node": {
         FAULT: ValueRule(lambda text: parse_fault(text) is not None, f"not one of {NODE_FAULT_SYNTAX}"),
+        FAULT_PERIOD: ValueRule(bool, "not the period of a fault"),
         BOARD_DEFINITION: ValueRule(bool, "not a board definition"),
         RUNS_AS: ValueRule(bool, "not a node type or a list of resource amounts"),
         ALLOWED_UNSAFE_SYSCTLS: ValueRule(bool, "not a list of sysctls such as net.core.somaxconn,kernel.msg*"),

@@ -16,7 +16,7 @@ def add_parser(commands: Commands) -> None:
             "Kill a container as if it had run out of memory": "pod web oom",
             "Disconnect a node": "node esp32-node-01 partitioned",
             "Inject the API errors defined in a file": "set flaky.yaml",
-            "Stop injecting API errors": "clear",
+            "Remove all API and node faults": "clear",
         },
     )
     actions = add_action_subparsers(parser)
@@ -53,14 +53,20 @@ def _add_node_fault_action(actions: Commands) -> None:
         "node",
         "Inject or clear a fault on nodes",
         aliases=["board"],
-        usage="NODE... FAULT [OPTION]...",
+        usage="(NODE... | -l SELECTOR) FAULT [OPTION]...",
         examples={
             "Reset two nodes every 20 seconds": "esp32-node-01 esp32-node-02 brownout:20s",
+            "Cut the power of a node for two minutes": "esp32-node-02 stopped:2m",
+            "Give all Cardputers unreliable Wi-Fi": "-l kube32.io/board=cardputer flapping",
             "Clear the fault": "esp32-node-01 esp32-node-02 none",
         },
     )
     node.add_argument("nodes", nargs="+", metavar="NODE", help="Name of a node.")
-    node.add_argument("fault", metavar="FAULT", help=f"One of {NODE_FAULT_SYNTAX}, or none to clear the fault.")
+    fault = node.add_argument("fault", metavar="FAULT", help=f"One of {NODE_FAULT_SYNTAX}, or none to clear the fault.")
+    # With a selector, argparse takes the fault for a node. Making NODE optional instead would keep Python 3.11 from
+    # accepting an option between the two.
+    fault.required = False
+    node.add_argument("-l", "--selector", metavar="SELECTOR", help="Select the nodes by label, as in kubectl.")
 
 
 def _add_api_fault_actions(actions: Commands) -> None:
@@ -77,15 +83,15 @@ def _add_api_fault_actions(actions: Commands) -> None:
         add_action(
             actions,
             "show",
-            "Show the active API faults and how often each was injected",
+            "Show the active API and node faults",
             usage="[OPTION]...",
-            examples={"List the active API faults": "", "Print them as YAML": "-o yaml"},
+            examples={"List the active faults": "", "Print them as YAML": "-o yaml"},
         )
     )
     add_action(
         actions,
         "clear",
-        "Stop injecting API errors",
+        "Stop injecting API errors, and heal all nodes",
         usage="[OPTION]...",
-        examples={"Remove all API faults; node faults are not affected": ""},
+        examples={"Remove all API and node faults": ""},
     )

@@ -7,17 +7,19 @@ from collections.abc import Callable, Coroutine
 from pathlib import Path
 
 from kube32_sim.apimachinery.errors import ApiError, invalid
+from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apimachinery.util.special_files import read_with_timeout
 from kube32_sim.apimachinery.util.terminal import format_table, pluralize
 from kube32_sim.apis.sim import API_VERSION, GROUP
-from kube32_sim.apis.sim.annotations import parse_fault, parse_pod_fault
+from kube32_sim.apis.sim.annotations import FAULT, get_fault_period, parse_fault, parse_pod_fault
 from kube32_sim.cli.commands.output import format_document, write_stdout
 from kube32_sim.cli.commands.requests import call_server
 from kube32_sim.client import FAULT_SCENARIOS, NODES, Client
 from kube32_sim.client.kubeconfig import Access, find_access
-from kube32_sim.fault_kinds import NODE_FAULT_SYNTAX, POD_FAULT_SYNTAX
-from kube32_sim.features.faults.inject import FaultError, inject_node_fault, inject_pod_fault
+from kube32_sim.fault_kinds import NODE_FAULT_SYNTAX, POD_FAULT_SYNTAX, explain_invalid_node_fault
+from kube32_sim.features.faults.inject import FaultError, inject_node_fault, inject_pod_fault, select_nodes
 from kube32_sim.options import CommandError, OptionError
 from kube32_sim.options.stdin import read_stdin
 
@@ -50,21 +52,42 @@ def _explain_error(server: str, error: ApiError) -> str:
 
 
 def _build_node_fault_call(parsed: argparse.Namespace) -> ClientCall:
-    fault = parsed.fault
-    names = list(dict.fromkeys(parsed.nodes))
+    *names, fault = parsed.nodes if parsed.fault is None else [*parsed.nodes, parsed.fault]
+    if names and parsed.selector is not None:
+        raise OptionError("NODE and --selector cannot be combined; use one of them")
+    if not names and not parsed.selector:
+        raise OptionError("the following arguments are required: NODE or --selector, and FAULT")
     if fault != NONE and parse_fault(fault) is None:
-        raise OptionError(f'invalid value "{fault}" for FAULT: must be one of {NONE}, {NODE_FAULT_SYNTAX}')
+        problem = explain_invalid_node_fault(fault, f"{NONE}, {NODE_FAULT_SYNTAX}")
+        raise OptionError(f'invalid value "{fault}" for FAULT: {problem}')
 
     async def call(client: Client) -> str:
         await client.list(FAULT_SCENARIOS)  # fails on a real cluster, whose nodes would ignore the annotation
+        if parsed.selector:
+            return await _set_node_faults(client, await select_nodes(client, parsed.selector), fault)
         existing = {node["metadata"]["name"] for node in (await client.list(NODES)).items}
-        missing = [name for name in names if name not in existing]
+        missing = [name for name in dict.fromkeys(names) if name not in existing]
         if missing:
             raise CommandError(f"node not found: {', '.join(missing)}; nothing was changed")
-        await inject_node_fault(client, names, None if fault == NONE else fault)
-        return "".join(f"node/{name} {'healed' if fault == NONE else fault}\n" for name in names)
+        return await _set_node_faults(client, list(dict.fromkeys(names)), fault)
 
     return call
+
+
+async def _set_node_faults(client: Client, names: list[str], fault: str) -> str:
+    await inject_node_fault(client, names, None if fault == NONE else fault)
+    return "".join(f"node/{name} {'healed' if fault == NONE else fault}\n" for name in names)
+
+
+async def _list_node_faults(client: Client) -> list[dict[str, str]]:
+    faults = []
+    for node in (await client.list(NODES)).items:
+        if fault := get_annotations(node).get(FAULT):
+            state = "active" if parse_fault(fault) else "invalid"
+            if period := get_fault_period(node):
+                state = f"{period.state} until {format_rfc3339(period.end)}"
+            faults.append({"node": get_name(node), "fault": fault, "state": state})
+    return faults
 
 
 def _build_pod_fault_call(parsed: argparse.Namespace) -> ClientCall:
@@ -110,12 +133,16 @@ def _load_scenario(file: str) -> JsonObject:
     return {"apiVersion": API_VERSION, "kind": "FaultScenario", "metadata": metadata, "spec": obj["spec"]}
 
 
-def _build_show_scenario_call(parsed: argparse.Namespace) -> ClientCall:
+def _build_show_call(parsed: argparse.Namespace) -> ClientCall:
     async def call(client: Client) -> str:
         scenarios = (await client.list(FAULT_SCENARIOS)).items
-        if scenarios:
-            return _render({"apiVersion": API_VERSION, "kind": "FaultScenario", **scenarios[0]}, parsed.output)
-        return NO_FAULTS_MESSAGE if not parsed.output else _render(_EMPTY_LIST, parsed.output)
+        node_faults = await _list_node_faults(client)
+        obj = {"apiVersion": API_VERSION, "kind": "FaultScenario", **scenarios[0]} if scenarios else _EMPTY_LIST
+        if parsed.output:
+            return format_document({**obj, "nodeFaults": node_faults} if node_faults else obj, parsed.output)
+        text = _render(obj, "") if scenarios else NO_FAULTS_MESSAGE
+        rows = [("NODE", "FAULT", "STATE"), *(tuple(fault.values()) for fault in node_faults)]
+        return "\n".join([*format_table(rows), "", text]) if node_faults else text
 
     return call
 
@@ -123,14 +150,15 @@ def _build_show_scenario_call(parsed: argparse.Namespace) -> ClientCall:
 _EMPTY_LIST: JsonObject = {"apiVersion": API_VERSION, "kind": "FaultScenarioList", "metadata": {}, "items": []}
 
 
-def _build_clear_scenario_call(parsed: argparse.Namespace) -> ClientCall:
+def _build_clear_call(parsed: argparse.Namespace) -> ClientCall:
     async def call(client: Client) -> str:
         try:
             await client.delete(FAULT_SCENARIOS, "", NAME)
         except ApiError as error:
             if error.reason != "NotFound" or not error.details:
                 raise
-        return NO_FAULTS_MESSAGE
+        names = [fault["node"] for fault in await _list_node_faults(client)]
+        return await _set_node_faults(client, names, NONE) + NO_FAULTS_MESSAGE
 
     return call
 
@@ -139,8 +167,8 @@ _ACTIONS = {
     "pod": _build_pod_fault_call,
     "node": _build_node_fault_call,
     "set": _build_set_scenario_call,
-    "show": _build_show_scenario_call,
-    "clear": _build_clear_scenario_call,
+    "show": _build_show_call,
+    "clear": _build_clear_call,
 }
 
 

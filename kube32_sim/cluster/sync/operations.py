@@ -56,7 +56,7 @@ from kube32_sim.cluster.sync.wait import (
     poll_real_time,
 )
 from kube32_sim.fault_kinds import ApiFaultName, NodeFaultName, PodFaultName
-from kube32_sim.features.faults.inject import inject_node_fault, inject_pod_fault
+from kube32_sim.features.faults.inject import inject_node_fault, inject_pod_fault, select_nodes
 from kube32_sim.features.faults.named import build_rule
 from kube32_sim.features.faults.scenario import VERBS, Verb
 from kube32_sim.features.request_log import ClientRequest
@@ -359,6 +359,7 @@ class ClusterOperations:
         *,
         container: str = "",
         namespace: str = DEFAULT_NAMESPACE,
+        labels: str = "",
     ) -> None:
         """Make a node or a pod fail, as in `fault("pod/web", "oom")`.
 
@@ -366,18 +367,22 @@ class ClusterOperations:
 
         - `stopped` powers the node off.
         - `partitioned` leaves the node running, but cuts it off from the API server.
+        - `flapping` partitions the node for 20 seconds, connects it for as long, and repeats that.
         - `brownout` resets the node repeatedly.
         - `slow` makes the node respond late.
         - `memory-pressure` and `disk-pressure` make a Linux node run low on memory or disk space.
         - `shutdown` shuts a Linux node down gracefully.
 
+        With a duration, as in `fault("esp32-node-02", "stopped", "2m")`, `stopped` and `partitioned` end by themselves.
+
         Args:
             target: The name of a node, or a pod such as `pod/web`.
             fault: One of the faults above.
-            value: The exit code for `crash`, the delay for `slow`, or the time between resets for `brownout`. Write a
-                time as a string such as `"30s"`.
+            value: The exit code for `crash`, the duration of `stopped` or `partitioned`, the period of `flapping`, the
+                delay for `slow`, or the time between resets for `brownout`. Write a time as a string such as `"30s"`.
             container: The container for `crash` and `oom`. Defaults to the pod's default container, as in kubectl.
             namespace: The pod's namespace.
+            labels: Selects nodes by label, as in `fault("nodes", "flapping", labels="room=barn")`.
 
         Raises:
             ValueError: The fault is invalid or does not apply, such as `oom` for a pod that is not running.
@@ -388,14 +393,14 @@ class ClusterOperations:
             )
         if "/" in fault:
             raise UsageValueError(f"invalid fault {fault!r}: the target comes first, and the fault second")
-        await self._set_fault(target, _join_fault(fault, value), container, namespace)
+        await self._set_fault(target, _join_fault(fault, value), labels, container, namespace)
 
-    async def heal(self, node: str) -> None:
-        """Remove the injected fault from a node."""
-        await self._set_fault(node, None)
+    async def heal(self, node: str, *, labels: str = "") -> None:
+        """Remove the injected fault from a node, or from several, as in `heal("nodes", labels="room=barn")`."""
+        await self._set_fault(node, None, labels)
 
     async def _set_fault(
-        self, target: str, fault: str | None, container: str = "", namespace: str = DEFAULT_NAMESPACE
+        self, target: str, fault: str | None, labels: str, container: str = "", namespace: str = DEFAULT_NAMESPACE
     ) -> None:
         if not isinstance(target, str):
             raise UsageTypeError(
@@ -404,6 +409,11 @@ class ClusterOperations:
         await self._wait_until_idle()
         # The client is not strict, so that a full store accepts faults.
         client = self.cluster.client.with_identity(FIELD_MANAGER, warn=self._warn)
+        if labels:
+            if target not in ("node", "nodes") or container:
+                raise UsageValueError('labels selects nodes, so the target must be "nodes", without a container')
+            await inject_node_fault(client, await select_nodes(client, labels), fault)
+            return
         reference = self._parse_reference(target if "/" in target else f"node/{target}", namespace)
         kind = reference.resource_type.kind
         if kind == "Pod" and fault is not None:

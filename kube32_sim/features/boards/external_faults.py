@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, find_fault_obstacle, has_simulated_kubelet
-from kube32_sim.apis.sim.annotations import FAULT, get_node_fault, parse_fault
+from kube32_sim.apis.sim.annotations import FAULT, FAULT_PERIOD, get_node_fault, parse_fault
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext, read_body
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.apiserver.registry.write import KindHook, Write
@@ -26,7 +26,7 @@ SenderFinder = Callable[[Store, RequestContext], Awaitable[str]]
 """Returns the node whose kubelet sent a request, or "" if another client may have sent it."""
 
 
-class UnsupportedFaultHook(KindHook):
+class NodeFaultHook(KindHook):
     """Hook that rejects the faults that a node's kubelet cannot carry out, and warns if the scheduler ignores one."""
 
     def __init__(self, *, ignores_pressure: bool) -> None:
@@ -34,6 +34,13 @@ class UnsupportedFaultHook(KindHook):
 
     def applies_to(self, resource_type: ResourceType) -> bool:
         return resource_type.group_resource == NODES
+
+    def prepare(self, write: Write) -> None:
+        """Keep a flapping node's fault when its script, while it is online, replaces the Node's status and metadata."""
+        old = get_annotations(write.old) if write.old and write.request.subresource == "status" else {}
+        if FAULT in old and FAULT_PERIOD in old and FAULT not in get_annotations(write.obj):
+            annotations = {**get_annotations(write.obj), FAULT: old[FAULT], FAULT_PERIOD: old[FAULT_PERIOD]}
+            write.obj["metadata"] = {**write.obj["metadata"], "annotations": annotations}
 
     async def commit(self, write: Write) -> None:
         text = get_annotations(write.obj).get(FAULT)

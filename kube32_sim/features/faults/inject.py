@@ -10,9 +10,9 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 from kube32_sim.apis.core.node_state import find_fault_obstacle, has_simulated_kubelet, reports_free_resources
 from kube32_sim.apis.core.pod.state import get_default_container, is_critical, is_finished, list_running_containers
-from kube32_sim.apis.sim.annotations import FAULT, get_node_fault, parse_fault, parse_pod_fault
+from kube32_sim.apis.sim.annotations import FAULT, FAULT_PERIOD, get_node_fault, parse_fault, parse_pod_fault
 from kube32_sim.client import NODES, PODS, Client, find_object
-from kube32_sim.fault_kinds import NODE_FAULT_SYNTAX, POD_FAULT_SYNTAX
+from kube32_sim.fault_kinds import POD_FAULT_SYNTAX, explain_invalid_node_fault
 
 MAX_CONFLICTS = 10
 
@@ -21,8 +21,16 @@ class FaultError(UsageValueError):
     """A fault is invalid or does not apply to its target. Nothing was changed."""
 
 
+async def select_nodes(client: Client, selector: str) -> list[str]:
+    """Return the names of the nodes that match a label selector. Raise FaultError if there are none."""
+    nodes = (await client.list(NODES, label_selector=selector)).items
+    if not nodes:
+        raise FaultError(f'no node matches the selector "{selector}"; see `kubectl get nodes --show-labels`')
+    return [get_name(node) for node in nodes]
+
+
 async def inject_node_fault(client: Client, names: Sequence[str], text: str | None) -> None:
-    """Give nodes a fault such as `stopped`, or remove their faults if `text` is None.
+    """Give nodes a fault such as `stopped`, or remove their faults if `text` is None. A timed fault starts over.
 
     Raises:
         FaultError: The fault is invalid, or one of the nodes does not support it.
@@ -32,13 +40,13 @@ async def inject_node_fault(client: Client, names: Sequence[str], text: str | No
     if text is not None and parse_pod_fault(text):
         raise FaultError(f"{text} is a fault of pods; name the target as pod/NAME")
     if text is not None and fault is None:
-        raise FaultError(f"invalid fault {text!r}: must be one of {NODE_FAULT_SYNTAX}")
+        raise FaultError(f"invalid fault {text!r}: {explain_invalid_node_fault(text)}")
     for name in names:
         node = await client.get(NODES, "", name)
         if fault is not None and (obstacle := find_fault_obstacle(node, fault)):
             raise FaultError(f"cannot inject {text} into node {name}: {obstacle}")
     for name in names:
-        await client.patch(NODES, "", name, {"metadata": {"annotations": {FAULT: text}}})
+        await client.patch(NODES, "", name, {"metadata": {"annotations": {FAULT: text, FAULT_PERIOD: None}}})
 
 
 async def inject_pod_fault(client: Client, namespace: str, name: str, text: str, container: str = "") -> str:

@@ -25,7 +25,7 @@ from kube32_sim.apimachinery.util.terminal import format_noun_and_names
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.core.taints import compute_tolerated_seconds
-from kube32_sim.apis.sim.annotations import get_node_fault
+from kube32_sim.apis.sim.annotations import get_fault_period, get_node_fault, get_reconnect_time
 from kube32_sim.client.runtime.controller import Controller
 from kube32_sim.features.external_kubelets import MAX_HINTS, ExternalKubelets
 from kube32_sim.features.why.objects import list_pods
@@ -46,7 +46,7 @@ def _is_silenced(node: JsonObject) -> bool:
 
 
 class Forecast:
-    """The Lease expiries, evictions and ends of back-offs that are ahead at the Unix time `now`.
+    """The Lease expiries, evictions, and ends of back-offs and faults that are ahead at the Unix time `now`.
 
     Args:
         list_backoffs: Maps a pod to the Unix time at which the back-off of each of its waiting containers ends.
@@ -77,7 +77,13 @@ class Forecast:
         for pod in pods:
             pods_by_node.setdefault(pod["spec"].get("nodeName", ""), []).append(pod)
         for node in nodes:
-            entries += self._iter_node_entries(node, pods_by_node.get(get_name(node), ()))
+            # A node that is back in time neither fails nor loses its pods.
+            failures = self._iter_node_entries(node, pods_by_node.get(get_name(node), ()))
+            entries += ((time, line) for time, line in failures if time <= get_reconnect_time(node))
+            if period := get_fault_period(node):
+                change = "goes offline" if period.is_online else "comes back online"
+                line = f"node {get_name(node)} ({period.fault}) {change} {self._format_time(period.end)}"
+                entries.append((period.end, line))
         return [line for _, line in sorted(entries)]
 
     def list_nodes_of(self, pods: Iterable[JsonObject]) -> list[JsonObject]:

@@ -149,7 +149,7 @@ def test_set_warns_about_a_resource_that_is_not_served(
 
 def test_unknown_fault_is_rejected(faults: Callable[..., CommandResult]) -> None:
     code, _, stderr = faults("board", "esp32-node-01", "broken")
-    assert (code, '"broken" for FAULT: must be one of none, partitioned, stopped, brownout' in stderr) == (2, True)
+    assert (code, '"broken" for FAULT: must be one of none, partitioned, partitioned:' in stderr) == (2, True)
 
 
 def test_fault_scenario_can_be_set_shown_and_cleared(

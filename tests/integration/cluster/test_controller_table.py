@@ -46,7 +46,7 @@ def test_simulated_controllers_are_not_listed_as_unsimulated() -> None:
 
 @pytest.mark.parametrize("controllers", ["none", "", "-job"])
 def test_empty_selection_only_expires_events(controllers: str) -> None:
-    assert select(controllers) == {"event-ttl"}
+    assert select(controllers) == {"event-ttl", "node-fault"}
 
 
 def test_list_enables_its_names_and_their_dependents() -> None:

@@ -28,7 +28,7 @@ from kube32_sim.apimachinery.util.clock import (
     format_rfc3339_micro,
     parse_time,
 )
-from kube32_sim.apis.sim.annotations import FAULT
+from kube32_sim.apis.sim.annotations import FAULT, get_node_fault
 from kube32_sim.cli.commands import clock as clock_command
 from kube32_sim.client import DEPLOYMENTS, EVENTS, JOBS, LEASES, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
@@ -333,6 +333,45 @@ async def test_jump_after_healing_keeps_the_pods_only_of_a_script_that_reports_b
         await advance
         pods = (await cluster.client.list(PODS, field_selector="spec.nodeName=desk")).items
         assert any("deletionTimestamp" not in item["metadata"] for item in pods) == renews
+
+
+async def report_unless_cut_off(cluster: Cluster) -> None:
+    if not get_node_fault(await cluster.client.get(NODES, "", "desk")).silences_node:
+        await renew(cluster)
+        await cluster.client.patch(NODES, "", "desk", {"status": node("desk")["status"]}, subresource="status")
+
+
+@pytest.mark.parametrize(
+    ("profile", "fault", "effects"),
+    [
+        ("kube32", "partitioned:2m", []),
+        ("kubernetes", "stopped:2m", []),
+        ("kube32", "flapping:1m", []),
+        ("kubernetes", "flapping:1m", []),
+        ("kube32", "flapping:3m", ["NoSchedule", "NoExecute"]),
+    ],
+)
+async def test_jump_over_short_outages_keeps_the_pods_of_a_script(profile: str, fault: str, effects: list[str]) -> None:
+    async with build_cluster(LONG, profile=profile, nodes=1) as cluster:
+        await register(cluster)
+        await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
+        await cluster.client.patch(NODES, "", "desk", {"metadata": {"annotations": {FAULT: fault}}})
+        async with repeat(lambda: report_unless_cut_off(cluster)):
+            await cluster.advance("14m30s")
+        await cluster.advance(1)
+        [survivor] = (await cluster.client.list(PODS, field_selector="spec.nodeName=desk")).items
+        assert "deletionTimestamp" not in survivor["metadata"]
+        taints = (await cluster.client.get(NODES, "", "desk"))["spec"].get("taints", [])
+        assert [taint["effect"] for taint in taints] == effects
+
+
+async def test_flapping_does_not_excuse_a_script_that_has_stopped() -> None:
+    async with build_cluster(1) as cluster:
+        await register(cluster)
+        await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
+        await cluster.client.patch(NODES, "", "desk", {"metadata": {"annotations": {FAULT: "flapping"}}})
+        await cluster.advance("6m")
+        assert (await cluster.client.list(PODS, field_selector="spec.nodeName=desk")).items == []
 
 
 async def test_jump_after_a_long_fault_waits_for_a_script_that_kept_trying(monkeypatch: pytest.MonkeyPatch) -> None:

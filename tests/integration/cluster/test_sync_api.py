@@ -119,7 +119,7 @@ def test_fault_moves_pods_and_heal_restores_node(cluster: BlockingCluster) -> No
     cluster.wait_for("pod/led", lambda pod: pod["spec"]["nodeName"] != lost and pod["status"]["phase"] == "Running")
     cluster.heal(lost)
     cluster.wait_for(f"node/{lost}", "condition=Ready")
-    with pytest.raises(ValueError, match="invalid fault 'burnt': must be one of partitioned, stopped"):
+    with pytest.raises(ValueError, match="invalid fault 'burnt': must be one of partitioned, partitioned:"):
         cluster.fault(lost, "burnt")
     with pytest.raises(ApiError, match='nodes "esp32-node-10" not found'):
         cluster.fault("esp32-node-10")

@@ -33,6 +33,7 @@ _OMITTED_CONTROLLERS = (
     "endpointslice",
     "endpointslice-mirroring",
     "event-ttl",
+    "node-fault",
     "firmware-rollout",
     "ingress",
     "metrics-apiservice",

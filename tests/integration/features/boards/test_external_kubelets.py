@@ -43,9 +43,26 @@ async def test_fault_fails_only_the_requests_of_the_kubelet(cluster, api, fault)
     assert [response.status for response in await send_kubelet_requests(api)] == [200] * 5
 
 
+@pytest.mark.parametrize(("fault", "last_status"), [("flapping", 503), ("partitioned:20s", 200), ("stopped:20s", 200)])
+async def test_requests_succeed_again_after_the_period_of_a_fault(cluster, api, fault, last_status):
+    await set_fault(cluster, "desk", fault)
+    for status in (503, 200, last_status):
+        assert [response.status for response in await send_kubelet_requests(api)] == [status] * 5
+        await cluster.advance(20)
+
+
+async def test_script_does_not_end_its_flapping_by_replacing_its_status(cluster, api):
+    report = {"metadata": {"name": "desk"}, "status": {"conditions": READY}}
+    await set_fault(cluster, "desk", "flapping")
+    await cluster.advance(30)
+    assert (await api("PUT", f"{NODE}/status", report)).status == 200
+    await cluster.advance(10)
+    assert (await api("PUT", f"{NODE}/status", report)).status == 503
+
+
 @pytest.mark.parametrize("fault", ["slow", "brownout:30s"])
 async def test_other_faults_are_rejected(cluster, fault):
-    with pytest.raises(ApiError, match="only stopped and partitioned are supported"):
+    with pytest.raises(ApiError, match="only stopped, partitioned and flapping are supported"):
         await set_fault(cluster, "desk", fault)
 
 

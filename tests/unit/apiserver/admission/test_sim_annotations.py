@@ -22,7 +22,7 @@ PODS, NODES, DEPLOYMENTS, JOBS = ("", "pods"), ("", "nodes"), ("apps", "deployme
 WARNINGS_ENABLED = AdmissionConfig(annotation_warnings=True)
 PREFIX = "sim.kube32.io/"
 VALID_FAULTS = [*NODE_FAULTS, "brownout:10s", "brownout:24h", "slow:1ms", "slow:2.5", "slow:1h"]
-INVALID_FAULTS = ["broken", "Stopped", "", "stopped:5s", "slow:", "slow:0s", "slow:61m", "brownout:9s", "brownout:soon"]
+INVALID_FAULTS = ["broken", "Stopped", "", "stopped:0s", "slow:", "slow:0s", "slow:61m", "brownout:9s", "brownout:soon"]
 
 
 def annotated(**annotations: str) -> JsonObject:
