@@ -30,7 +30,7 @@ def format_kubectl_hint(kubeconfig: Path) -> str:
     return f"export KUBECONFIG={shlex.quote(str(kubeconfig))} && kubectl get nodes"
 
 
-def format_banner(options: ServeOptions, url: str, port: int, kubeconfig: Path) -> list[str]:
+def format_banner(options: ServeOptions, node_types: list[str], url: str, port: int, kubeconfig: Path) -> list[str]:
     """Return the lines of the banner. Scripts wait for the first line, so its format must not change."""
     scheme = url.partition("://")[0]
     kubectl_hint = format_kubectl_hint(kubeconfig)
@@ -43,10 +43,10 @@ def format_banner(options: ServeOptions, url: str, port: int, kubeconfig: Path) 
     ]
     if is_wildcard_address(options.host):
         lines.append(_format_remote_access_hint(options, scheme, port))
-    lines.append(_format_profile(options))
+    lines.append(_format_profile(options, node_types))
     lease = options.heartbeat.lease_seconds
     timeout = options.not_ready_timeout
-    if options.profile != "kubernetes" and options.boards and timeout is not None and math.ceil(timeout) != lease:
+    if options.profile != "kubernetes" and node_types and timeout is not None and math.ceil(timeout) != lease:
         lines.append(
             f"Simulated nodes ignore --not-ready-timeout, because their Lease of {lease}s takes precedence. "
             "To change that, set --node-lease-duration-seconds."
@@ -57,16 +57,16 @@ def format_banner(options: ServeOptions, url: str, port: int, kubeconfig: Path) 
     return lines
 
 
-def _format_profile(options: ServeOptions) -> str:
+def _format_profile(options: ServeOptions, node_types: list[str]) -> str:
     """Name the profile and count the simulated nodes by type."""
     profile = options.profile or DEFAULT_PROFILE
     if options.strict:
         profile += " (strict)"
-    counts = Counter(node_type for _, node_type in options.boards)
+    counts = Counter(node_types)
     if not counts:
         return f"Profile: {profile}, with no simulated nodes"
     nodes = ", ".join(f"{count} {node_type}" for node_type, count in counts.items())
-    if LINUX in counts:
+    if LINUX in counts or "imported" in counts:
         return f"Profile: {profile}, with nodes: {nodes}"
     return f"Profile: {profile}, with ESP32 microcontroller boards as nodes: {nodes}"
 

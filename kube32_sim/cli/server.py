@@ -10,6 +10,7 @@ from dataclasses import replace
 from kube32_sim.cli.banner import format_banner
 from kube32_sim.client.kubeconfig import to_absolute_path
 from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.kubelet.takeover.nodes import list_simulated_types
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.gc_pause import pause_gc
 
@@ -31,6 +32,7 @@ async def serve(options: ServeOptions) -> None:
             cluster = await stack.enter_async_context(Cluster(replace(options, kubeconfig=path)))
             _tune_gc()
         if path is not None:
+            node_types = list_simulated_types(cluster.options, cluster.store)
             # Print all lines in one write, so that closing the pipe after the first line cannot stop the server.
-            print("\n".join(format_banner(cluster.options, cluster.url, cluster.port, path)), flush=True)
+            print("\n".join(format_banner(cluster.options, node_types, cluster.url, cluster.port, path)), flush=True)
         await asyncio.get_running_loop().create_future()

@@ -40,6 +40,7 @@ from kube32_sim.cluster.leadership import LeaderCandidate, LocalKubelets
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.cluster.quiet import DEFAULT_TIMEOUT, wait_until_quiet
 from kube32_sim.cluster.store_factory import to_startup_error
+from kube32_sim.cluster.stored_nodes import record_node_options
 from kube32_sim.cluster.wiring import Stoppable
 from kube32_sim.options import OptionError, OptionKeywords, ServeOptions
 from kube32_sim.options.platforms import require_posix
@@ -121,8 +122,8 @@ class Cluster:
                 local_rules += template.runtime.local_programs.rules
             deps = await copy_dependencies(self.options, template.store, template.clock, template.logs)
         self._stop_stack += deps.closers
-        if self.options.profile is None:  # An existing store remembers its profile.
-            self.options = replace(self.options, profile=deps.profile)
+        if deps.options is not None:
+            self.options = deps.options
             self.profile = resolve_profile(self.options)
         callbacks = ClusterCallbacks(
             run_exclusive=self._run_exclusive,
@@ -136,6 +137,8 @@ class Cluster:
         server = await self._start_server()
         if local_rules:
             await self.add_local_rules(local_rules)
+        # Record the nodes only now, so that a server which cannot listen does not change them.
+        await record_node_options(self.store, self.options)
         await self._ensure_default_objects()
         if "RBAC" in self.options.authorization_modes:
             await ensure_default_roles(self.registry)

@@ -29,7 +29,7 @@ from kube32_sim.cluster.credentials import (
     reissue_stored_tokens,
 )
 from kube32_sim.cluster.profile import resolve_profile
-from kube32_sim.cluster.store_factory import ensure_profile, open_store, resolve_stored_profile
+from kube32_sim.cluster.store_factory import apply_stored_options, ensure_options, open_store
 from kube32_sim.cluster.wiring import Stoppable
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.options import ServeOptions
@@ -49,7 +49,7 @@ class ClusterDependencies:
         journal: The recent writes, for `why`.
         logs: The container logs that a copy starts with.
         closers: Resources to stop after all other components.
-        profile: Name of the store's profile, if the options may not name it.
+        options: The options with the profile and the nodes that the store remembers, if a store was opened.
     """
 
     clock: Clock
@@ -60,7 +60,7 @@ class ClusterDependencies:
     journal: Journal
     logs: LogsByPod = field(default_factory=dict)
     closers: Sequence[Stoppable] = ()
-    profile: str | None = None
+    options: ServeOptions | None = None
 
 
 class _StoreCloser:
@@ -99,11 +99,9 @@ async def build_dependencies(options: ServeOptions) -> ClusterDependencies:
     """
     clock = _build_clock(options)
     table = build_builtin_table()
-    store = await open_store(
-        options.store_config, table, clock, options.limits, partial(resolve_stored_profile, options)
-    )
+    store = await open_store(options.store_config, table, clock, options.limits, partial(apply_stored_options, options))
     try:
-        profile = await ensure_profile(store, options)
+        options = await ensure_options(store, options)
         if options.store_config.kind == "sqlite":
             warn_if_world_readable("--store", options.store_config.path)
         return ClusterDependencies(
@@ -111,10 +109,10 @@ async def build_dependencies(options: ServeOptions) -> ClusterDependencies:
             store=store,
             ids=_build_id_generator(options, store),
             table=table,
-            credentials=await _load_credentials(replace(options, profile=profile), store),
+            credentials=await _load_credentials(options, store),
             journal=Journal(clock, was_rolled_back=store.was_rolled_back),
             closers=(_StoreCloser(store, clock),),
-            profile=profile,
+            options=options,
         )
     except BaseException:
         await store.close()

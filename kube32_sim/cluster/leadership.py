@@ -29,7 +29,6 @@ from kube32_sim.kubelet.node.heartbeats import LeaseRenewer
 from kube32_sim.kubelet.process import PROGRAM as KUBELET
 from kube32_sim.kubelet.process import KubeletGroup
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
-from kube32_sim.kubelet.takeover.nodes import list_local_nodes
 from kube32_sim.options import LeaderElectionOptions, ServeOptions
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
@@ -100,7 +99,7 @@ class LocalKubelets:
         if self._kubelets is None:
             options = self._options
             client = self._client
-            nodes = list_local_nodes(options, self._store)
+            nodes = options.boards
             node_types = self._profile.load_node_types()
             first_board = next((name for name, kind in nodes if node_types[kind].chip), "")
             self._kubelets = KubeletGroup(

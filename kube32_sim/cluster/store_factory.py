@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
+from dataclasses import replace
 from importlib.util import find_spec
 from typing import Any
 
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.cluster.stored_nodes import restore_node_options
 from kube32_sim.options import DEFAULT_LIMITS, DEFAULT_PROFILE, Limits, ServeOptions, StoreConfig
-from kube32_sim.storage.interface import Store, StoreError, StoreUnavailableError
+from kube32_sim.storage.interface import Store, StoreCheck, StoreError, StoreUnavailableError
 from kube32_sim.storage.memory import MemoryStore
 
 _PROFILE_KEY = "profile"
@@ -20,13 +22,12 @@ async def open_store(
     table: ResourceTable,
     clock: Clock,
     limits: Limits = DEFAULT_LIMITS,
-    check: Callable[[Mapping[str, bytes]], object] | None = None,
+    check: StoreCheck | None = None,
 ) -> Store:
     """Open a store and load its data. A virtual clock resumes from the persisted time.
 
     Args:
-        check: For SQLite only. Receives the store's private key-value entries before the file is modified, and can
-            raise to reject the file.
+        check: For SQLite only. Runs before the file is modified.
 
     Raises:
         StoreError: The store cannot be opened.
@@ -57,7 +58,7 @@ async def open_store(
     return SqliteStore(config.path, table, clock, check, **history)
 
 
-def resolve_stored_profile(options: ServeOptions, private: Mapping[str, bytes]) -> str:
+def _resolve_stored_profile(options: ServeOptions, private: Mapping[str, bytes]) -> str:
     """Return the profile name recorded in a store's private entries, or the default if none is recorded.
 
     Raises:
@@ -73,19 +74,27 @@ def resolve_stored_profile(options: ServeOptions, private: Mapping[str, bytes]) 
     return profile
 
 
-async def ensure_profile(store: Store, options: ServeOptions) -> str:
-    """Return the name of a store's profile, recording it first if the store has none yet.
+def _has_objects(store: Store) -> bool:
+    return any(map(store.count, store.list_group_resources()))
 
-    Raises StoreError if `--profile` or `--strict` conflicts with the store's profile.
+
+def apply_stored_options(options: ServeOptions, store: Store, private: Mapping[str, bytes]) -> ServeOptions:
+    """Complete the options with the profile and the nodes of a store that has objects, or raise StoreError."""
+    if not _has_objects(store):
+        return options
+    return restore_node_options(replace(options, profile=_resolve_stored_profile(options, private)), store, private)
+
+
+async def ensure_options(store: Store, options: ServeOptions) -> ServeOptions:
+    """Return the options completed from a store, and record the profile if the store has none yet.
+
+    Raises StoreError if the options conflict with the store, or if its nodes cannot be simulated.
     """
-
-    def choose_profile() -> bytes:
-        has_objects = any(map(store.count, store.list_group_resources()))
-        return (resolve_stored_profile(options, {}) if has_objects else options.profile or DEFAULT_PROFILE).encode()
-
-    return resolve_stored_profile(
-        options, {_PROFILE_KEY: await store.get_or_create_private(_PROFILE_KEY, choose_profile)}
-    )
+    # Look for objects first. A replica that is creating the cluster writes the private values before any object.
+    if _has_objects(store):
+        options = apply_stored_options(options, store, await store.read_private())
+    profile = await store.get_or_create_private(_PROFILE_KEY, (options.profile or DEFAULT_PROFILE).encode)
+    return replace(options, profile=_resolve_stored_profile(options, {_PROFILE_KEY: profile}))
 
 
 def to_startup_error(error: StoreUnavailableError, config: StoreConfig) -> StoreError:

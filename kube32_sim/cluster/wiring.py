@@ -32,7 +32,6 @@ from kube32_sim.features.preview.source.server_options import publish_options
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.runtime.sources import may_exit_by_itself
-from kube32_sim.kubelet.takeover.nodes import list_local_nodes
 from kube32_sim.options import OptionError, ServeOptions
 from kube32_sim.storage.interface import Store
 
@@ -175,7 +174,7 @@ def register_virtual_resources(
             registry,
             run_exclusive,
             computed=COMPUTED_RESOURCES if profile.api.computed_endpoints else (),
-            simulated_nodes=[name for name, _ in list_local_nodes(options, registry.store)],
+            simulated_nodes=[name for name, _ in options.boards],
             max_bytes=options.limits.max_object_bytes,
             profile=profile.name,
             keep_replica_sets=profile.replica_sets,

@@ -29,6 +29,7 @@ BOARDS = (
 
 LINUX = "linux"  # the only node type that is not a board
 
+DEFAULT_NODE_COUNT = 2
 DEFAULT_BOARD = "generic"
 DEFAULT_WORKER_BOARD = "cardputer"
 NODE_PREFIX = "esp32-node-"
@@ -79,8 +80,10 @@ def parse_board_counts(text: str) -> dict[str, int]:
     return counts
 
 
-def parse_node_count(nodes: int | str) -> int | str:
-    """Convert a numeric string to an integer, and return other values unchanged."""
+def parse_node_count(nodes: int | str | None) -> int | str:
+    """Convert a numeric string to an integer and None to the default, and return other values unchanged."""
+    if nodes is None:
+        return DEFAULT_NODE_COUNT
     return int(nodes) if isinstance(nodes, str) and is_number(nodes.strip().removeprefix("-")) else nodes
 
 

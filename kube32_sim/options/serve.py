@@ -26,6 +26,7 @@ from kube32_sim.options.groups import (
 from kube32_sim.options.nodes import (
     BOARDS,
     DEFAULT_BOARD,
+    DEFAULT_NODE_COUNT,
     DEFAULT_WORKER_BOARD,
     LINUX,
     MAX_BOARDS,
@@ -129,13 +130,13 @@ class ServeOptions(OptionSet):
         section=Section.SERVING,
         common=True,
     ).field()
-    nodes: int | str = Option(
+    nodes: int | str | None = Option(
         IntegerOrText(
             'such as 3 or "linux=2,esp32-s3=1"; define other sizes in a board_file, and label a node with '
             'kube32.patch("node/linux-0", {"metadata": {"labels": {"gpu": "yes"}}})'
         ),
         help="Number of nodes, or counts by type such as esp32-s3=20,esp32-c3=5.",
-        default=2,
+        default_text=f"{DEFAULT_NODE_COUNT}, or the previous nodes of an existing --store",
         section=Section.NODES,
         common=True,
     ).field()
@@ -551,7 +552,7 @@ class OptionKeywords(TypedDict, total=False):
     allowed_hosts: Sequence[str]
     webhook_routes: Sequence[str]
     kubeconfig: PathLike | None
-    nodes: int | str
+    nodes: int | str | None
     board: str | None
     board_file: PathLike | None
     worker_board: str | None

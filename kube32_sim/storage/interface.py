@@ -170,6 +170,9 @@ class Store(Protocol):
     def get_last_outage_time(self) -> float:
         """Return the cluster's latest Unix time at which writes failed: now during an outage, or -inf if none has."""
 
+    async def read_private(self) -> dict[str, bytes]:
+        """Return all values of `get_or_create_private` by name."""
+
     async def get_or_create_private(self, name: str, factory: Callable[[], bytes]) -> bytes:
         """Return a named internal value, such as a signing key, creating it with `factory` on first use.
 
@@ -280,3 +283,7 @@ class Store(Protocol):
             durable_only: Report events once they are durable. Otherwise, they are reported before the write returns,
                 and a rollback is reported as inverse events.
         """
+
+
+StoreCheck = Callable[[Store, dict[str, bytes]], object]
+"""Receives a loaded store and its private values, and raises StoreError to reject it."""

@@ -204,6 +204,9 @@ class MemoryStore:
         """Record that the backend accepts writes again."""
         self._recovered_at = self._clock.now()
 
+    async def read_private(self) -> dict[str, bytes]:
+        return dict(self._private)
+
     async def get_or_create_private(self, name: str, factory: Callable[[], bytes]) -> bytes:
         value = self._private.get(name)
         if value is None:

@@ -226,6 +226,13 @@ class EtcdStore(WatchCache):
             raise StoreUnavailableError(self._format_data_loss_message("nothing was read"))
         return requests.get_mod_revision(response, 1)
 
+    async def read_private(self) -> dict[str, bytes]:
+        prefix = self.keys.build_private_key("")
+        response = await self._etcd.get_range(
+            requests.build_page_request(prefix, prefix + b"\xff", revision=0, limit=0)
+        )
+        return {kv.key.removeprefix(prefix).decode(): bytes(kv.value) for kv in response.kvs}
+
     async def get_or_create_private(self, name: str, factory: Callable[[], bytes]) -> bytes:
         key = self.keys.build_private_key(name)
         kvs = (await self._etcd.get_range(requests.build_key_request(key, with_value=True))).kvs

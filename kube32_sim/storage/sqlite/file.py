@@ -11,7 +11,7 @@ import os
 import sqlite3
 import stat
 import sys
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
@@ -33,7 +33,6 @@ _HEADER_BYTES = 100
 
 
 FileId = tuple[int, int]  # (device, inode)
-PrivateCheck = Callable[[Mapping[str, bytes]], object]
 """Receives the private values of an existing file before anything is written. Raises StoreError to reject the file."""
 
 
@@ -145,14 +144,14 @@ class StoreFile:
     be used.
     """
 
-    def __init__(self, path: Path, check: PrivateCheck | None = None) -> None:
+    def __init__(self, path: Path) -> None:
         full = path.absolute()
         self.path = full.parent.resolve() / full.name if ".." in full.parts else full
         self._identity = (0, 0)
         self._paths = str(self.path), f"{self.path}-wal"
         self._sizes: dict[str, tuple[FileId, int]] = {}  # identity and size after the last commit
         try:
-            self._open(check)
+            self._open()
         except (sqlite3.Error, UnicodeDecodeError, OSError) as error:
             self.close()
             raise StoreError(self._describe_error(error)) from error
@@ -160,7 +159,7 @@ class StoreFile:
             self.close()
             raise
 
-    def _open(self, check: PrivateCheck | None = None) -> None:
+    def _open(self) -> None:
         self._database: sqlite3.Connection | None = None
         existed = self.path.exists()
         identity = check_or_create(self.path, _open_files)
@@ -184,9 +183,6 @@ class StoreFile:
                 "restore a backup",
                 self.path,
             )
-        if check is not None and self._has_rows("log"):
-            with suppress(CorruptRecordError):  # reported when the store is loaded
-                check(self.read_private())
         database.execute("PRAGMA journal_mode = WAL")
         database.execute(f"PRAGMA wal_autocheckpoint = {_CHECKPOINT_PAGES}")
 

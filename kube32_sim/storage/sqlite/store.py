@@ -22,6 +22,7 @@ from kube32_sim.storage.gc_pause import pause_gc
 from kube32_sim.storage.interface import (
     CompactedError,
     Store,
+    StoreCheck,
     StoreError,
     StoreUnavailableError,
     StoreWriteResult,
@@ -38,7 +39,7 @@ from kube32_sim.storage.objects import (
     ObjectAttributes,
     StoredObject,
 )
-from kube32_sim.storage.sqlite.file import FileMovedError, PrivateCheck, StoreFile, format_corruption_error
+from kube32_sim.storage.sqlite.file import FileMovedError, StoreFile, format_corruption_error
 from kube32_sim.storage.sqlite.journal import Journal
 from kube32_sim.storage.sqlite.ledger import RowLedger
 from kube32_sim.storage.sqlite.rows import CorruptRecordError, decode_row, format_group_resource, parse_group_resource
@@ -74,14 +75,14 @@ class SqliteStore(MemoryStore):
     defers_durability = True
 
     def __init__(
-        self, path: Path, table: ResourceTable, clock: Clock, check: PrivateCheck | None = None, **history: Any
+        self, path: Path, table: ResourceTable, clock: Clock, check: StoreCheck | None = None, **history: Any
     ) -> None:
         super().__init__(table, clock, **history)
         self._durable_listeners = ListenerRegistry(clock.crashes)
         self._rolled_back_ranges: list[range] = []
-        file = StoreFile(path, check)
+        file = StoreFile(path)
         ledger = RowLedger()
-        state = _load(self, table, file, ledger)
+        state = _load(self, table, file, ledger, check)
         self.journal = Journal(file, ledger, state, self, clock)
         if isinstance(clock, VirtualClock):
             clock.restore(state["time"])
@@ -251,17 +252,24 @@ def _notify(events: Sequence[Event], listeners: ListenerRegistry) -> None:
             listeners.notify(event)
 
 
-def _load(store: SqliteStore, table: ResourceTable, file: StoreFile, ledger: RowLedger) -> JsonObject:
+def _load(
+    store: SqliteStore, table: ResourceTable, file: StoreFile, ledger: RowLedger, check: StoreCheck | None
+) -> JsonObject:
     """Load the file into an empty store and return the file's state record.
 
-    If the file is corrupt or unwritable, close the file and raise `StoreError`.
+    If the file is corrupt or unwritable, or `check` rejects it, close the file and raise `StoreError`.
     """
     state = _build_initial_state(store) if file.is_new else _read_into_store(store, table, file, ledger)
     try:
+        if check is not None:
+            check(store, store._private)
         file.probe()
         file.stage((), ())
         file.stage_state(state)
         file.commit()
+    except StoreError:
+        file.close()
+        raise
     except (sqlite3.Error, FileMovedError) as error:
         file.close()
         raise StoreError(

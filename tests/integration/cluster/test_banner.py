@@ -31,7 +31,11 @@ def machine(monkeypatch: pytest.MonkeyPatch) -> None:
 def banner_lines(**options: Any) -> list[str]:
     serve_options = ServeOptions(**options)
     return banner.format_banner(
-        serve_options, f"http{'s' * serve_options.tls}://{format_url_host(serve_options.host)}:1", 1, KUBECONFIG
+        serve_options,
+        [kind for _, kind in serve_options.boards],
+        f"http{'s' * serve_options.tls}://{format_url_host(serve_options.host)}:1",
+        1,
+        KUBECONFIG,
     )
 
 

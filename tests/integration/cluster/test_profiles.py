@@ -59,7 +59,7 @@ async def test_store_and_copy_preserve_profile(tmp_path: Path) -> None:
         with pytest.raises(StoreError, match="has the kubernetes profile"):
             await Cluster(store=f"sqlite:{path}", **{**BARE, **conflict}).start()
     assert path.read_bytes() == before
-    async with Cluster(store=f"sqlite:{path}", clock="virtual") as cluster, cluster.copy() as copy:
+    async with Cluster(store=f"sqlite:{path}", clock="virtual", nodes=2) as cluster, cluster.copy() as copy:
         await cluster.settle()
         assert await list_names(cluster, NODES) == ["linux-0", "linux-1"]
         assert copy.profile.name == "kubernetes"

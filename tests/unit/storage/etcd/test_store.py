@@ -277,6 +277,7 @@ async def test_replicas_agree_on_private_values(stores: Stores) -> None:
     assert len(set(values)) == 1
     assert await (await stores.open()).get_or_create_private("key", lambda: b"another") == values[0]
     assert await replicas[0].get_or_create_private("other", lambda: b"another") == b"another"
+    assert (await replicas[1].read_private())["other"] == b"another"
 
 
 async def test_replica_waits_for_revision_of_another_replica(stores: Stores) -> None:
