@@ -58,9 +58,7 @@ async def ensure_ca(store: Store, now: float) -> CertificateAuthority:
         certificate = await store.get_or_create_private(
             f"authority-certificate-{generation}", lambda: certificate_authority.create_ca_certificate(key, now)
         )
-        if certificate_authority.outlives_server_certificate(certificate, now) and certificate_authority.has_key_usage(
-            certificate
-        ):
+        if certificate_authority.outlives_server_certificate(certificate, now):
             return certificate_authority.CertificateAuthority(certificate, key)
     raise AssertionError("unreachable")
 

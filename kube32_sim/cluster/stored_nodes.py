@@ -50,6 +50,12 @@ def restore_node_options(options: ServeOptions, store: Store, private: Mapping[s
     """
     _, record = _find_latest_record(private)
     nodes = [] if record else _list_registered_nodes(store)
+    labels = {label for node in nodes for label in get_labels(node)}
+    if "esp32.io/board" in labels and BOARD_LABEL not in labels:
+        raise StoreError(
+            f"--store {options.store} was written by a version before 0.3.0, whose boards are no longer supported; "
+            "save a snapshot with version 0.3.0 and load it into a new store"
+        )
     if options.nodes is not None or options.board or options.worker_board:
         return options
     try:

@@ -25,8 +25,7 @@ from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.options import LINUX, OptionError, format_choices, read_board_file
 
 KIB = 1024
-HARDWARE_PREFIX = "hardware.kube32.io/"
-SD = HARDWARE_PREFIX + "sd"
+SD = "hardware.kube32.io/sd"
 MAX_PIN = 63  # kube32 tracks pins in a 64-bit mask
 MAX_PODS = 110  # the kubelet's default
 

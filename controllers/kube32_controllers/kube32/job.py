@@ -57,7 +57,7 @@ def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> Re
     reference = build_object_reference("batch/v1", "Job", job)
     owner = build_object_ref("Job", job)
     status = dict(job.get("status", {}))
-    # kube32 does not use the tracking finalizer, but imported pods and pods stored by older versions may have it.
+    # kube32 does not use the tracking finalizer, but imported pods may have it.
     actions: list[Action] = [build_remove_finalizer_patch(pod) for pod in owned if has_tracking_finalizer(pod)]
     events = [] if find_finished_condition(job) else _update_outcome(job, status, succeeded, failed, now)
     outcome = find_finished_condition({"status": status})

@@ -29,8 +29,7 @@ def resize_hash(value: str, length: int) -> str:
 def has_hash(labels: Mapping[str, str], label: str, value: str) -> bool:
     """Return whether a pod's label `label` matches the template hash `value`.
 
-    The label is first padded or truncated to the length of `value`, because imported pods and pods stored by older
-    versions carry the full hash.
+    The label is first padded or truncated to the length of `value`, because imported pods carry the full hash.
     """
     return resize_hash(labels.get(label, ""), len(value)) == value
 

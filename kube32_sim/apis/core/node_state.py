@@ -13,7 +13,6 @@ from kube32_sim.version import PROVIDER
 BOARD_LABEL = "kube32.io/board"
 CONTROL_PLANE_LABEL = "node-role.kubernetes.io/control-plane"
 WORKER_LABEL = "node-role.kubernetes.io/worker"
-_BOARD_LABELS = (BOARD_LABEL, "esp32.io/board")  # Nodes in older stores and snapshots have only the latter label.
 _MEMORY_FREE_ANNOTATION = "kube32.io/memory-free"
 _MEMORY_RESOURCES = ("memory", "esp32.io/psram", "esp.io/psram")
 _MICROCONTROLLER_MEMORY = range(16 << 10, 33 << 20)
@@ -47,7 +46,7 @@ def get_node_type_name(node: JsonObject) -> str:
     Labels take precedence over `providerID`, which is immutable and names the type that first registered the Node.
     """
     labels = node["metadata"].get("labels") or {}
-    if board := labels.get(BOARD_LABEL) or labels.get(_BOARD_LABELS[1]):
+    if board := labels.get(BOARD_LABEL):
         return str(board)
     original = get_simulated_node_type(node)
     return "linux" if original and labels.get("kubernetes.io/os") == "linux" else original
@@ -61,7 +60,7 @@ def reports_free_resources(node: JsonObject) -> bool:
     """
     labels = node["metadata"].get("labels") or {}
     status = node.get("status") or {}
-    if any(label in labels for label in _BOARD_LABELS) or labels.get("kubernetes.io/arch") == "xtensa":
+    if BOARD_LABEL in labels or labels.get("kubernetes.io/arch") == "xtensa":
         return True
     resources = {**(status.get("allocatable") or {}), **(status.get("capacity") or {})}
     if labels.get("kubernetes.io/os") == "linux":  # A Linux node may advertise attached ESP32 hardware.

@@ -75,12 +75,6 @@ def outlives_server_certificate(certificate: bytes, now: float) -> bool:
     return expiry >= to_datetime(now) + datetime.timedelta(days=SERVER_VALIDITY_DAYS)
 
 
-def has_key_usage(certificate: bytes) -> bool:
-    """Return whether a CA certificate has the key usage extension, which older simulator releases omitted."""
-    extensions = x509.load_pem_x509_certificate(certificate).extensions
-    return any(isinstance(extension.value, x509.KeyUsage) for extension in extensions)
-
-
 def issue_server_certificate(hosts: Sequence[str], now: float, authority: CertificateAuthority) -> tuple[bytes, bytes]:
     """Issue a one-year server certificate and return it with its private key, both PEM-encoded.
 

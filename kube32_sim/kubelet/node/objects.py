@@ -16,7 +16,7 @@ from kube32_sim.apis.core.node_ttl import TTL_ANNOTATION
 from kube32_sim.apis.kube32.peripherals import PERIPHERALS, PSRAM
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.kubelet.node import addresses
-from kube32_sim.kubelet.node_types import HARDWARE_PREFIX, SD, NodeType, detect_node_type
+from kube32_sim.kubelet.node_types import SD, NodeType, detect_node_type
 from kube32_sim.version import PROVIDER
 
 RESOURCE_FIELDS = ("capacity", "allocatable")
@@ -127,10 +127,8 @@ class NodeBuilder(ABC):
         """Build a strategic merge patch of the whole status that also removes the entries of a previous node type."""
         before = node.get("status") or {}
         status = self._build_status(node["metadata"]["name"], free, node, now)
-        # Nodes stored by older versions have a label and a resource for each capability.
-        capabilities = {key for key in node["metadata"].get("labels") or () if key.startswith(HARDWARE_PREFIX)}
         for field in () if self.keeps_unknown_resources(before, status) else RESOURCE_FIELDS:
-            stale = (name for name in before.get(field) or () if name in _OPTIONAL_RESOURCES or name in capabilities)
+            stale = (name for name in before.get(field) or () if name in _OPTIONAL_RESOURCES)
             status[field] = dict.fromkeys(stale) | status[field]
         status["nodeInfo"] = dict.fromkeys(before.get("nodeInfo") or ()) | status["nodeInfo"]
         for field in ("conditions", "addresses"):

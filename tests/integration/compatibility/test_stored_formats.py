@@ -1,7 +1,8 @@
-"""Files written by an earlier version must remain readable.
+"""Files written by version 0.3.0 or later must remain readable.
 
-Commit ec6e2b6 wrote the two fixtures from one two-node cluster with a Deployment, a DaemonSet, a ConfigMap, a CRD and
-a custom object. The store omits the token signing key. Do not regenerate them; add new files when a format changes.
+Each fixture is of a two-node cluster with a Deployment, a DaemonSet, a ConfigMap, a CRD and a custom object. Commit
+ec6e2b6 wrote those without a version in their names, before profiles existed. The stores omit the token signing key. Do
+not regenerate the fixtures; add new files when a format changes.
 """
 
 from __future__ import annotations
@@ -15,29 +16,35 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS, Resource
+from kube32_sim.storage.interface import StoreError
 from tests.support.snapshots import load_files
 
 FIXTURES = Path(__file__).parent
 CONFIG_MAPS = Resource("", "v1", "configmaps")
 WIDGETS = Resource("example.com", "v1", "widgets")
 PLACEMENTS = {
-    "agent-lsblp": "esp32-1",
-    "agent-mzk5m": "esp32-0",
-    "web-7c9f4c6556-lp8bl": "esp32-0",
-    "web-7c9f4c6556-n6tgm": "esp32-1",
+    "agent-14a3b": "esp32-s3-1",
+    "agent-ece13": "esp32-s3-0",
+    "web-9f4c6556-c122d": "esp32-s3-0",
+    "web-9f4c6556-dfc70": "esp32-s3-1",
 }
+
+
+def unpack_store(name: str, directory: Path) -> Path:
+    path = directory / "store.sqlite"
+    path.write_bytes(gzip.decompress((FIXTURES / name).read_bytes()))
+    return path
 
 
 @pytest.fixture(params=["sqlite", "snapshot"])
 async def restored(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Cluster]:
     if request.param == "sqlite":
-        path = tmp_path / "store.sqlite"
-        path.write_bytes(gzip.decompress((FIXTURES / "store.sqlite.gz").read_bytes()))
-        async with Cluster(nodes=2, clock="virtual", store=f"sqlite:{path}") as cluster:
+        path = unpack_store("store-0.3.0.sqlite.gz", tmp_path)
+        async with Cluster(clock="virtual", store=f"sqlite:{path}") as cluster:
             yield cluster
     else:
         async with Cluster(nodes=0, clock="virtual") as cluster:
-            await load_files(cluster, str(FIXTURES / "snapshot.jsonl.gz"))
+            await load_files(cluster, str(FIXTURES / "snapshot-0.3.0.jsonl.gz"))
             yield cluster
 
 
@@ -59,7 +66,7 @@ async def test_restored_workloads_keep_their_pods_and_scale(restored: Cluster) -
 async def test_restored_nodes_keep_their_names_and_types_and_report_like_kube32(restored: Cluster) -> None:
     await restored.advance("60s")
     nodes = (await restored.client.list(NODES)).items
-    assert [node["metadata"]["name"] for node in nodes] == ["esp32-0", "esp32-1"]
+    assert [node["metadata"]["name"] for node in nodes] == ["esp32-s3-0", "esp32-s3-1"]
     for node in nodes:
         status = node["status"]
         assert node["metadata"]["labels"]["kube32.io/board"] == "esp32-s3"
@@ -74,3 +81,24 @@ async def test_restored_objects_keep_their_content_and_schema(restored: Cluster)
     assert (await restored.client.get(WIDGETS, "default", "sample"))["spec"] == {"size": 3}
     with pytest.raises(ApiError, match="greater than or equal to 1"):
         await restored.client.patch(WIDGETS, "default", "sample", {"spec": {"size": 0}})
+
+
+@pytest.mark.parametrize("nodes", [None, 2])
+async def test_store_from_before_the_first_release_is_rejected_and_unchanged(tmp_path: Path, nodes: int | None) -> None:
+    path = unpack_store("store.sqlite.gz", tmp_path)
+    content = path.read_bytes()
+    with pytest.raises(StoreError, match=r"written by a version before 0\.3\.0"):
+        await Cluster(nodes=nodes, store=f"sqlite:{path}").start()
+    assert path.read_bytes() == content
+
+
+async def test_snapshot_without_a_profile_loads_as_kube32() -> None:
+    async with Cluster(nodes=0, clock="virtual") as cluster:
+        await load_files(cluster, str(FIXTURES / "snapshot.jsonl.gz"))
+        await cluster.advance("10m")
+        assert set(await running_pods(cluster)) == {
+            "agent-lsblp",
+            "agent-mzk5m",
+            "web-7c9f4c6556-lp8bl",
+            "web-7c9f4c6556-n6tgm",
+        }

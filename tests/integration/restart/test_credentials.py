@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 from cryptography import x509
-from cryptography.hazmat.primitives import hashes, serialization
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock, VirtualClock
@@ -117,27 +116,6 @@ async def test_ca_is_renewed_before_expiry_with_same_key() -> None:
         leaf.verify_directly_issued_by(x509.load_pem_x509_certificate(authority.certificate))
         ssl.create_default_context(cadata=authority.certificate.decode())
     assert leaf.not_valid_after_utc <= x509.load_pem_x509_certificate(later.certificate).not_valid_after_utc
-
-
-async def test_stored_ca_without_key_usage_is_reissued_with_the_same_key() -> None:
-    now = RealClock().now()
-    original = await ensure_ca(store(), now)
-    ca = x509.load_pem_x509_certificate(original.certificate)
-    builder = x509.CertificateBuilder(
-        ca.issuer, ca.subject, ca.public_key(), 1, ca.not_valid_before_utc, ca.not_valid_after_utc
-    )
-    legacy = builder.sign(serialization.load_pem_private_key(original.key, None), hashes.SHA256())
-    upgraded = store()
-    await upgraded.get_or_create_private("authority", lambda: original.key)
-    await upgraded.get_or_create_private(
-        "authority-certificate-1", lambda: legacy.public_bytes(serialization.Encoding.PEM)
-    )
-
-    reissued = await ensure_ca(upgraded, now)
-
-    assert reissued.key == original.key
-    extensions = x509.load_pem_x509_certificate(reissued.certificate).extensions
-    assert extensions.get_extension_for_class(x509.KeyUsage).value.key_cert_sign
 
 
 @pytest.mark.slow
