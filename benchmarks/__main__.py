@@ -76,6 +76,7 @@ BENCHMARKS: dict[str, Benchmark] = {
     "isolation": fixtures.measure_isolation_overhead,
     "repeated-crds": repeated_work.measure_repeated_crds,
     "idle-nodes": repeated_work.measure_idle_nodes,
+    "flapping": repeated_work.measure_flapping,
     "queued-pods": repeated_work.measure_queued_pods,
     "rollouts": repeated_work.measure_rollouts,
     "explore": exploration.measure_exploration,

@@ -151,6 +151,32 @@ async def measure_idle_nodes(bench: Bench) -> list[Measurement]:
     return results
 
 
+async def time_flapping(seconds: int, has_daemons: bool, nodes: int) -> float:
+    """Return the CPU seconds for passing time while one board flaps."""
+    async with create_cluster("kube32", nodes) as cluster:
+        operations = ClusterOperations(cluster)
+        if has_daemons:
+            await operations.apply(build_workload("DaemonSet", "app:1"))
+        await cluster.advance("2h")  # The Events of the start expire, which is not a cost of flapping.
+        await operations.fault("esp32-node-02", "flapping")
+        cpu_seconds = await time_cpu(cluster.advance(seconds))
+        if not await operations.list("events", None, fields="reason=NodeReady"):
+            raise RuntimeError("the board did not fail and recover")
+        return cpu_seconds
+
+
+async def measure_flapping(bench: Bench) -> list[Measurement]:
+    """Compare an hour with one flapping board among 200 boards and among 2."""
+    many, seconds = (4, 60) if bench.quick else (200, 3600)
+    results = []
+    for name, has_daemons in (("flapping", False), ("flapping-daemonset", True)):
+        await time_flapping(60, has_daemons, 2)  # Keep imports out of the baseline.
+        pairs = await repeat_pair(bench, partial(time_flapping, seconds, has_daemons), (many, 2))
+        title = f"an hour of a flapping board{' with a DaemonSet' if has_daemons else ''}, 200 over 2 nodes"
+        results.append(compare(name, title, "kube32", pairs, 1.5))
+    return results
+
+
 async def time_short_pods(profile: Profile, count: int, batch: int) -> float:
     """Return the CPU seconds for running pods on two nodes. Each batch is created when the previous one has ended."""
     template = build_template("sleep 30", memory=HALF_A_NODE[profile], restart="Never")
