@@ -13,7 +13,7 @@ export function nodeRecord(node) {
   return {
     name: metadata.name,
     revision: Number(metadata.resourceVersion),
-    board: labels["kube32.io/board"] ?? labels["esp32.io/board"] ?? labels["node.kubernetes.io/instance-type"] ?? "",
+    board: labels["kube32.io/board"] ?? labels["node.kubernetes.io/instance-type"] ?? "",
     linux: labels["kubernetes.io/os"] === "linux",
     words: Object.entries(labels).map(([key, value]) => `${key}=${value}`).join(" "),
     ready: conditions.find((entry) => entry.type === "Ready")?.value ?? "Unknown",
@@ -30,7 +30,7 @@ export function nodeRecord(node) {
 
 /** Return whether the node is a kube32 board. Keep in sync with `apis/core/node_state.py`. */
 function reportsFree(labels, status) {
-  if ("kube32.io/board" in labels || "esp32.io/board" in labels || labels["kubernetes.io/arch"] === "xtensa") return true;
+  if ("kube32.io/board" in labels || labels["kubernetes.io/arch"] === "xtensa") return true;
   const resources = Object.keys({ ...status.allocatable, ...status.capacity });
   const hardware = resources.some((name) => /^(esp32|esp|hardware\.kube32)\.io\//.test(name));
   const [memory] = amounts(status.capacity, status.allocatable);
