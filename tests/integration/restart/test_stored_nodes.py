@@ -9,6 +9,7 @@ from kube32_sim.client import NODES
 from kube32_sim.kubelet.process import KubeletGroup
 from kube32_sim.kubelet.takeover.nodes import list_simulated_types
 from kube32_sim.storage.interface import StoreError
+from tests.support.etcd import fresh_prefix
 
 
 @pytest.fixture(autouse=True)
@@ -102,3 +103,9 @@ async def test_missing_board_file_is_an_error_that_changes_nothing(tmp_path):
         await run_server()
     assert (tmp_path / "fleet.db").read_bytes() == content
     assert await run_server(board_file="moved.toml") == before
+
+
+async def test_replica_without_node_options_takes_those_of_the_cluster(etcd):
+    store = etcd.url + fresh_prefix()
+    async with Cluster(store=store, nodes="esp32=1"), Cluster(store=store) as replica:
+        assert replica.options.boards == [("esp32-0", "esp32")]
