@@ -15,7 +15,7 @@ from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.storage.interface import Store
 
 # A correct kubelet reports its status after each renewal, so its first renewal after an outage still finds the node
-# Unknown, and is not logged. Count renewals instead of seconds, because a test can stop the clock or make it jump.
+# Unknown, and gets no warning. Count renewals instead of seconds, because a test can stop the clock or make it jump.
 _TOLERATED_RENEWALS = 1
 
 log = logging.getLogger(__name__)
@@ -69,6 +69,8 @@ class LeaseWarningHook(KindHook):
         known_start, renewals = self._outages.get(name, (None, 0))
         earlier_renewals = renewals if known_start == started_at else 0
         self._outages[name] = started_at, earlier_renewals + 1
+        if earlier_renewals < _TOLERATED_RENEWALS:
+            return
         warning = (
             f"node {name} stays NotReady until its kubelet reports Ready=True to /api/v1/nodes/{name}/status: "
             "its Lease had expired, and renewing it does not restore the Ready condition"

@@ -46,6 +46,7 @@ class _Report:
     requested: int
     stale_heartbeats: int = 0
     is_recorded: bool = False
+    was_unreachable: bool = False
 
 
 class OvercommitDetector:
@@ -80,9 +81,16 @@ class OvercommitDetector:
             self._reports.pop(name, None)
             return ""
         report = self._reports.get(name)
+        if report is not None and node.summarize(_is_unreachable):
+            report.was_unreachable = True
         if report is None or report.uid != node.uid or report.allocatable != allocatable:
             # A kubelet may subtract a pod before it reports the pod as running.
-            self._reports[name] = _Report(node.uid, allocatable, self._sum_requests(name, _get_unfinished_request))
+            requested = self._sum_requests(name, _get_unfinished_request)
+            if report is not None and report.was_unreachable:
+                # It may also subtract pods that were evicted without its knowledge, and that are about to return.
+                decrease = parse_amount(report.allocatable) - parse_amount(allocatable)
+                requested = max(requested, report.requested + decrease)
+            self._reports[name] = _Report(node.uid, allocatable, requested)
             return ""
         if not is_renewal and not await _is_status_report(context, node.get_object()):
             return ""
@@ -108,9 +116,13 @@ class OvercommitDetector:
 
 async def _is_status_report(context: RequestContext, node: JsonObject) -> bool:
     """Return whether a write to a Node came from its kubelet, as opposed to a user or the node controller."""
-    if any(condition.get("status") == "Unknown" for condition in get_conditions(node)):
+    if _is_unreachable(node):
         return False
     return context.info.subresource == "status" or bool(await read_field(context, "status"))
+
+
+def _is_unreachable(node: JsonObject) -> bool:
+    return any(condition.get("status") == "Unknown" for condition in get_conditions(node))
 
 
 def _get_reported_memory(node: JsonObject) -> str:

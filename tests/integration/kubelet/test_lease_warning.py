@@ -10,7 +10,7 @@ from kube32_sim.cluster.cluster import Cluster
 
 
 @pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
-def test_renewal_after_an_expiry_gets_a_warning_that_is_logged_only_if_no_report_follows(
+def test_renewal_after_an_expiry_gets_a_warning_only_if_no_report_follows(
     profile: Literal["kube32", "kubernetes"], caplog: pytest.LogCaptureFixture
 ) -> None:
     ready = {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
@@ -28,13 +28,14 @@ def test_renewal_after_an_expiry_gets_a_warning_that_is_logged_only_if_no_report
         assert renew() == []
         # A correct kubelet renews its Lease first, and then reports.
         cluster.advance("2m")
-        assert len(renew()) == 1
+        assert renew() == []
         cluster.patch("node/desk", ready, subresource="status")
         assert not [record for record in caplog.records if record.name.endswith("lease_warning")]
 
         cluster.fault(built_in)
         cluster.advance("2m")
         cluster.heal(built_in)
+        assert renew() == []
         for _ in range(2):
             (warning,) = renew()
             assert "node desk stays NotReady" in warning
