@@ -1,6 +1,8 @@
 """Join a cluster as an ESP32 board, using kube32's kubelet protocol and only the standard library.
 
 The board has no clock, so it sends no timestamps. It runs no code: each pod is reported as Running and logs one line.
+Put your own code in `start`, and report that a pod has succeeded or failed in `get_exit_code`.
+
 If the server requires a bearer token, set KUBE32_TOKEN.
 """
 
@@ -56,6 +58,10 @@ class Kubelet:
             raise HTTPException(f"{method} {path}: {response.status} {text.strip()}")
         return json.loads(text)
 
+    def used_memory(self):
+        """Return the bytes that the running pods use."""
+        return sum(pod["containers"][0]["memory_bytes"] for pod in self.running.values())
+
     def register(self):
         """Create the Node, or refresh it if it survived a reboot."""
         labels = {
@@ -64,13 +70,12 @@ class Kubelet:
             "kube32.io/board": "example",
             "node-role.kubernetes.io/worker": "",
         }
-        resources = {"cpu": "2", "memory": str(MEMORY)}
         status = {
             "conditions": [{"type": "Ready", "status": "False", "reason": "KubeletNotReady"}],
             "addresses": [{"type": "InternalIP", "address": ADDRESS}],
             "nodeInfo": {"kubeletVersion": "v1.33.0-kube32"},
-            "capacity": resources,
-            "allocatable": resources,
+            "capacity": {"cpu": "2", "memory": str(MEMORY)},
+            "allocatable": {"cpu": "2", "memory": str(max(0, MEMORY - self.used_memory()))},
         }
         node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": self.name, "labels": labels}, "status": status}
         if self.send("POST", "/api/v1/nodes", node, tolerate=[409]) is None:
@@ -83,7 +88,7 @@ class Kubelet:
         lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": self.name}, "spec": spec}
         self.send("PUT", f"/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/{self.name}", lease)
         pods = list(self.running.values())
-        used = sum(pod["containers"][0]["memory_bytes"] for pod in pods)
+        used = self.used_memory()
         ready = {"type": "Ready", "status": "True", "reason": "KubeletReady"}
         status = {"conditions": [ready], "allocatable": {"memory": str(max(0, MEMORY - used))}}
         self.send("PATCH", f"/api/v1/nodes/{self.name}", {"status": status})
@@ -92,7 +97,7 @@ class Kubelet:
         self.send("POST", f"/apis/metrics.k8s.io/v1beta1/nodes/{self.name}", sample)
 
     def sync(self):
-        """Start the pods that are bound to this node, and finish their deletions."""
+        """Start the pods that are bound to this node, report those that have ended, and finish deletions."""
         running = {}
         pods = self.send("GET", f"/api/v1/pods?fieldSelector=spec.nodeName%3D{self.name}&inlineImages=omit")
         for pod in pods["items"]:
@@ -101,8 +106,12 @@ class Kubelet:
             if "deletionTimestamp" in metadata:
                 self.send("DELETE", f"{path}?gracePeriodSeconds=0", tolerate=[404])
             elif phase == "Running" and metadata["uid"] in self.running:
-                running[metadata["uid"]] = self.running[metadata["uid"]]
-            elif phase not in ("Succeeded", "Failed"):
+                exit_code = self.get_exit_code(pod)
+                if exit_code is None:
+                    running[metadata["uid"]] = self.running[metadata["uid"]]
+                else:
+                    self.finish(path, pod, exit_code)
+            elif phase not in ("Succeeded", "Failed"):  # An evicted pod returns as Pending, with the same UID.
                 running[metadata["uid"]] = self.start(path, metadata, pod["spec"]["containers"][0])
         self.running = running
 
@@ -130,6 +139,26 @@ class Kubelet:
         print(f"started pod {pod['namespace']}/{pod['name']}", flush=True)
         usage = {"name": name, "cpu_nanocores": 50_000_000, "memory_bytes": requested_memory(container)}
         return {**pod, "containers": [usage]}
+
+    def get_exit_code(self, pod):
+        """Return None while a pod's program runs, and then 0 if it has succeeded or another number if it has failed.
+
+        Ask your own code here. In this example, a pod that is meant to end, such as a Job's, succeeds at once.
+        """
+        return None if pod["spec"].get("restartPolicy", "Always") == "Always" else 0
+
+    def finish(self, path, pod, exit_code):
+        """Report that a pod has succeeded or failed, unless its restartPolicy tells the next sync to start it again."""
+        policy, container = pod["spec"].get("restartPolicy", "Always"), pod["spec"]["containers"][0]
+        if policy == "Always" or (policy == "OnFailure" and exit_code != 0):
+            return
+        state = {"terminated": {"exitCode": exit_code, "reason": "Error" if exit_code else "Completed"}}
+        status = {
+            "phase": "Failed" if exit_code else "Succeeded",
+            "conditions": [{"type": "PodScheduled", "status": "True"}, {"type": "Ready", "status": "False"}],
+            "containerStatuses": [{"name": container["name"], "image": container["image"], "state": state}],
+        }
+        self.send("PATCH", f"{path}/status", {"status": status}, tolerate=[404])
 
     def run(self, interval):
         """Poll until the process is stopped, registering again after any error."""

@@ -3,7 +3,8 @@
 Connect the board to your network, then call `Kubelet("192.168.1.20:6443", "desk").run()`. On a computer, run
 `micropython micropython_kubelet.py 127.0.0.1:6443 desk`. This is tested on the Unix port, and has not run on hardware.
 
-Each pod is reported as Running and logs one line. Put your own code in `start` and `stop`.
+Each pod is reported as Running and logs one line. Put your own code in `start` and `stop`, and report that a pod has
+succeeded or failed in `get_exit_code`.
 """
 
 import gc
@@ -28,12 +29,17 @@ def requested_memory(container):
 
 
 class Kubelet:
-    """The node agent of one board. `server` is HOST:PORT or a URL, and `token` is an optional bearer token."""
+    """The node agent of one board.
 
-    def __init__(self, server, name, token=""):
+    `server` is HOST:PORT or a URL, and `token` is an optional bearer token. `address` is the board's IP address, which
+    its pods share. On a board, pass `network.WLAN().ifconfig()[0]`.
+    """
+
+    def __init__(self, server, name, token="", address="192.168.4.2"):
         self.url = server.rstrip("/") if "://" in server else "http://" + server
         self.name = name
         self.token = token
+        self.address = address
         self.epoch = int.from_bytes(os.urandom(3), "big")  # identifies this boot in log uploads
         self.sequence = 0
         self.running = {}  # bytes of memory by pod UID
@@ -53,10 +59,14 @@ class Kubelet:
         finally:
             response.close()  # A board has only a few sockets.
 
+    def free_resources(self):
+        """Return what the running pods leave free."""
+        return {"cpu": "1", "memory": str(max(0, MEMORY - sum(self.running.values())))}
+
     def register(self):
         """Create the Node, or refresh it if it exists."""
         labels = {"kubernetes.io/hostname": self.name, "kubernetes.io/arch": "xtensa", "kube32.io/board": "micropython"}
-        status = {"capacity": {"cpu": "1", "memory": str(MEMORY)}}
+        status = {"capacity": {"cpu": "1", "memory": str(MEMORY)}, "allocatable": self.free_resources()}
         node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": self.name, "labels": labels}, "status": status}
         if self.send("POST", "/api/v1/nodes", node, tolerate=[409]) == 409:
             self.send("PATCH", f"/api/v1/nodes/{self.name}", node)
@@ -67,8 +77,7 @@ class Kubelet:
         # A board does not know the time, so leave out renewTime, which the server then fills in.
         lease = {"metadata": {"name": self.name}, "spec": {"holderIdentity": self.name, "leaseDurationSeconds": 15}}
         self.send("PUT", f"{LEASES}/{self.name}", lease)
-        free = max(0, MEMORY - sum(self.running.values()))
-        status = {"conditions": [{"type": "Ready", "status": "True"}], "allocatable": {"cpu": "1", "memory": str(free)}}
+        status = {"conditions": [{"type": "Ready", "status": "True"}], "allocatable": self.free_resources()}
         self.send("PATCH", f"/api/v1/nodes/{self.name}", {"status": status})
 
     def list_pods(self):
@@ -81,7 +90,7 @@ class Kubelet:
             yield from page.pop("items")
 
     def sync(self):
-        """Start the pods that are bound to this node, and stop those that are deleted or have moved."""
+        """Start the pods that are bound to this node, and stop those that have ended, are deleted or have moved."""
         unwanted = set(self.running)
         deleted = []
         for pod in self.list_pods():
@@ -91,8 +100,14 @@ class Kubelet:
                 deleted.append(path)
             elif phase not in ("Succeeded", "Failed"):
                 unwanted.discard(metadata["uid"])
-                if phase != "Running" or metadata["uid"] not in self.running:
+                # An evicted pod returns as Pending, with the same UID, and has to be started again.
+                if phase != "Running" and metadata["uid"] in self.running:
+                    self.stop(metadata["uid"])
+                if metadata["uid"] not in self.running:
                     self.start(path, metadata["uid"], pod["spec"]["containers"][0])
+                elif (exit_code := self.get_exit_code(pod)) is not None:
+                    self.finish(path, pod, exit_code)
+                    self.stop(metadata["uid"])
         for uid in unwanted:
             self.stop(uid)
         for path in deleted:
@@ -105,9 +120,29 @@ class Kubelet:
         self.send("POST", path + "/log", line, tolerate=[404])
         state = {"name": container["name"], "image": container["image"], "ready": True, "state": {"running": {}}}
         conditions = [{"type": kind, "status": "True"} for kind in ("PodScheduled", "ContainersReady", "Ready")]
-        status = {"phase": "Running", "conditions": conditions, "containerStatuses": [state]}
+        status = {"phase": "Running", "podIP": self.address, "conditions": conditions, "containerStatuses": [state]}
         self.send("PATCH", path + "/status", {"status": status}, tolerate=[404])
         self.running[uid] = requested_memory(container)
+
+    def get_exit_code(self, pod):
+        """Return None while a pod's program runs, and then 0 if it has succeeded or another number if it has failed.
+
+        Ask your own code here. In this example, a pod that is meant to end, such as a Job's, succeeds at once.
+        """
+        return None if pod["spec"].get("restartPolicy", "Always") == "Always" else 0
+
+    def finish(self, path, pod, exit_code):
+        """Report that a pod has succeeded or failed, unless its restartPolicy tells the next sync to start it again."""
+        policy, container = pod["spec"].get("restartPolicy", "Always"), pod["spec"]["containers"][0]
+        if policy == "Always" or (policy == "OnFailure" and exit_code != 0):
+            return
+        state = {"terminated": {"exitCode": exit_code, "reason": "Error" if exit_code else "Completed"}}
+        status = {
+            "phase": "Failed" if exit_code else "Succeeded",
+            "conditions": [{"type": "PodScheduled", "status": "True"}, {"type": "Ready", "status": "False"}],
+            "containerStatuses": [{"name": container["name"], "image": container["image"], "state": state}],
+        }
+        self.send("PATCH", f"{path}/status", {"status": status}, tolerate=[404])
 
     def stop(self, uid):
         """Release a pod's memory."""

@@ -1,13 +1,15 @@
-"""Run the example kubelet as a separate process, and observe it with kubectl."""
+"""Run the example kubelet as a separate process that kubectl observes, and step by step."""
 
+import runpy
 import subprocess
 import sys
 from contextlib import closing
 
 import pytest
 
+from kube32_sim import Cluster
 from tests.support.kubectl import Kubectl
-from tests.support.objects import pod
+from tests.support.objects import pod, with_kind
 from tests.support.servers import CLONE
 from tests.support.waiting import until
 
@@ -43,3 +45,39 @@ def test_pod_is_rescheduled_when_example_kubelet_is_killed(start_server, tmp_pat
         moved = http.get(f"{PODS}/echo")
         assert (moved["spec"]["nodeName"], moved["status"]["phase"]) == ("esp32-node-01", "Running")
         assert http.get(f"{PODS}/echo/log") == ""
+
+
+def join_example_kubelet(kube32):
+    script = runpy.run_path(str(CLONE / "examples/esp32_kubelet.py"))["Kubelet"](f"127.0.0.1:{kube32.port}", "desk")
+    script.register()
+    script.heartbeat()
+    return script
+
+
+def test_example_kubelet_gets_no_warning_after_a_partition_that_evicts_its_new_pod():
+    with Cluster(nodes=0, clock="virtual") as kube32:
+        script = join_example_kubelet(kube32)
+        kube32.create(with_kind("Pod", pod("led")))
+        script.sync()
+        kube32.fault("desk", "partitioned")
+        kube32.advance("6m")
+        kube32.heal("desk")
+        script.heartbeat()
+        kube32.wait_for("pod/led", "jsonpath={.spec.nodeName}=desk")
+        script.sync()
+        script.heartbeat()
+        assert [text for request in kube32.requests() for text in request.warnings] == []
+
+
+@pytest.mark.parametrize(
+    ("policy", "exit_code", "phase"),
+    [("Never", 1, "Failed"), ("OnFailure", 0, "Succeeded"), ("OnFailure", 1, "Running"), ("Always", 0, "Running")],
+)
+def test_example_kubelet_ends_a_pod_according_to_its_restart_policy(policy, exit_code, phase):
+    with Cluster(nodes=0, clock="virtual") as kube32:
+        script = join_example_kubelet(kube32)
+        script.get_exit_code = lambda pod: exit_code
+        kube32.create(with_kind("Pod", pod("led", spec={"restartPolicy": policy})))
+        script.sync()
+        script.sync()
+        assert kube32.get("pod/led")["status"]["phase"] == phase
