@@ -61,7 +61,7 @@ def run(arguments: Sequence[str] | None = None) -> int:
     if unknown:
         parsed.error(f"unrecognized arguments: {' '.join(unknown)}")
     try:
-        return int(import_module(f"kube32_sim.cli.commands.{parsed.command}").run(parsed))
+        return int(import_module(f"kube32_sim.cli.commands.{parsed.command.replace('-', '_')}").run(parsed))
     except OptionError as error:
         return int(parsed.error(str(error)))  # exits with 2
     except CommandError as error:

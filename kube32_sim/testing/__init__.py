@@ -1,4 +1,4 @@
-"""The pytest plugin.
+"""The pytest plugin, and the checks of kubelet scripts.
 
 `Kube32` is the type of the fixtures, and `matching` compares selected fields of an object. `ExecRequest` and
 `ExecResult` are for functions that answer exec, and `ClientRequest` is what `requests` returns. These load on first

@@ -9,6 +9,7 @@ import os
 from collections.abc import Callable, Mapping
 
 from kube32_sim.cli.arguments import (
+    check_kubelet,
     clock,
     completion,
     envtest,
@@ -27,6 +28,7 @@ __all__ = ["COMMANDS", "PROGRAM_ENV_VAR", "Parser", "build_parser"]
 COMMANDS: Mapping[str, Callable[[Commands], None]] = {
     "serve": serve.add_parser,
     "kubelet": kubelet.add_parser,
+    "check-kubelet": check_kubelet.add_parser,
     "preview": preview.add_parser,
     "why": why.add_parser,
     "clock": clock.add_parser,

@@ -21,7 +21,8 @@ equivalent to `kube32-sim`. See [Command-line conventions](cli.md) for credentia
 
 ## Connection options
 
-These options select the cluster that a command connects to. They do not apply to `serve`, `envtest` or `completion`.
+These options select the cluster that a command connects to. They do not apply to `serve`, `check-kubelet`,
+`envtest` or `completion`.
 """
 TYPES_INTRO = f"""# Simulator API types
 

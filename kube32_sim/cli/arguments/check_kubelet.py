@@ -1,0 +1,57 @@
+"""Arguments of `kube32-sim check-kubelet`."""
+
+from __future__ import annotations
+
+from kube32_sim.cli.arguments.parser import Commands, add_command, add_output_option, parse_duration_argument
+
+
+def add_parser(commands: Commands) -> None:
+    parser = add_command(
+        commands,
+        "check-kubelet",
+        "Check that a kubelet script runs pods and survives faults",
+        usage="[OPTION]... -- COMMAND [ARGUMENT]...",
+        details=[
+            "Each check starts its own cluster and its own copy of the command. The exit status is 1 if a check fails.",
+            "The checks are lease, pod, memory, daemonset, job, endpoints, reboot, outage, no-response, eviction, "
+            "rejoin.",
+        ],
+        examples={
+            "Run all checks": "-- micropython kubelet.py {url} {name}",
+            "Repeat two checks, and give up sooner": "--only job,rejoin --timeout 10s -- node kubelet.js {url}",
+        },
+    )
+    parser.add_argument(
+        "script",
+        nargs="+",
+        metavar="COMMAND",
+        help="The program and its arguments, which run without a shell. {url} is required, and is replaced with the "
+        "server's URL. {name} is replaced with a name for the node.",
+    )
+    for flag, verb in (("--only", "Run only"), ("--skip", "Skip")):
+        parser.add_argument(
+            flag,
+            action="extend",
+            type=lambda text: [name.strip() for name in text.split(",")],
+            default=[],
+            metavar="LIST",
+            help=f"{verb} these checks, separated by commas.",
+        )
+    parser.add_argument(
+        "--jobs",
+        type=int,
+        metavar="N",
+        help="Checks at a time, for a script that binds a port or a file. (default: all)",
+    )
+    parser.add_argument(
+        "--timeout",
+        type=parse_duration_argument,
+        metavar="DURATION",
+        help="Real time to wait for each step. (default: 30s, or the duration of a longer Lease)",
+    )
+    parser.add_argument(
+        "--strict",
+        action="store_true",
+        help="Use strict clusters, to check that the script would work against a board.",
+    )
+    add_output_option(parser)

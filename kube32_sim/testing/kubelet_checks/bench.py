@@ -1,0 +1,101 @@
+"""Give a check its cluster and its script, and the means to observe them in real time."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from kube32_sim.apimachinery.group_resources import LEASES, NODES, PODS
+from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apimachinery.util.durations import format_duration
+from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.sync.operations import ClusterOperations
+from kube32_sim.testing.kubelet_checks.script import Script
+
+DEFAULT_TIMEOUT = 30
+DEFAULT_LEASE_SECONDS = 15
+MAX_LEASE_SECONDS = 300
+POLL_SECONDS = 0.1
+
+
+class CheckError(Exception):
+    """The script has broken a rule. `remedy` is an imperative clause."""
+
+    def __init__(self, seen: str, remedy: str) -> None:
+        super().__init__(f"{seen}; {remedy}")
+        self.remedy = remedy
+
+
+class Bench:
+    """The test bench of one check: a running cluster, and the script that joins it.
+
+    A check has at most one node and one pod. The properties return their current state, or {} if there is none.
+
+    Attributes:
+        name: The name of the script's node, once it has registered.
+        expected: What the latest step waited for.
+    """
+
+    def __init__(self, cluster: Cluster, script: Script, timeout: float | None) -> None:
+        self.cluster = cluster
+        self.script = script
+        self.api = ClusterOperations(cluster)
+        self.requests = cluster.log_requests()
+        self.name = ""
+        self.expected = "the command starts"
+        self._timeout = timeout
+
+    def find(self, resource: GroupResource, name: str = "", namespace: str = "") -> JsonObject:
+        """Return the object with a name, or without a name the first of its type. Return {} if there is none."""
+        stored = self.cluster.store.list(resource, namespace)
+        return next((each.get_object() for each in stored if name in ("", each.name)), {})
+
+    @property
+    def node(self) -> JsonObject:
+        return self.find(NODES, self.name)
+
+    @property
+    def lease(self) -> JsonObject:
+        return self.find(LEASES, self.name, LEASE_NAMESPACE)
+
+    @property
+    def pod(self) -> JsonObject:
+        return self.find(PODS, namespace="default")
+
+    @property
+    def renew_time(self) -> object:
+        return get_nested(self.lease, "spec.renewTime")
+
+    @property
+    def lease_seconds(self) -> int:
+        return int(get_nested(self.lease, "spec.leaseDurationSeconds") or DEFAULT_LEASE_SECONDS)
+
+    @property
+    def timeout(self) -> float:
+        """The seconds to wait for a step. The default grows with the Lease, because heartbeats are then rarer."""
+        return self._timeout or max(DEFAULT_TIMEOUT, min(self.lease_seconds, MAX_LEASE_SECONDS))
+
+    async def poll(self, condition: Callable[[], object], seconds: float) -> bool:
+        """Wait for a condition. Return False if the time passes or the script exits first."""
+        clock = self.cluster.clock
+        deadline = clock.monotonic() + seconds
+        while self.script.exit_code is None:
+            if condition():
+                return True
+            if clock.monotonic() >= deadline:
+                break
+            await clock.sleep(POLL_SECONDS)
+        return False
+
+    async def expect(self, expected: str, condition: Callable[[], object], seconds: float | None = None) -> bool:
+        """Wait like `poll`, by default for one step's timeout, and remember `expected` for the report of a failure."""
+        seconds = seconds or self.timeout
+        self.expected = f"{expected} within {format_duration(seconds)}"
+        return await self.poll(condition, seconds)
+
+    async def wait_for_main_loop(self) -> None:
+        """Give the script time to write its Lease twice, so that a result does not depend on a race with its setup."""
+        if await self.poll(lambda: self.lease, min(self.timeout, self.lease_seconds / 2)):
+            first = self.renew_time
+            await self.poll(lambda: self.renew_time != first, min(self.timeout, self.lease_seconds / 2))

@@ -1,0 +1,165 @@
+"""Test `kube32-sim check-kubelet` with real scripts. Checks wait in real time, so one test runs many at once."""
+
+import asyncio
+import json
+import re
+import signal
+import subprocess
+import sys
+
+import psutil
+import pytest
+
+from kube32_sim.cli import main
+from kube32_sim.testing.kubelet_checks.checks import CHECKS
+from kube32_sim.testing.kubelet_checks.runner import CheckRunner
+from tests.support.documents import Page, blocks
+from tests.support.programs import MICROPYTHON
+from tests.support.servers import CLONE
+from tests.support.waiting import NEVER, WAIT_TIMEOUT, until
+
+PYTHON = [sys.executable, "-I", "-S"]
+CHECK_KUBELET = [sys.executable, "-m", "kube32_sim", "check-kubelet"]
+FLAWED_KUBELET = [*PYTHON, str(CLONE / "tests/support/flawed_kubelet.py"), "{url}"]
+
+# For each flaw: the check that finds it, and parts of the message.
+FLAWS = {
+    "constant-time": ("lease", ["with a new spec.renewTime", "\nWarning: spec.renewTime is unchanged"]),
+    "never-deletes": ("pod", ["DELETE it with ?gracePeriodSeconds=0", "\nExpected: the deleted pod is removed"]),
+    "constant-memory": ("memory", ["subtract running pods from status.allocatable.memory"]),
+    "leaks-memory": ("memory", ["add its memory back"]),
+    "no-hostname": ("daemonset", ["node shelf has no label kubernetes.io/hostname; set it to the node's name"]),
+    "never-succeeds": ("job", ["report phase Succeeded"]),
+    "no-ip": ("endpoints", ["report the node's IPv4 address as the status.podIP"]),
+    "exits-on-409": ("reboot", ["PATCH the existing Node", "\nLast rejected request: create /api/v1/nodes: 409"]),
+    "exits-on-reset": ("outage", ["exited with status 1", "catch connection errors"]),
+    "watches-once": ("outage", ["start again after a connection error"]),
+    "no-timeout": ("no-response", ["give every request a timeout"]),
+    "starts-once": ("eviction", ["start every Pending pod even if you have run it before"]),
+    "ready-once": ("eviction", ["report the condition Ready=True in the Node's status"]),
+    "ignores-404": ("rejoin", ["register again if the Node or the Lease returns 404"]),
+}
+
+
+def run_command(*arguments):
+    return subprocess.run([*CHECK_KUBELET, *arguments], capture_output=True, text=True, check=False)
+
+
+@pytest.mark.slow
+async def test_each_check_fails_a_script_that_breaks_its_rule_and_names_the_remedy():
+    assert {check for check, _ in FLAWS.values()} == set(CHECKS)
+    runs = [CheckRunner([*FLAWED_KUBELET, flaw], timeout=20).run([check]) for flaw, (check, _) in FLAWS.items()]
+    for (flaw, (_, texts)), (outcome,) in zip(FLAWS.items(), await asyncio.gather(*runs), strict=True):
+        assert outcome.result == "Failed", flaw
+        for text in texts:
+            assert text in outcome.message
+
+
+@pytest.mark.slow
+async def test_correct_scripts_pass(tmp_path):
+    python = [*PYTHON, str(CLONE / "examples/esp32_kubelet.py"), "--server={url}", "--name={name}"]
+    micropython = [str(MICROPYTHON.path()), "-X", "heapsize=100K", str(CLONE / "examples/micropython_kubelet.py")]
+    (readme,) = (block for block in blocks(Page("README.md").text, "python") if block.startswith("# kubelet.py"))
+    (tmp_path / "kubelet.py").write_text(readme, encoding="utf-8")
+    readme_checks = ["lease", "pod", "memory", "daemonset", "endpoints"]
+    runs = {
+        "python": CheckRunner(python, WAIT_TIMEOUT, strict=True).run(list(CHECKS)),
+        "micropython": CheckRunner([*micropython, "{url}", "{name}"], WAIT_TIMEOUT, strict=True).run(list(CHECKS)),
+        "another style": CheckRunner(FLAWED_KUBELET, WAIT_TIMEOUT).run(list(CHECKS)),
+        "readme": CheckRunner([*PYTHON, str(tmp_path / "kubelet.py"), "{url}"], WAIT_TIMEOUT).run(readme_checks),
+    }
+    for script, results in zip(runs, await asyncio.gather(*runs.values()), strict=True):
+        assert [each for each in results if each.result != "Passed"] == [], script
+
+
+def test_json_lists_the_selected_checks_and_progress_goes_to_stderr():
+    result = run_command("--only=job,pod,lease", "--skip=lease", "-o", "json", "--", *FLAWED_KUBELET)
+    assert json.loads(result.stdout)["checks"] == [
+        {"name": "lease", "result": "Skipped", "message": ""},
+        {"name": "pod", "result": "Passed", "message": ""},
+        {"name": "job", "result": "Passed", "message": ""},
+    ]
+    assert "1/2 done, waiting for" in result.stderr
+    assert result.returncode == 0
+
+
+@pytest.mark.slow
+def test_script_that_exits_at_once_is_reported_once_with_its_output_escaped():
+    result = run_command("--only=pod,job", "--", "sh", "-c", r"printf 'no \033[2J wifi'; exit 3", "{url}")
+    lines = result.stdout.splitlines()
+    assert lines[0] == "CHECK   RESULT    MESSAGE"
+    assert lines[1].startswith("pod     Failed    the script exited with status 3")
+    assert lines[2] == "job     Skipped"
+    assert lines[-1] == r"    no \x1b[2J wifi"
+    assert result.returncode == 1
+
+
+async def test_missing_program_is_reported_once():
+    first, *others = await CheckRunner(["no-such-program", "{url}"], jobs=1).run(list(CHECKS))
+    assert re.match(r"the command cannot start: .*no-such-program", first.message)
+    assert {each.result for each in others} == {"Skipped"}
+
+
+@pytest.mark.slow
+async def test_endless_output_is_cut():
+    (result,) = await CheckRunner(["yes", "{url}"], timeout=0.5).run(["pod"])
+    assert result.message.startswith("no request arrived")
+    assert len(result.message) < 1000
+
+
+async def test_script_is_pointed_only_at_its_own_cluster(monkeypatch):
+    monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "production.example")
+    script = 'grep -q {url} "$KUBECONFIG" && echo "{name} ${KUBERNETES_SERVICE_HOST-unset}"'
+    (result,) = await CheckRunner(["sh", "-c", script]).run(["pod"])
+    assert result.message.endswith("Last output:\n  desk unset")
+
+
+@pytest.mark.slow
+async def test_script_that_locks_a_file_passes_with_one_job(tmp_path):
+    command = ["flock", "--nonblock", str(tmp_path / "lock"), *FLAWED_KUBELET]
+    results = await CheckRunner(command, jobs=1).run(["pod", "job"])
+    assert [each.result for each in results] == ["Passed", "Passed"]
+
+
+@pytest.mark.slow
+async def test_failure_of_only_some_copies_suggests_one_job(tmp_path):
+    command = ["sh", "-c", 'mkdir "$0" && exec "$@"', str(tmp_path / "lock"), *FLAWED_KUBELET]
+    (failure,) = [each for each in await CheckRunner(command).run(["pod", "job"]) if each.result == "Failed"]
+    assert "use --jobs 1" in failure.message
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("number", "exit_code"), [(signal.SIGINT, 130), (signal.SIGKILL, -9)])
+def test_script_that_ignores_signals_and_its_daemon_end_with_the_command(tmp_path, number, exit_code):
+    script = f"trap '' TERM INT; (setsid sleep {NEVER} & echo $$ $! >new); mv new pids; exec sleep {NEVER}"
+    command = [*CHECK_KUBELET, "--only=pod", f"--timeout={NEVER}", "--", "sh", "-c", script, "{url}"]
+    with subprocess.Popen(command, cwd=tmp_path) as process:
+        try:
+            until((tmp_path / "pids").exists, "the script starts")
+        finally:
+            process.send_signal(number)
+    assert process.returncode == exit_code
+    pids = [int(pid) for pid in (tmp_path / "pids").read_text().split()]
+    until(lambda: not any(map(psutil.pid_exists, pids)), "the processes end")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ("-- kubelet {name}", "the command must contain {url}"),
+        ("--only pod,jobs -- kubelet {url}", 'did you mean "job"?'),
+        ("--skip x -- kubelet {url}", "no-response"),
+        ("--only pod --skip pod -- kubelet {url}", "no check to run"),
+        ("--jobs 0 -- kubelet {url}", "must be greater than 0"),
+        ("--timeout 0s -- kubelet {url}", "must be greater than 0"),
+    ],
+)
+def test_invalid_arguments_are_a_usage_error(capsys, arguments, message):
+    with pytest.raises(SystemExit, match=r"^2$"):
+        main.run(["check-kubelet", *arguments.split()])
+    assert message in capsys.readouterr().err
+
+
+def test_help_and_guide_list_every_check():
+    assert ", ".join(CHECKS) in Page("docs/reference/commands.md").text.replace("\n", " ")
+    assert re.findall(r"^\| `([a-z-]+)` \|", Page("docs/how-to/external-kubelet.md").text, re.M) == list(CHECKS)
