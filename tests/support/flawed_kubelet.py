@@ -84,7 +84,10 @@ class Kubelet:
             time.sleep(1)
 
     def run(self):
-        self.register()
+        while True:
+            with suppress(OSError):
+                self.register()
+                break
         threading.Thread(target=self.watch, daemon=True).start()
         while True:
             try:

@@ -35,6 +35,7 @@ class Bench:
     Attributes:
         name: The name of the script's node, once it has registered.
         expected: What the latest step waited for.
+        lease_seconds: The duration of the node's Lease when `poll` last saw it. It outlasts the Lease's deletion.
     """
 
     def __init__(self, cluster: Cluster, script: Script, timeout: float | None) -> None:
@@ -44,6 +45,7 @@ class Bench:
         self.requests = cluster.log_requests()
         self.name = ""
         self.expected = "the command starts"
+        self.lease_seconds = DEFAULT_LEASE_SECONDS
         self._timeout = timeout
 
     def find(self, resource: GroupResource, name: str = "", namespace: str = "") -> JsonObject:
@@ -68,10 +70,6 @@ class Bench:
         return get_nested(self.lease, "spec.renewTime")
 
     @property
-    def lease_seconds(self) -> int:
-        return int(get_nested(self.lease, "spec.leaseDurationSeconds") or DEFAULT_LEASE_SECONDS)
-
-    @property
     def timeout(self) -> float:
         """The seconds to wait for a step. The default grows with the Lease, because heartbeats are then rarer."""
         return self._timeout or max(DEFAULT_TIMEOUT, min(self.lease_seconds, MAX_LEASE_SECONDS))
@@ -81,6 +79,7 @@ class Bench:
         clock = self.cluster.clock
         deadline = clock.monotonic() + seconds
         while self.script.exit_code is None:
+            self.lease_seconds = get_nested(self.lease, "spec.leaseDurationSeconds") or self.lease_seconds
             if condition():
                 return True
             if clock.monotonic() >= deadline:

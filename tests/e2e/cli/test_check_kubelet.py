@@ -6,11 +6,14 @@ import re
 import signal
 import subprocess
 import sys
+from types import SimpleNamespace
 
 import psutil
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.cli import main
+from kube32_sim.testing.kubelet_checks.bench import Bench, CheckError
 from kube32_sim.testing.kubelet_checks.checks import CHECKS
 from kube32_sim.testing.kubelet_checks.runner import CheckRunner
 from tests.support.documents import Page, blocks
@@ -70,6 +73,28 @@ async def test_correct_scripts_pass(tmp_path):
     }
     for script, results in zip(runs, await asyncio.gather(*runs.values()), strict=True):
         assert [each for each in results if each.result != "Passed"] == [], script
+
+
+async def create_bench_with_lease(cluster, seconds):
+    bench = Bench(cluster, SimpleNamespace(exit_code=None), timeout=None)
+    lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "desk"}}
+    await bench.api.create(lease | {"spec": {"leaseDurationSeconds": seconds}}, "kube-node-lease")
+    await bench.expect("a Lease exists", lambda: bench.lease)
+    return bench
+
+
+async def test_default_timeout_follows_a_long_lease_even_after_its_deletion():
+    async with Cluster(nodes=0) as cluster:
+        bench = await create_bench_with_lease(cluster, 100)
+        await bench.api.delete("lease/desk", "kube-node-lease")
+        assert bench.timeout == 100
+
+
+async def test_lease_check_refuses_to_wait_for_hours():
+    async with Cluster(nodes=0) as cluster:
+        bench = await create_bench_with_lease(cluster, 15000)
+        with pytest.raises(CheckError, match=r"lower spec\.leaseDurationSeconds"):
+            await CHECKS["lease"](bench)
 
 
 def test_json_lists_the_selected_checks_and_progress_goes_to_stderr():
