@@ -12,7 +12,6 @@ import psutil
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.cli import main
 from kube32_sim.testing.kubelet_checks.bench import Bench, CheckError
 from kube32_sim.testing.kubelet_checks.checks import CHECKS
 from kube32_sim.testing.kubelet_checks.runner import CheckRunner
@@ -179,10 +178,10 @@ def test_script_that_ignores_signals_and_its_daemon_end_with_the_command(tmp_pat
         ("--timeout 0s -- kubelet {url}", "must be greater than 0"),
     ],
 )
-def test_invalid_arguments_are_a_usage_error(capsys, arguments, message):
-    with pytest.raises(SystemExit, match=r"^2$"):
-        main.run(["check-kubelet", *arguments.split()])
-    assert message in capsys.readouterr().err
+def test_invalid_arguments_are_a_usage_error(run_cli, arguments, message):
+    result = run_cli("check-kubelet", *arguments.split())
+    assert result.exit_code == 2
+    assert message in result.stderr
 
 
 def test_help_and_guide_list_every_check():
