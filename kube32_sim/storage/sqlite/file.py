@@ -33,7 +33,6 @@ _HEADER_BYTES = 100
 
 
 FileId = tuple[int, int]  # (device, inode)
-"""Receives the private values of an existing file before anything is written. Raises StoreError to reject the file."""
 
 
 def check_or_create(path: Path, open_files: Collection[FileId]) -> FileId:
