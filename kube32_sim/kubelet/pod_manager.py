@@ -9,6 +9,7 @@ from kube32_sim.apis.sim.annotations import validate_sim_annotations
 from kube32_sim.client import WatchEvent
 from kube32_sim.kubelet.interface import NodeContext, Platform
 from kube32_sim.kubelet.pods.worker import PodWorker
+from kube32_sim.kubelet.restore.probes import restore_failed_probe
 from kube32_sim.kubelet.runtime.cached_pod import CachedPod
 from kube32_sim.kubelet.state.kubelet import PodKey
 from kube32_sim.kubelet.state.pod import AdvanceResult
@@ -156,6 +157,8 @@ class PodManager:
             [container.running for container in containers if container.running is not None],
             has_ended_attempts=any(container.terminated or container.last_terminated for container in containers),
         )
+        for container in containers:
+            restore_failed_probe(container, worker.runtime)
 
     # Losing and regaining power.
 

@@ -198,11 +198,18 @@ class AttemptRuntime:
         result: ProbeResult | str = self._find_obstacle(command)
         if not result:
             result = await self.get_shell().run_probe(command, settings.get("timeoutSeconds") or 1)
-        if isinstance(result, str) and unsimulated.assume_probe_result(self.record, kind) == unsimulated.CRASHED:
-            result = unsimulated.CRASHED
-        if isinstance(result, str):
+        if not isinstance(result, str):
+            probe.result = result
+            if result.success and kind == self.record.failed_probe:
+                self.record.failed_probe = None
+        elif kind == self.record.failed_probe:
+            probe.result = unsimulated.STILL_FAILING
+            self._owner.add_notice(self.name, f"{kind} probe", unsimulated.format_lost_probe_notice(kind, result))
+        elif unsimulated.assume_probe_result(self.record, kind) == unsimulated.CRASHED:
+            probe.result = unsimulated.CRASHED
+        else:
+            probe.result = PROBE_SUCCESS
             self._owner.report_assumed_success(self.name, f"{kind} probe", command, result)
-        probe.result = PROBE_SUCCESS if isinstance(result, str) else result
         self._tasks.pop(kind, None)
         self._owner.wake()
 

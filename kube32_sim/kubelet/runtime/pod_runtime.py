@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.quantity import is_quantity, parse_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis.core.pod.state import is_sidecar
-from kube32_sim.apis.sim.annotations import MEMORY_USAGE
+from kube32_sim.apis.sim.annotations import MEMORY_USAGE, is_job_or_hook_pod
 from kube32_sim.apis.sim.container_behaviors import AttemptBehavior, ContainerBehavior, ImagePull
 from kube32_sim.client import Client
 from kube32_sim.kubelet.runtime import network_files, sources, unsimulated
@@ -258,14 +258,14 @@ class PodRuntime:
 
     def _answer_network_probe(self, record: AttemptRecord, kind: ProbeKind, *, has_started: bool) -> ProbeResult | None:
         """Return the result of a probe that is not sent, or None until it is known what the pod's containers run."""
-        failure = self._find_probe_failure(record, kind)
+        failure = self.find_network_probe_failure(record, kind)
         if failure is None:
             return unsimulated.assume_probe_result(record, kind)
         # A server may be about to start: in a container that starts with this one, or in a script's first turn.
         is_early = not has_started or any(each.record.is_script_starting for each in self.running.values())
         return None if is_early and not failure.errored else failure
 
-    def _find_probe_failure(self, record: AttemptRecord, kind: ProbeKind) -> ProbeResult | None:
+    def find_network_probe_failure(self, record: AttemptRecord, kind: ProbeKind) -> ProbeResult | None:
         spec = self.get_container_spec(record.attempt.name)
         running = [record, *(each.record for each in self.running.values())]
         return find_probe_failure(self.pod, spec, spec[f"{kind}Probe"], self.pod_ip, running)
@@ -351,11 +351,7 @@ class PodRuntime:
     async def prepare(self) -> None:
         """Read what the next transitions depend on from the pod's Job, once it matters."""
         runtime = self._node.runtime
-        if (
-            runtime.fails_unsimulated
-            and self.record.is_release_hook is None
-            and self._node.features.reports_assumptions
-        ):
+        if runtime.fails_unsimulated and self.record.is_release_hook is None:
             job = await find_job(self.client, self.pod)  # Helm's annotation is on the Job, and not on its pods.
             self.record.is_release_hook = unsimulated.is_release_hook(job or self.pod)
         if self.record.earlier_failures is None and runtime.behaviors:
@@ -518,17 +514,20 @@ class PodRuntime:
 
     def handle_given_up(self, record: AttemptRecord) -> None:
         assert record.given_up_at is not None
-        if not self.record.has_lost_state:
-            self._fail_if_required(record, record.given_up_at)
+        self._fail_if_required(record, record.given_up_at)
         self._set_unknown_writer(record, is_running=True)
         self._report_skipped_command(record)
 
     def _fail_if_required(self, record: AttemptRecord, time: float) -> None:
         """Apply `--on-unsimulated fail` to an attempt whose command is not run."""
-        is_enabled = self._node.runtime.fails_unsimulated and self._node.features.reports_assumptions
-        if not is_enabled or self.record.is_release_hook:
+        if not self._node.runtime.fails_unsimulated or self.record.is_release_hook:
             return
         pod = self.pod
+        # Boards ignore the option, unless a Job would otherwise succeed only because of a restart.
+        if not (
+            self._node.features.reports_assumptions or (record.lacks_history and is_job_or_hook_pod(pod["metadata"]))
+        ):
+            return
         spec, kind = self.cached.find_container(record.attempt.name)
         if unsimulated.is_task(pod, spec, kind) and not sources.is_end_described(pod, kind, self._get_run(record)):
             notice = unsimulated.format_command_notice(spec, record, unsimulated.FAILURE)
@@ -569,7 +568,12 @@ class PodRuntime:
         for kind in get_args(ProbeKind):
             probe = spec.get(f"{kind}Probe")
             is_described = record.behavior is not None and kind in record.behavior.probes
-            if probe and "exec" not in probe and not is_described and self._find_probe_failure(record, kind) is None:
+            if (
+                probe
+                and "exec" not in probe
+                and not is_described
+                and self.find_network_probe_failure(record, kind) is None
+            ):
                 subject = f"{kind} probe"
                 if record.local_rule is None:
                     self.add_notice(name, subject, unsimulated.format_network_probe_notice(kind))

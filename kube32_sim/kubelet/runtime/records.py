@@ -57,6 +57,7 @@ class AttemptRecord:
         is_script_starting: Its pod has probes, and its script has not yet had its first turn, in which it might exit or
             turn out not to be simulated.
         lacks_history: The attempt started before a restart or a snapshot load, so what it did until then is unknown.
+        failed_probe: The probe that failed until then, and keeps failing if it can no longer be evaluated.
         has_unknown_files: Something that is not simulated may have written to the container's own files.
         exit: Set once the program has exited. A ContainerBehavior can keep the container running after that.
         sigterm_at: The Unix time at which the program got SIGTERM.
@@ -82,6 +83,7 @@ class AttemptRecord:
     is_startup_crash: bool = False
     is_script_starting: bool = False
     lacks_history: bool = False
+    failed_probe: ProbeKind | None = None
     has_unknown_files: bool = False
     is_running: bool = True
     exit: ProgramExit | None = None
@@ -110,7 +112,7 @@ class PodRecord:
         volumes: The writable volumes that belong to the pod and have been used, by name.
         notices: What the user has been told is not run, by container name and by what it is, such as "command".
         new_notices: The messages of the NotSimulated Events that the kubelet has not collected yet.
-        has_lost_state: A restart or a snapshot load has lost files or scripts. That must not fail the pod.
+        has_lost_state: A restart or a snapshot load has lost files or scripts.
         pod_ip: The pod's address, or "" until the kubelet has assigned one.
         environment_sources: The data that the kubelet read when it last checked the containers' variables.
         start_failures: The containers that could not start when the kubelet last checked, by name.

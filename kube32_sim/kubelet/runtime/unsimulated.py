@@ -26,6 +26,12 @@ TASK_SECONDS = 1.0  # assumed lifetime of the containers of Job and Helm hook po
 STDIN_ONCE_SECONDS = 2.0  # assumed lifetime of a stdinOnce container; long enough for a client to attach
 FAILURE = "so the container fails"
 CRASHED = ProbeResult(success=False, output="the container crashes at startup, before it answers any probe")
+# This counts as an error, so that a startup probe does not restart a container that might have become healthy.
+STILL_FAILING = ProbeResult(
+    success=False,
+    output="it cannot be evaluated since the cluster was restarted or copied, so it keeps its last result",
+    errored=True,
+)
 
 PROBE_SUCCESS = ProbeResult(success=True)
 _MAX_COMMAND_LENGTH = 80
@@ -75,8 +81,10 @@ def assume_probe_result(record: AttemptRecord, kind: ProbeKind) -> ProbeResult |
 
     It succeeds unless the container crashes at startup. Otherwise a crashing pod would be Ready for a moment, and a
     client such as `helm upgrade --atomic` would take its rollout for a success. A liveness probe always succeeds, so
-    that the container ends with its own exit code.
+    that the container ends with its own exit code. A probe that failed before a restart keeps failing.
     """
+    if kind == record.failed_probe:
+        return STILL_FAILING
     if kind == "liveness":
         return PROBE_SUCCESS
     if record.is_startup_crash:
@@ -134,6 +142,13 @@ def format_exec_notice(subject: str, command: Sequence[str], obstacle: str) -> N
     return Notice(
         f"its {subject} {_quote(command, _MAX_COMMAND_LENGTH_IN_EVENT)} is not run: {obstacle}; by default it succeeds",
         "to describe it, add an exec entry to a ContainerBehavior",
+    )
+
+
+def format_lost_probe_notice(kind: ProbeKind, obstacle: str) -> Notice:
+    return Notice(
+        f"its {kind} probe is not run: {obstacle}; it keeps failing, as before the cluster was restarted or copied",
+        f"recreate the pod, or set probes.{kind} in a ContainerBehavior",
     )
 
 

@@ -11,7 +11,7 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import CONFIG_MAPS, Resource
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
-from tests.support.scripts import EMPTY_DIR, KEEP, SHARED, Execution, execute, list_notices, script
+from tests.support.scripts import EMPTY_DIR, KEEP, SHARED, Execution, create_job, execute, list_notices, script
 from tests.support.snapshots import load_objects, save_all
 
 CLAIMS = Resource("", "v1", "persistentvolumeclaims")
@@ -88,9 +88,10 @@ async def test_scripts_keep_their_state_without_a_restart(pods: PodCluster) -> N
     assert (results["lock"][1], results["pair"][1]) == ("work\n", "1\n2\n3\n4\n5\n")
 
 
-async def test_copy_fails_no_pod_and_announces_what_it_gives_up(pods: PodCluster) -> None:
+@pytest.mark.parametrize("mode", ["assume", "fail"])
+async def test_copy_announces_what_it_gives_up(pods: PodCluster, mode: Any) -> None:
     await prepare(pods)
-    async with pods.cluster.copy() as copy:
+    async with pods.cluster.copy(on_unsimulated=mode) as copy:
         await check_that_losses_are_announced(PodCluster(copy))
 
 
@@ -100,7 +101,7 @@ async def test_container_that_is_not_simulated_keeps_what_exec_wrote(pods: PodCl
     assert await execute(pods, "cat /shared/a /tmp/b") == Execution("a\nb\n", 0)
 
 
-async def test_restart_fails_no_pod_and_announces_what_it_gives_up(tmp_path: Path) -> None:
+async def test_restart_announces_what_it_gives_up(tmp_path: Path) -> None:
     options = {"store": f"sqlite:{tmp_path / 'cluster.db'}", "on_unsimulated": "fail"}
     async with running_pod_cluster(**options) as pods:
         await prepare(pods)
@@ -108,7 +109,7 @@ async def test_restart_fails_no_pod_and_announces_what_it_gives_up(tmp_path: Pat
         await check_that_losses_are_announced(pods)
 
 
-async def test_snapshot_load_fails_no_pod_and_announces_what_it_gives_up(pods: PodCluster) -> None:
+async def test_snapshot_load_announces_what_it_gives_up(pods: PodCluster) -> None:
     await prepare(pods)
     header, *objects = await save_all(pods.cluster)
     async with running_pod_cluster(nodes=0, on_unsimulated="fail", start_time="2026-01-01T00:00:25Z") as loaded:
@@ -124,10 +125,11 @@ async def test_snapshot_load_fails_no_pod_and_announces_what_it_gives_up(pods: P
 
 async def check_that_losses_are_announced(pods: PodCluster) -> None:
     await pods.advance(100)
+    given_up = "NotSimulated:127" if pods.cluster.options.on_unsimulated == "fail" else "Running"
     for name in PODS_WITH_STATE:
         has_event = any(event.startswith("NotSimulated") for event in await pods.count_events(name))
         assert has_event == (name != "counter"), name
-        assert await pods.get_state(name=name) == ("Completed:0" if name in ("counter", "exec") else "Running"), name
+        assert await pods.get_state(name=name) == ("Completed:0" if name in ("counter", "exec") else given_up), name
     counted = [line.split()[0] for line in (await pods.read_log(name="counter")).splitlines()]
     assert counted == [str(number) for number in range(1, 51)]
 
@@ -191,3 +193,54 @@ async def test_probe_ignores_the_heartbeat_of_a_script_that_was_given_up(tmp_pat
                 await pods.create(main)
             await pods.advance(60)
             assert (await pods.get_container())["restartCount"] == 0
+
+
+@pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
+async def test_job_does_not_succeed_because_it_was_copied(profile: str) -> None:
+    async with running_pod_cluster(profile, on_unsimulated="fail") as template:
+        name = await create_job(template, script("touch /tmp/started; sleep 100; exit 1"))
+        await template.advance(10)
+        async with template.cluster.copy() as copy:
+            await copy.advance(200)
+            assert await PodCluster(copy).get_state(name=name) == "NotSimulated:127"
+
+
+READS_FILE = {"exec": {"command": ["cat", "/tmp/ready"]}}
+CONNECTS = {"tcpSocket": {"port": 80}}
+LATER = {"initialDelaySeconds": 20}
+UNREADY = "touch /tmp/started; sleep 1000"
+
+
+@pytest.mark.parametrize(
+    ("main", "is_ready"),
+    [
+        (script("sleep 1000", readinessProbe=READS_FILE), False),
+        (script(UNREADY, readinessProbe=READS_FILE | LATER), False),
+        (script(UNREADY, startupProbe=READS_FILE), False),
+        (script(UNREADY, readinessProbe=CONNECTS), False),
+        (script("touch /tmp/ready; sleep 1000", readinessProbe=READS_FILE | {"periodSeconds": 1}), True),
+        (script("httpd -f", readinessProbe=CONNECTS | LATER), True),
+        (container(readinessProbe={"exec": {"command": ["sh", "-c", "pg_isready"]}} | LATER), True),
+    ],
+    ids=["failed", "would fail", "startup", "no listener", "passed", "starting script", "starting server"],
+)
+async def test_copy_is_as_ready_as_its_template(pods: PodCluster, main: JsonObject, is_ready: bool) -> None:
+    await pods.create(main)
+    await pods.advance(5)
+    async with pods.cluster.copy() as copy:
+        await copy.advance(100)
+        status = await PodCluster(copy).get_container()
+    assert status["ready"] is is_ready
+    assert status["restartCount"] == 0
+
+
+async def test_failed_probe_passes_in_a_copy_once_it_can_be_evaluated(pods: PodCluster) -> None:
+    await pods.create(script("sleep 1000", readinessProbe=READS_FILE))
+    async with pods.cluster.copy() as cluster:
+        copy = PodCluster(cluster)
+        await copy.advance(60)
+        [notice] = await list_notices(copy)
+        assert "it keeps failing" in notice
+        await execute(copy, "echo > /tmp/ready")
+        await copy.advance(10)
+        assert (await copy.get_container())["ready"]

@@ -98,7 +98,7 @@ class LocalProgram:
         pod = owner.pod
         self._namespace: str = pod["metadata"]["namespace"]
         self._spec, self._kind = find_container(pod, record.attempt.name)
-        self._is_meant_to_finish = self._kind in ("init", "ephemeral") or is_task(pod, self._spec, self._kind)
+        self.is_meant_to_finish = self._kind in ("init", "ephemeral") or is_task(pod, self._spec, self._kind)
         self._startup_ends = RealClock().monotonic() + STARTUP_SECONDS
         self.pod_uid: str = pod["metadata"]["uid"]
         self.prober = Prober(self._spec, partial(host.connect, self.pod_uid))
@@ -120,14 +120,13 @@ class LocalProgram:
         """Whether deadlines on the clock affect the program: it is starting, unhealthy, stopping or meant to finish."""
         is_starting = RealClock().monotonic() < self._startup_ends or self._record.is_readiness_held
         is_stopping = self._record.sigterm_at is not None
-        return self._is_meant_to_finish or is_starting or is_stopping or self.prober.is_awaited
+        return self.is_meant_to_finish or is_starting or is_stopping or self.prober.is_awaited
 
     def start(self) -> None:
         if self._record.lacks_history:
             # The simulator has restarted, and the earlier process is gone. Do not rerun a program that is meant to
             # finish, such as a Job's or an init container's, because that would repeat its work.
-            if self._is_meant_to_finish:
-                self._owner.record.has_lost_state = True
+            if self.is_meant_to_finish:
                 self._listener.give_up(LOST_PROCESS)
                 return
             self._warn(f"its program starts again, because {LOST_PROCESS}")
@@ -267,11 +266,7 @@ class LocalProgram:
         Without a probe, a container is ready as soon as it runs. If it then crashes on a port that another program has
         taken, its rollout has already reported success.
         """
-        if (
-            self._port_user is None
-            or self._is_meant_to_finish
-            or {"startup", "readiness"} & {*self._record.sent_probes}
-        ):
+        if self._port_user is None or self.is_meant_to_finish or {"startup", "readiness"} & {*self._record.sent_probes}:
             return False
         return self._host.host_network.may_clash(self._port_user)
 
