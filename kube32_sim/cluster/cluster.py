@@ -161,6 +161,7 @@ class Cluster:
         self.runtime = components.runtime
         self.executor = components.executor
         self.external_kubelets = components.external_kubelets
+        self.handler = components.handler
         self.faults = components.faults
         self._credentials = deps.credentials
         self._components = components
@@ -188,7 +189,7 @@ class Cluster:
         self._stop_stack += [self.runtime, self.registry.dynamic_admission, crd_controller.recovery]
         # Register the stored CRDs first, so that no request for a custom resource gets a 404 after a restart.
         await crd_controller.start()
-        server = ApiServer(self._components.handler, self.clock, self.options.limits)
+        server = ApiServer(self.handler, self.clock, self.options.limits)
         self._stop_stack.append(server)  # A failed start also needs cleaning up.
         await server.start(self.options.host, self.options.port, self._credentials.context)
         check_exposure(self.options, server.addresses)
@@ -366,7 +367,7 @@ class Cluster:
             )
         check_rules(rules)
         # Even read access could reveal a token with which to create a pod.
-        self._components.handler.anonymous_denial = "a cluster with local programs serves no anonymous requests"
+        self.handler.anonymous_denial = "a cluster with local programs serves no anonymous requests"
         if self.runtime.local_programs is None:
             self.runtime.local_programs = LocalPrograms(
                 self.clock,
@@ -386,12 +387,12 @@ class Cluster:
 
     def watchers(self, group_resource: GroupResource | None = None) -> int:
         """Return the number of open HTTP watches and log streams, in total or for one resource."""
-        streams = self._components.handler.streams
+        streams = self.handler.streams
         return len(streams) if group_resource is None else streams.count_streams(group_resource)
 
     def get_last_request_time(self) -> float:
         """Return the `time.monotonic()` at which the last HTTP request arrived, or -inf if there has been none."""
-        return self._components.handler.last_request_time
+        return self.handler.last_request_time
 
     def create_forecast(self) -> Forecast | None:
         """Return the upcoming changes that `kube32-sim why` reports, such as evictions.
@@ -413,7 +414,7 @@ class Cluster:
 
         if self._request_log is None:
             self._request_log = RequestLog(self.registry.table, self.clock)
-            self._components.handler.observer = self._request_log
+            self.handler.observer = self._request_log
             self.runtime.on_warning = self._request_log.add_warning
         return self._request_log
 
@@ -438,7 +439,7 @@ class Cluster:
         quiet_seconds = to_seconds(quiet)
         await wait_until_quiet(
             settle=self.clock.settle,
-            has_undelivered_events=self._components.handler.streams.has_unsent_events,
+            has_undelivered_events=self.handler.streams.has_unsent_events,
             requests=self.log_requests(),
             quiet=quiet_seconds,
             timeout=quiet_seconds + DEFAULT_TIMEOUT if timeout is None else to_seconds(timeout),

@@ -266,6 +266,7 @@ class ResourceHandler:
             protobuf,
             upgrade,
         )
+        stream.user = context.user
         response: web.StreamResponse
         if upgrade:
             # A watch has no subprotocols. As in upstream, the one that the client offers is confirmed anyway.

@@ -20,6 +20,7 @@ from aiohttp import HttpVersion11, web
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource
+from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.clock import RealClock, resolve_future, yield_to_loop
 from kube32_sim.apiserver.endpoints.formats import ResponseFormat, WatchEncoder
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
@@ -116,7 +117,10 @@ class StreamTracker:
 
     def has_unsent_events(self) -> bool:
         """Return whether a watch has events that have not been written to its connection yet."""
-        return any(stream.has_unsent_events() for stream in self._open if isinstance(stream, WatchStream))
+        return any(stream.has_unsent_events() for stream in self.list_watches())
+
+    def list_watches(self) -> list[WatchStream]:
+        return [stream for stream in self._open if isinstance(stream, WatchStream)]
 
     def admit(self) -> None:
         """Raise a 429 ApiError if the limit on open streams has been reached."""
@@ -184,6 +188,8 @@ def _stop_streams(streams: Iterable[ClosableStream]) -> None:
 
 class WatchStream:
     """The response stream of one watch request."""
+
+    user: User  # The handler sets this before it runs the stream.
 
     def __init__(
         self,

@@ -183,6 +183,8 @@ class ApiHandler:
         self.last_request_time = -inf  # on the monotonic real clock
         self.anonymous_denial = ""
         """If set, why requests without credentials are forbidden, whatever RBAC grants."""
+        self.denials: list[Callable[[User], str]] = []
+        """Each function returns why all requests of a user are forbidden, or an empty string."""
         self._max_body_bytes = limits.max_request_body_bytes
         self._filter = request_filter
         self._intercept_non_resource = intercept_non_resource
@@ -254,6 +256,12 @@ class ApiHandler:
             self._authenticator.check_origin(request)
             return serve_file(request, path)
         user = self._authenticator.authenticate(request)
+        for find_denial in self.denials:
+            if denial := find_denial(user):
+                error = errors.forbidden(attributes.group, attributes.resource, attributes.name, denial)
+                if info.kind != "resource":  # kubectl hides the message of a failed discovery, but prints warnings.
+                    error.headers = (build_warning_header(denial),)
+                raise error
         if self._filter is not None:
             self._filter.check(request, info, user)
         denial = self.anonymous_denial

@@ -18,6 +18,7 @@ from kube32_sim.apimachinery.util.usage_errors import UsageTimeoutError, UsageVa
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.apiserver.server.handler import ApiHandler
 from kube32_sim.client import CLOCKS, DEPLOYMENTS, EVENTS, JOBS, LEASES, NODES, PODS, REPLICA_SETS, Resource
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.client.references import Reference
@@ -125,6 +126,7 @@ class RunningCluster(Protocol):
     executor: ContainerExecutor
     external_kubelets: ExternalKubelets
     faults: FaultScenarioResource
+    handler: ApiHandler
     access: Access
     url: str
     port: int
