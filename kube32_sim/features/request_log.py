@@ -9,7 +9,6 @@ from collections import deque
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass, field
-from sys import intern
 from typing import Any
 
 from aiohttp import hdrs, web
@@ -67,7 +66,6 @@ class ClientRequest:
 class _Entry:
     number: int
     request: ClientRequest
-    token: str
     size: int = 0
 
 
@@ -97,9 +95,9 @@ class RequestLog:
         self._body_bytes = 0
         self._warnings: dict[str, str] = {}  # text -> the first request that received it
 
-    def list_requests(self, after: int = 0, *, token: str = "") -> list[ClientRequest]:
-        """Return the requests that arrived after `count` had the value `after`, with the bearer `token` if given."""
-        return [entry.request for entry in self._entries if entry.number > after and token in ("", entry.token)]
+    def list_requests(self, after: int = 0) -> list[ClientRequest]:
+        """Return the requests that arrived after `count` had the value `after`."""
+        return [entry.request for entry in self._entries if entry.number > after]
 
     def clear(self) -> None:
         self._entries.clear()
@@ -165,8 +163,7 @@ class RequestLog:
             user_agent=sanitize_text(request.headers.get(hdrs.USER_AGENT, "")),
             time=self._clock.now(),
         )
-        token = request.headers.get(hdrs.AUTHORIZATION, "").partition(" ")[2]
-        entry = _Entry(self.count, client_request, intern(token))  # Thousands of entries share one long token.
+        entry = _Entry(self.count, client_request)
         self._entries.append(entry)
         while len(self._entries) > MAX_REQUESTS or self._body_bytes > MAX_BODY_BYTES:
             oldest = self._entries.popleft()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 
 import pytest
 
@@ -22,6 +22,7 @@ ISOLATE_SETTING = "kube32_isolate"
 RUN_PLUGIN = "kube32-run"  # registered only in the process of an exploration's run
 SUITE_PLUGIN = "kube32-suite"  # registered only with --kube32-cluster
 KIND_PLUGIN = "kube32-kind"  # registered only with --kube32-kind
+WARNINGS = pytest.StashKey[list[str]]()
 RESERVED_OPTIONS = {
     "kubeconfig": "the fixture writes its own file; read the path from its kubeconfig attribute",
     "host": "the fixture listens on 127.0.0.1",
@@ -74,12 +75,29 @@ def _parse_setting(name: str, text: str) -> Any:
         raise OptionError(format_invalid_value(f"kube32_{name}", text, str(error))) from None
 
 
+def read_isolate_setting(config: pytest.Config) -> bool | Literal["auto"]:
+    try:
+        setting: bool | Literal["auto"] = config.getini(ISOLATE_SETTING)
+    except (TypeError, ValueError, pytest.UsageError) as error:
+        # A string setting would reject TOML's `true`, and pytest reveals other values of a Boolean only in this error.
+        if "'auto'" in str(error):
+            return "auto"
+        raise pytest.UsageError(f"{ISOLATE_SETTING} must be true, false or auto") from None
+    return setting
+
+
+def add_warning(config: pytest.Config, text: str) -> None:
+    """Show a warning in pytest's summary, for the current test or else the next one."""
+    config.stash.setdefault(WARNINGS, []).append(text)
+
+
 def add_options(parser: pytest.Parser) -> None:
     parser.addini(
         ISOLATE_SETTING,
-        "kube32-sim: Keep tests that use a simulated cluster away from the clusters in your own kubeconfig.",
+        "kube32-sim: When to isolate the pytest process from the clusters in your own kubeconfig: from the start "
+        "(true), once a test that uses a simulated cluster is collected (auto, the default), or never (false).",
         type="bool",
-        default=True,
+        default="auto",
     )
     group = parser.getgroup("kube32-sim", "simulated Kubernetes clusters (kube32-sim)")
     group.addoption(

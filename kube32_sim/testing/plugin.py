@@ -9,6 +9,7 @@ Apart from the declarations of its options, the simulator is not imported until 
 
 from __future__ import annotations
 
+import inspect
 import logging
 import sys
 import warnings
@@ -23,17 +24,18 @@ import pytest
 
 from kube32_sim.testing import ApiWarning, Kube32Factory
 from kube32_sim.testing.clusters import CLUSTERS, raise_background_errors, start_cluster
-from kube32_sim.testing.isolation import ensure_isolation, find_template_users
+from kube32_sim.testing.isolation import ensure_isolation
 from kube32_sim.testing.options import (
     ACCEPT_MARKER,
     FIXTURE,
     KIND_PLUGIN,
     RUN_PLUGIN,
-    SESSION_FIXTURE,
     SETTINGS,
     SUITE_PLUGIN,
     TEMPLATE_FIXTURE,
+    WARNINGS,
     add_options,
+    add_warning,
 )
 from kube32_sim.testing.suite import SuiteCluster
 
@@ -42,6 +44,7 @@ if TYPE_CHECKING:
 
 NAME = FIXTURE
 _FAILURE = pytest.StashKey[str]()  # the text of a failed test's report
+_HAS_USED_MARKERS = pytest.StashKey[bool]()
 
 
 class _PlainImporter:
@@ -131,8 +134,12 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
-    """Add the state of the test's clusters to the report of a failure."""
+    """Add the state of the test's clusters to the report of a failure, and warn about a marker without effect."""
     report: pytest.TestReport = (yield).get_result()
+    has_run = report.when == "call" and not report.skipped
+    if has_run and item.get_closest_marker(NAME) and _HAS_USED_MARKERS not in item.stash:
+        text = f"@pytest.mark.{NAME}: this test starts no cluster, so the marker has no effect; add the {NAME} fixture"
+        add_warning(item.config, text)
     run = item.config.pluginmanager.get_plugin(RUN_PLUGIN)
     if not report.failed or (run is not None and not run.is_shown):
         return
@@ -143,7 +150,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
         )
         # A test on a copy depends on the template's fixture, but the template's state says nothing about its failure.
         if isinstance(item, pytest.Function) and entry.cluster is (item.funcargs or {}).get(TEMPLATE_FIXTURE):
-            is_used = not {entry.fixture, TEMPLATE_FIXTURE}.isdisjoint(item._fixtureinfo.argnames)
+            is_used = not {entry.fixture, TEMPLATE_FIXTURE}.isdisjoint(inspect.signature(item.function).parameters)
         if entry.cluster.is_closed or not is_used:
             continue
         # A late import saves about 600 ms for pytest runs that start no cluster.
@@ -163,9 +170,8 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
 def pytest_runtest_teardown(item: pytest.Item) -> None:
     """Show the API's warnings in pytest's summary, because most clients hide them."""
     clusters = item.config.stash[CLUSTERS]
-    texts: list[str] = []
-    if (kind := item.config.pluginmanager.get_plugin(KIND_PLUGIN)) is not None:
-        texts, kind.warnings = kind.warnings, []
+    texts = item.config.stash.get(WARNINGS, [])
+    item.config.stash[WARNINGS] = []
     for entry in clusters:
         request_log = entry.cluster.cluster.log_requests()
         entry.first_request = request_log.count
@@ -198,6 +204,7 @@ def _issue_warning(item: pytest.Item, text: str) -> None:
 
 
 def _read_marker_options(request: pytest.FixtureRequest) -> list[Mapping[str, Any]]:
+    request.node.stash[_HAS_USED_MARKERS] = True
     markers = list(request.node.iter_markers(NAME))
     if any(marker.args for marker in markers):
         pytest.fail(f"@pytest.mark.{NAME} takes only keyword arguments, such as {NAME}(nodes=3)", pytrace=False)
@@ -221,20 +228,15 @@ def _close_cluster(cluster: BlockingCluster) -> None:
     raise_background_errors(cluster)
 
 
-async def _warn_about_template_clients(item: Any, template: BlockingCluster, after: int, copy: BlockingCluster) -> None:
-    """Warn if a test that asked only for a copy has used its template, as a module-scoped client does.
+@pytest.hookimpl(hookwrapper=True)
+def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, Any, None]:
+    """Close a template to HTTP clients once its fixture has returned it, until just before that fixture's teardown."""
+    outcome = yield
+    if request.fixturename == TEMPLATE_FIXTURE and outcome.excinfo is None and outcome.get_result() is not None:
+        # A late import saves about 600 ms for pytest runs that start no cluster.
+        from kube32_sim.testing.templates import refuse_clients
 
-    This is not an error, because the template's fixture may have left a client running on purpose.
-    """
-    if find_template_users(item) - {FIXTURE} or {SESSION_FIXTURE, TEMPLATE_FIXTURE} & {*item._fixtureinfo.argnames}:
-        return
-    # The template's local programs keep running, but they have tokens of their own.
-    if requests := template.cluster.log_requests().list_requests(after, token=template.cluster.access.token):
-        text = (
-            f"this request went to {TEMPLATE_FIXTURE} and not to the test's copy, so this test may pass falsely and "
-            f"change later ones; create the client in a function-scoped fixture that depends on {FIXTURE}"
-        )
-        copy.cluster.log_requests().add_warning(str(requests[0]), text)
+        refuse_clients(outcome.get_result(), request)
 
 
 @pytest.fixture(scope="session")
@@ -268,14 +270,16 @@ def kube32(
     option, use `@pytest.mark.kube32(...)`.
     """
     cluster = _start_cluster(request, _read_marker_options(request), tmp_path / "kubeconfig", kube32_template)
-    earlier_requests = kube32_template.cluster.log_requests().count if kube32_template else 0
-    try:
-        with ensure_isolation(request.config).use_cluster(cluster, monkeypatch):
-            yield cluster
-        if kube32_template is not None and not kube32_template.is_closed:
-            kube32_template.run(_warn_about_template_clients(request.node, kube32_template, earlier_requests, cluster))
-    finally:
-        _close_cluster(cluster)
+    # If the wait fails, the cluster must keep running until the report has described it.
+    request.addfinalizer(partial(_close_cluster, cluster))  # noqa: PT021
+    if kube32_template is not None:
+        # A late import saves about 600 ms for pytest runs that start no cluster.
+        from kube32_sim.testing.templates import wait_for_watches
+
+        if problem := cluster.run(wait_for_watches(kube32_template.cluster, cluster.cluster)):
+            pytest.fail(problem, pytrace=False)
+    with ensure_isolation(request.config).use_cluster(cluster, monkeypatch):
+        yield cluster
 
 
 @pytest.fixture(scope="session")
@@ -284,8 +288,7 @@ def kube32_session(
 ) -> Iterator[BlockingCluster]:
     """Start one cluster for the whole session, configured by the pytest settings.
 
-    In a test that uses this fixture, $KUBECONFIG points at the shared cluster. If the test also uses the `kube32`
-    fixture, $KUBECONFIG points at the test's own cluster instead.
+    Once it has started, $KUBECONFIG points at the shared cluster, except during tests that use the `kube32` fixture.
 
     If you run pytest with `--kube32-cluster`, a shared cluster is already running, and this fixture returns it.
     """

@@ -44,7 +44,10 @@ class SuiteCluster:
         except (pytest.UsageError, OSError) as error:
             raise pytest.UsageError(f"--kube32-cluster: {error}") from None
         config.add_cleanup(self.cluster.close)
-        ensure_isolation(config).isolate_process(Target(self.cluster.kubeconfig, self.cluster.cluster.access))
+        isolation = ensure_isolation(config)
+        isolation.isolate_process(Target(self.cluster.kubeconfig, self.cluster.cluster.access), is_fixed=True)
+        # Exit handlers need a kubeconfig that still exists, or kubectl would try localhost:8080.
+        config.add_cleanup(partial(isolation.retarget_process, None))
         self.environment = dict(os.environ)
         self.import_path = list(sys.path)
         self._has_run_tests = False

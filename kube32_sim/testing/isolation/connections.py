@@ -1,7 +1,6 @@
 """Find the addresses of the user's clusters, and refuse to connect or send to them.
 
-The guard patches Python's sockets, because an audit hook could not be removed, and would not see a request on a
-connection that a client opened earlier and kept in its pool.
+The guard patches Python's sockets, because an audit hook would not see a request on a connection from a client's pool.
 """
 
 from __future__ import annotations
@@ -16,19 +15,22 @@ from contextlib import suppress
 from functools import cache, wraps
 from pathlib import Path
 from socket import socket as Socket  # noqa: N812 - pytest-socket replaces `socket.socket` while tests run.
+from subprocess import Popen
 from typing import Any
 from urllib.parse import urlsplit
 
-import pytest
-
-DEFAULT_KUBECONFIG = "~/.kube/config"
-NOWHERE = "http://127.0.0.1:4/no-simulated-cluster"
+NOWHERE_ADDRESS = "127.0.0.1:4"
+NOWHERE = f"http://{NOWHERE_ADDRESS}/no-simulated-cluster"
 """The default server while there is no cluster. Its port is privileged and unassigned."""
 SOURCES_VARIABLE = "KUBE32_USER_CLUSTERS"
 """Tells xdist workers and exploration's runs about the user's clusters, which their environment no longer shows."""
 _DEFAULT_PORTS = {"http": 80, "socks5": 1080, "socks5h": 1080}
 _PROXY_REQUEST = re.compile(rb"(?:CONNECT |[A-Z]+ (?=http://))([!-~]+) HTTP/")
-_REMEDY = "Create the client after the kube32 fixture, for example in a fixture that depends on it"
+REMEDIES = (
+    "This whole pytest run is isolated from your own clusters. Create the client after the kube32 fixture, for example "
+    "in a fixture that depends on it; or use --kube32-cluster, which starts the cluster before the tests are imported. "
+    "Tests of a real cluster need a run of their own, with kube32_isolate = false."
+)
 
 Address = tuple[str, int]
 
@@ -49,30 +51,42 @@ class ConnectionGuard:
         kubeconfigs: The paths of the user's kubeconfig files.
         own_ports: The loopback ports of the plugin's clusters. They are allowed even if a kubeconfig lists them, as it
             may for a kind cluster that no longer exists.
+        follows_environment: While this is set, any file that $KUBECONFIG comes to name is the user's too.
+        has_seen_io: The current test has used the network or started a program.
     """
 
     def __init__(self) -> None:
         self.kubeconfigs: list[str]
-        self.kubeconfigs, self._service_url = json.loads(os.environ.get(SOURCES_VARIABLE, '[[], ""]'))
+        inherited = json.loads(os.environ.get(SOURCES_VARIABLE, '[[], "", []]'))
+        self.kubeconfigs, self._service_url, self._own_kubeconfigs = inherited
         self.own_ports: set[int] = set()
+        self.follows_environment = self.has_seen_io = False
         self._servers: dict[Address, str] = {}  # with a description for the error
         self._refusals: list[str] = []
-        self._patches = pytest.MonkeyPatch()
         self._patched: set[tuple[Any, str]] = set()
         self.note_sources()
 
+    def list_foreign_kubeconfigs(self, *others: str) -> list[str]:
+        """Return the paths in $KUBECONFIG and `others` that do not lead to a file of the plugin."""
+        paths = split_kubeconfigs(os.pathsep.join((os.environ.get("KUBECONFIG", ""), *others)))
+        return [os.path.abspath(path) for path in paths if os.path.realpath(path) not in self._own_kubeconfigs]
+
+    def has_foreign_servers(self) -> bool:
+        """Return whether a file in $KUBECONFIG lists a server that the plugin has not started."""
+        addresses = {_parse_address(url) for path in self.list_foreign_kubeconfigs() for url in _read_urls(path)}
+        return bool(addresses - {(host, port) for host in ("127.0.0.1", "localhost") for port in self.own_ports})
+
     def note_sources(self) -> None:
         """Add the files and the address that the environment names now, which a conftest.py may have changed."""
-        if SOURCES_VARIABLE in os.environ:
-            return  # The environment already leads to a simulator.
-        paths = split_kubeconfigs(os.pathsep.join((os.environ.get("KUBECONFIG", ""), DEFAULT_KUBECONFIG)))
-        self.kubeconfigs = list(dict.fromkeys([*self.kubeconfigs, *map(os.path.abspath, paths)]))
+        self.kubeconfigs[:] = dict.fromkeys(self.kubeconfigs + self.list_foreign_kubeconfigs("~/.kube/config"))
         if host := os.environ.get("KUBERNETES_SERVICE_HOST"):
             host = f"[{host}]" if ":" in host else host
             self._service_url = self._service_url or f"https://{host}:{os.getenv('KUBERNETES_SERVICE_PORT', '443')}"
 
     def export_sources(self) -> None:
-        os.environ[SOURCES_VARIABLE] = json.dumps([self.kubeconfigs, self._service_url])
+        """Record that $KUBECONFIG now names a file of the plugin, and pass on what is known to subprocesses."""
+        self._own_kubeconfigs.append(os.path.realpath(os.environ["KUBECONFIG"]))
+        os.environ[SOURCES_VARIABLE] = json.dumps([self.kubeconfigs, self._service_url, self._own_kubeconfigs])
 
     def install(self) -> None:
         """Read the user's kubeconfig files, and patch the ways to connect that are not patched yet."""
@@ -84,6 +98,7 @@ class ConnectionGuard:
                 without_password = re.sub("[^/]*@", "", url)
                 self._servers.setdefault(address, f"{without_password}, which is listed in {source}")
 
+        self._patch(Popen, ["__init__"], lambda *_, **__: None)  # This only sets `has_seen_io`.
         self._patch(socket, ["getaddrinfo"], self._check)
         self._patch(Socket, ["connect", "connect_ex"], self._check_connect)
         self._patch(Socket, ["send", "sendall", "sendmsg"], self._check_send)
@@ -96,10 +111,6 @@ class ConnectionGuard:
             self._patch(windows.IocpProactor, ["connect"], lambda _, *args: self._check_connect(*args))
             self._patch(windows.IocpProactor, ["send"], lambda _, *args: self._check_send(*args))
 
-    def uninstall(self) -> None:
-        self._patched.clear()
-        self._patches.undo()
-
     def pop_refusals(self) -> str:
         """Return the messages of the attempts since the last call, or ""."""
         refusals, self._refusals = self._refusals, []
@@ -109,14 +120,14 @@ class ConnectionGuard:
         for name in names:
             if hasattr(owner, name) and (owner, name) not in self._patched:
                 self._patched.add((owner, name))
-                self._patches.setattr(owner, name, self._wrap(getattr(owner, name), check))
+                setattr(owner, name, self._wrap(getattr(owner, name), check))
 
     def _wrap(self, function: Callable[..., Any], check: Callable[..., None]) -> Callable[..., Any]:
         @wraps(function)
         def guarded(*args: Any, **named: Any) -> Any:
             __tracebackhide__ = True
-            if self._patched:  # A module that was imported under isolation may have kept a reference to this function.
-                check(*args, **named)
+            self.has_seen_io = True
+            check(*args, **named)
             return function(*args, **named)
 
         return guarded
@@ -144,18 +155,17 @@ class ConnectionGuard:
             return
         host, port = os.fsdecode(host).lower().rstrip("."), int(port)
         if (host, port) == _parse_address(NOWHERE):
-            raise ConnectionRefusedError(f"this client was configured while no simulated cluster ran. {_REMEDY}.")
+            raise ConnectionRefusedError(f"this client was configured while no simulated cluster ran. {REMEDIES}")
+        if self.follows_environment:
+            self.note_sources()
+            self.install()
         # Resolve names only if the port matches, so that ordinary tests cause no DNS queries for the user's clusters.
         candidates = [name for name, listed_port in list(self._servers) if listed_port == port]
         if not candidates or (port in self.own_ports and "127.0.0.1" in _resolve(host)):
             return
         matches = [host] if host in candidates else [name for name in candidates if _resolve(name) & _resolve(host)]
         if matches:
-            message = (
-                f"kube32-sim: a test with a simulated cluster tried to reach {self._servers[matches[0], port]}. "
-                f"{_REMEDY}; or use --kube32-cluster, which starts the cluster before the tests are imported; "
-                "or, to allow this, set kube32_isolate = false."
-            )
+            message = f"kube32-sim: a client tried to reach {self._servers[matches[0], port]}. {REMEDIES}"
             self._refusals.append(message)
             raise IsolationError(message)
 

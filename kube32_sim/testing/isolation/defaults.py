@@ -1,4 +1,4 @@
-"""Make the defaults from which Kubernetes clients pick a cluster lead to the simulator, and restore them.
+"""Make the defaults from which Kubernetes clients pick a cluster lead to the simulator.
 
 No client library is imported here. One that is imported later finds the cluster through the environment.
 """
@@ -12,7 +12,7 @@ import shutil
 import sys
 import tempfile
 from argparse import Namespace
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from copy import copy
 from functools import cache
@@ -22,7 +22,7 @@ from weakref import WeakKeyDictionary
 
 import pytest
 
-from kube32_sim.testing.isolation.connections import DEFAULT_KUBECONFIG, NOWHERE, split_kubeconfigs
+from kube32_sim.testing.isolation.connections import NOWHERE, split_kubeconfigs
 
 if TYPE_CHECKING:
     from kube32_sim.client.kubeconfig import Access
@@ -51,9 +51,17 @@ class Target(NamedTuple):
     access: Access | None = None
 
 
-def read_variables() -> dict[str, str]:
+def _read_variables() -> dict[str, str]:
     """Return the environment variables that isolation changes."""
     return {name: os.environ[name] for name in filter(_VARIABLES.fullmatch, os.environ)}
+
+
+def _write_variables(names: Iterable[str], values: Mapping[str, str]) -> None:
+    for name in names:
+        if name in values:
+            os.environ[name] = values[name]
+        else:
+            os.environ.pop(name, None)
 
 
 def use_kubeconfig(kubeconfig: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -86,102 +94,108 @@ def _find_class(module: str, name: str) -> Any:
 
 
 class Defaults:
-    """The environment, the home directory, the state of client libraries, and the options of other pytest plugins.
-
-    Attributes:
-        targets: The clusters of the fixtures that are set up. The defaults lead to the last one.
-        process_target: Where they lead otherwise, if the whole process is isolated.
-        outer_variables: The environment that `restore` returns to.
-    """
+    """The environment, the home directory, the state of client libraries, and the options of other pytest plugins."""
 
     def __init__(self, options: Namespace, user_kubeconfigs: Collection[str]) -> None:
-        self.targets: list[Target] = []
         self.process_target: Target | None = None
-        self.outer_variables: dict[str, str | None] = {}
+        self._targets: list[Target] = []  # The defaults lead to the last of these clusters of fixtures.
+        self._saved: list[tuple[dict[str, str], dict[tuple[Any, str], Any]]] = []  # from before each of them started
         self._options = options
-        # In an xdist worker, options may also default to the kubeconfig of the main process's simulator.
-        self._replaced_kubeconfigs = {*user_kubeconfigs, *split_kubeconfigs(os.environ.get("KUBECONFIG", ""))}
-        self._outer_attributes: dict[tuple[Any, str], Any] = {}
-        self._outer_options: dict[str, Any] = {}
+        self._user_kubeconfigs = user_kubeconfigs
+        self._replaced_kubeconfigs = set(split_kubeconfigs(os.environ.get("KUBECONFIG", "")))
+        self._variables = _read_variables()  # as this class last left them
+        self._outdated = set(self._variables.items())  # the values that `repair` resets
         self._hosts: WeakKeyDictionary[Any, str] = WeakKeyDictionary()  # of the configurations that were created here
-        # The key is a process ID and a real home. Exploration's forks run at the same time, so each needs its own.
-        self._homes: dict[tuple[int, Path], Path] = {}
+        self._homes: dict[int, list[Path]] = {}  # by process ID, because exploration's forks run at the same time
         # Exit handlers run in reverse order. Register this one early, so that those of the suite still have a home.
         atexit.register(self._remove_homes)
 
     def enter(self) -> None:
-        """Replace the defaults."""
-        self._outer_attributes = {attribute: getattr(*attribute) for attribute in _build_library_state("")}
-        self._outer_options = {}
-        for name in filter(_SELECTORS.fullmatch, read_variables()):
-            del os.environ[name]
-        self._enter_home()
+        """Replace the defaults for good."""
+        self._outdated.update(_read_variables().items() - self._variables.items())
+        if os.getpid() not in self._homes or os.environ.get("HOME") != self._variables.get("HOME"):
+            self._create_home()
         self._apply()
+        self._outdated.update(("KUBECONFIG", path) for path in (*self._user_kubeconfigs, os.environ["KUBECONFIG"]))
 
-    def restore(self) -> None:
-        """Undo `enter`. A library that was imported in between gets the state that it would have had otherwise."""
-        for name in {*read_variables(), *self.outer_variables}:
-            if (value := self.outer_variables.get(name)) is None:
-                os.environ.pop(name, None)
-            else:
-                os.environ[name] = value
-        initial = _build_library_state(os.environ.get("KUBECONFIG", os.path.expanduser(DEFAULT_KUBECONFIG)))
-        for (owner, name), value in (initial | self._outer_attributes).items():
-            setattr(owner, name, value)
-        vars(self._options).update(self._outer_options)
+    def set_process_target(self, target: Target | None) -> None:
+        previous, self.process_target = self._target, target
+        if self._target.kubeconfig == previous.kubeconfig:
+            self.configure_clients(keep_loaded=True)
+        else:
+            self._apply()
+
+    def repair(self) -> None:
+        """Give a fork its own home, and reset variables that have their values from before isolation or a cluster.
+
+        `monkeypatch` and `mock.patch.dict(os.environ)` put back such values if isolation began, or a cluster started or
+        stopped, while they were in effect. Any other value is the suite's own choice, and stays.
+        """
+        if os.getpid() not in self._homes:
+            self.enter()
+        if outdated := (_read_variables().items() - self._variables.items()) & self._outdated:
+            _write_variables({*dict(outdated), *self._variables.keys() - os.environ.keys()}, self._variables)
 
     @contextmanager
     def lead_to(self, target: Target) -> Iterator[None]:
-        """Make the defaults lead to a cluster. The context must be entered and left under isolation."""
-        self.targets.append(target)
+        """Make the defaults lead to a cluster, and afterwards restore those from before."""
+        self.repair()
+        self._saved.append((_read_variables(), {key: getattr(*key) for key in _build_library_state("")}))
+        self._targets.append(target)
         self._apply()
         try:
             yield
         finally:
-            self.targets.remove(target)
-            self._apply()
+            self._outdated.add(("KUBECONFIG", str(target.kubeconfig)))
+            index = self._targets.index(target)
+            del self._targets[index]
+            if index < len(self._targets):
+                # A test has started a longer-lived cluster. That stays the default, and later restores what we saved.
+                del self._saved[index + 1]
+            else:
+                self._apply()  # This covers the libraries that were imported while the cluster ran.
+                self._variables, attributes = self._saved.pop()
+                _write_variables(_read_variables() | self._variables, self._variables)
+                for (owner, name), value in attributes.items():
+                    setattr(owner, name, value)
 
-    def _enter_home(self) -> None:
+    def _create_home(self) -> None:
         """Set $HOME to a private directory that has a link to each entry of the current one, except `.kube`."""
         real = Path(os.path.expanduser("~")).absolute()
-        if (os.getpid(), real) not in self._homes:
-            private = Path(tempfile.mkdtemp(prefix="kube32-home-"))
-            self._homes[os.getpid(), real] = self._homes[os.getpid(), private] = private
-        home = self._homes[os.getpid(), real]
+        home = Path(tempfile.mkdtemp(prefix="kube32-home-"))
+        self._homes.setdefault(os.getpid(), []).append(home)
         self._kube_directory = home / ".kube"
-        if os.name == "posix":
+        if sys.platform != "win32":
             # In a container, the user's home may be missing or unreadable.
             names = os.listdir(real) if real.is_dir() and os.access(real, os.R_OK) else []
             with suppress(OSError):  # The file system may not support links.
-                for name in set(names) - {".kube", *os.listdir(home)}:
+                for name in set(names) - {".kube"}:
                     (home / name).symlink_to(real / name)
                 os.environ["HOME"] = str(home)
 
     def _remove_homes(self) -> None:
-        for home in {home for (pid, _), home in self._homes.items() if pid == os.getpid()}:
+        for home in self._homes.get(os.getpid(), ()):
             shutil.rmtree(home, ignore_errors=True)  # This removes links without following them.
 
     @property
-    def nowhere(self) -> Target:
-        return Target(self._kube_directory / "nowhere")
-
-    @property
     def _target(self) -> Target:
-        return self.targets[-1] if self.targets else self.process_target or self.nowhere
+        return self._targets[-1] if self._targets else self.process_target or Target(self._kube_directory / "nowhere")
 
     def _apply(self) -> None:
-        target = self._target
-        # Check the files every time, because the code under test may have edited or removed them.
-        if not os.path.isdir(self._kube_directory):
-            self._kube_directory.mkdir(parents=True)
-        path = self.nowhere.kubeconfig
-        if target.kubeconfig == path and not (path.exists() and path.read_bytes() == NOWHERE_KUBECONFIG.encode()):
-            path.write_bytes(NOWHERE_KUBECONFIG.encode())
-        link = self._kube_directory / "config"
-        link.unlink(missing_ok=True)
+        path = self._target.kubeconfig
+        # The code under test may have edited or removed these files, and its threads may read them at any moment.
+        self._kube_directory.mkdir(parents=True, exist_ok=True)
+        new = self._kube_directory / "new"
+        nowhere = NOWHERE_KUBECONFIG.encode()
+        if path.parent == self._kube_directory and not (path.exists() and path.read_bytes() == nowhere):
+            new.write_bytes(nowhere)
+            new.replace(path)
         with suppress(OSError):  # Windows requires a privilege for links.
-            link.symlink_to(target.kubeconfig)
-        use_kubeconfig(target.kubeconfig, pytest.MonkeyPatch())
+            new.symlink_to(path)
+            new.replace(self._kube_directory / "config")
+        _write_variables(filter(_SELECTORS.fullmatch, _read_variables()), {})
+        use_kubeconfig(path, pytest.MonkeyPatch())
+        self._variables = _read_variables()
         self.configure_clients()
         self.redirect_options()
 
@@ -213,14 +227,10 @@ class Defaults:
 
     def redirect_options(self) -> None:
         """Replace the user's kubeconfig in pytest's options, which a plugin may pass to a subprocess such as Helm."""
+        replaced = self._replaced_kubeconfigs
+        replaced.update(self._user_kubeconfigs, [str(self._target.kubeconfig)])
         for name, value in vars(self._options).items():
-            if (
-                value
-                and isinstance(value, str | Path)
-                and self._replaced_kubeconfigs.intersection(split_kubeconfigs(str(value)))
-            ):
-                self._outer_options.setdefault(name, value)
-                self._replaced_kubeconfigs.add(str(self._target.kubeconfig))
+            if value and isinstance(value, str | Path) and replaced.intersection(split_kubeconfigs(str(value))):
                 setattr(self._options, name, type(value)(self._target.kubeconfig))
 
 

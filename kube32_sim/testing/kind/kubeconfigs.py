@@ -14,8 +14,10 @@ from kube32_sim.testing.kind.command import KindError
 _SECTIONS = ("clusters", "users", "contexts")
 
 
-def edit_kubeconfig(path: Path, context: str, access: Access | None) -> JsonObject:
-    """Replace the entries named `context` and select them, or remove them if `access` is None. Return the result.
+def edit_kubeconfig(path: Path, context: str, access: Access | None, *, selects: bool = True) -> JsonObject:
+    """Replace the entries named `context`, or remove them if `access` is None. Return the result.
+
+    The new context becomes the current one if `selects` is true, or if the file was empty.
 
     Raises:
         KindError, KubeconfigError: The file is invalid or cannot be written.
@@ -30,7 +32,7 @@ def edit_kubeconfig(path: Path, context: str, access: Access | None) -> JsonObje
         if not isinstance(entries, list) or not all(isinstance(entry, dict) for entry in entries):
             raise KindError(f"{path} is not a kubeconfig: {section} must be a list of mappings")
         new[section] = [entry for entry in entries if entry.get("name") != context] + added.get(section, [])
-    if access or old.get("current-context") == context:
+    if (access and selects) or old.get("current-context") == context:
         new["current-context"] = context if access else ""
     # A suite may pass /dev/null to have no file written, and saving would replace that device.
     if new != old and not (path.is_char_device() or path.is_fifo()):

@@ -32,7 +32,7 @@ from kube32_sim.testing.kind.bootstrap import bootstrap
 from kube32_sim.testing.kind.command import KindError
 from kube32_sim.testing.kind.config import DEFAULT_NAME, plan_cluster
 from kube32_sim.testing.kind.kubeconfigs import edit_kubeconfig
-from kube32_sim.testing.options import SESSION_FIXTURE, SUITE_PLUGIN
+from kube32_sim.testing.options import SESSION_FIXTURE, SUITE_PLUGIN, add_warning
 
 KIND_VERSION = "0.32.0"
 _OPTIONS = {"profile": "kubernetes", "tls_self_signed": True, "nodes": 0}
@@ -52,11 +52,7 @@ class _KindCluster(NamedTuple):
 
 
 class KindStandIn:
-    """Serves `kind` commands, one at a time, from before the first conftest.py is imported until the process exits.
-
-    Attributes:
-        warnings: The warnings that pytest has yet to show.
-    """
+    """Serves `kind` commands, one at a time, from before any conftest.py is imported until the process exits."""
 
     def __init__(self, config: pytest.Config) -> None:
         options = config.known_args_namespace
@@ -66,7 +62,6 @@ class KindStandIn:
             require_posix("--kube32-kind")
         except OptionError as error:
             raise pytest.UsageError(str(error)) from None
-        self.warnings: list[str] = []
         self._config = config
         self._isolation = ensure_isolation(config)
         self._clusters: dict[str, _KindCluster] = {}
@@ -81,7 +76,8 @@ class KindStandIn:
         self._default_kubeconfig = self._directory / "kubeconfig"
         if not options.kube32_cluster:
             self._default_kubeconfig.write_text(NOWHERE_KUBECONFIG)
-            self._isolation.isolate_process(Target(self._default_kubeconfig))
+            # A conftest.py may point $KUBECONFIG at the file into which kind is to write.
+            self._isolation.isolate_process(Target(self._default_kubeconfig), is_fixed=False)
         self._program = self._install_program()
 
     def _install_program(self) -> Path:
@@ -174,7 +170,7 @@ class KindStandIn:
         self._unchecked.append(cluster)
         if ignored := [item for item in plan.ignored if item not in self._warned_about]:
             self._warned_about.update(ignored)
-            self.warnings.append(f"kind create cluster: ignored {', '.join(ignored)}")
+            add_warning(self._config, f"kind create cluster: ignored {', '.join(ignored)}")
         return reply
 
     def _export(self, name: str, kubeconfigs: list[str]) -> _Reply:
@@ -182,7 +178,8 @@ class KindStandIn:
         # Skipping the file would not be safe: the suite would go on to use the cluster that the file selects.
         if self._belongs_to_user(path):
             raise KindError(f"{path} is your own kubeconfig, which is never written; choose another with --kubeconfig")
-        self._edit(Path(path), name, self._clusters[name].access)
+        edit_kubeconfig(Path(path), f"kind-{name}", self._clusters[name].access)
+        self._update_default(name, self._clusters[name].access)
         return _Reply(notice=f'Set kubectl context to "kind-{name}"')
 
     def _delete(self, name: str, kubeconfigs: list[str]) -> _Reply:
@@ -190,23 +187,29 @@ class KindStandIn:
             self._clusters.pop(name).handle.close()
         for path in kubeconfigs:
             if not self._belongs_to_user(path):
-                self._edit(Path(path), name, None)
+                edit_kubeconfig(Path(path), f"kind-{name}", None)
+        self._update_default(name, None)
         return _Reply(notice=f'Deleting cluster "{name}" ...')
 
     def _belongs_to_user(self, path: str) -> bool:
         return os.path.realpath(path) in map(os.path.realpath, self._isolation.guard.kubeconfigs)
 
-    def _edit(self, path: Path, name: str, access: Access | None) -> None:
-        """Edit a kubeconfig. If it is the default one, make the other defaults follow its current context."""
-        content = edit_kubeconfig(path, f"kind-{name}", access)
+    def _update_default(self, name: str, access: Access | None) -> None:
+        """Add a cluster to the default kubeconfig or remove it, and make the other defaults follow the current context.
+
+        This file lists every cluster, because a suite may prefer the $KUBECONFIG that we export to its own file.
+        """
         suite = self._config.pluginmanager.get_plugin(SUITE_PLUGIN)
-        default = suite.cluster.kubeconfig if suite else self._default_kubeconfig
-        if path.is_file() and path.resolve() == default.resolve():
-            if not content.get("clusters"):
-                path.write_text(NOWHERE_KUBECONFIG)
-            elif suite and not content.get("current-context"):
-                # Return to the cluster of --kube32-cluster. Without a context, kubectl would try localhost:8080.
-                save_kubeconfig(path, content | {"current-context": content["contexts"][0]["name"]})
-            current = self._clusters.get(content.get("current-context", "").removeprefix("kind-"))
-            handle = current.handle if current else suite.cluster if suite else None
-            self._isolation.retarget_process(Target(default, handle.cluster.access if handle else None))
+        path = suite.cluster.kubeconfig if suite else self._default_kubeconfig
+        content = edit_kubeconfig(path, f"kind-{name}", access, selects=False)
+        if not path.is_file():
+            return  # An exit handler has run kind after the end of --kube32-cluster.
+        if not content.get("contexts"):
+            path.write_text(NOWHERE_KUBECONFIG)
+        elif (suite or access) and not content.get("current-context"):
+            # Select the cluster of --kube32-cluster, or else the new one. Otherwise, kubectl would try localhost:8080.
+            content["current-context"] = content["contexts"][0 if suite else -1]["name"]
+            save_kubeconfig(path, content)
+        current = self._clusters.get(content.get("current-context", "").removeprefix("kind-"))
+        handle = current.handle if current else suite.cluster if suite else None
+        self._isolation.retarget_process(Target(path, handle.cluster.access if handle else None))

@@ -127,6 +127,8 @@ def test_python_example_prints_documented_output(path: str, tmp_path: Path) -> N
 @pytest.mark.slow
 def test_readme_pytest_example_passes(tmp_path: Path) -> None:
     source = "".join(blocks(Page("README.md").text, "python")[:2])
+    [settings] = blocks(Page("README.md").text, "ini")
+    (tmp_path / "pytest.ini").write_text(settings, encoding="utf-8")
     (tmp_path / "test_example.py").write_text(source, encoding="utf-8")
     environment = user_environment(tmp_path, tmp_path / "none")
     assert "2 passed" in run("cd && python -m pytest -q --basetemp=temp test_example.py", environment)

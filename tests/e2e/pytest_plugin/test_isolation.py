@@ -24,11 +24,14 @@ SELECTORS = (
     "KUBE_CONFIG_PATHS",
     "KUBE_HOST",
 )
-REFUSAL = "*tried to reach {0.url}, which is listed in {0.kubeconfig}. Create *--kube32-cluster*kube32_isolate = false*"
+REFUSAL = (
+    "*tried to reach {0.url}, which is listed in {0.kubeconfig}. *Create *--kube32-cluster*kube32_isolate = false*"
+)
 HELPERS = """
 import contextlib, os, pathlib, socket, subprocess, sys, urllib.request, pytest, yaml
 
 REAL_HOME, REAL_URL = os.environ["REAL_HOME"], os.environ["REAL_URL"]
+NOWHERE = "http://127.0.0.1:4/no-simulated-cluster"
 
 def server(path="~/.kube/config"):
     return yaml.safe_load(pathlib.Path(path).expanduser().read_text())["clusters"][0]["cluster"]["server"]
@@ -39,6 +42,10 @@ def reach(resource="secrets"):
 def try_to_reach():
     with contextlib.suppress(Exception):
         reach()
+
+def use_defaults():
+    for path in ("~/.kube/config", os.environ.get("KUBECONFIG", "~/.kube/config")):
+        subprocess.run(f"kubectl get --raw /api/v1/secrets --kubeconfig {path}", shell=True, capture_output=True)
 """
 
 
@@ -70,102 +77,75 @@ LIFETIMES = """
 from helpers import *
 from unittest import mock
 
-ENVIRONMENT = dict(os.environ)
-SOCKET = dict(vars(socket.socket))
-
-def is_isolated():
-    return server() != REAL_URL
-
-def assert_unaffected():
-    assert {**os.environ, "PYTEST_CURRENT_TEST": ""} == {**ENVIRONMENT, "PYTEST_CURRENT_TEST": ""}
-    assert vars(socket.socket) == SOCKET
-    reach("nodes")
+def assert_default(url):
+    assert server() == url
+    assert server(os.environ["KUBECONFIG"]) == url
 
 @pytest.fixture
 def early():
-    assert "no-simulated-cluster" in server() == server(os.environ["KUBECONFIG"])
+    assert_default(NOWHERE)
     with pytest.raises(OSError, match="Create the client after the kube32 fixture"):
         urllib.request.urlopen(server())
     yield
-    assert "no-simulated-cluster" in server()
+    assert_default(NOWHERE)
+
+def test_isolation_has_begun_before_the_first_cluster(early): ...
 
 def test_defaults_lead_nowhere_and_then_to_the_cluster(early, kube32, monkeypatch, pytestconfig):
     monkeypatch.undo()
-    assert server() == server(os.environ["KUBECONFIG"]) == server(pytestconfig.option.kube_config) == kube32.url
+    assert_default(kube32.url)
+    assert server(pytestconfig.option.kube_config) == kube32.url
     assert [name for name, value in os.environ.items() if value == "selects"] == []
     assert (pathlib.Path.home() / "notes").readlink() == pathlib.Path(REAL_HOME, "notes")
     assert not {"kubernetes", "kubernetes_asyncio", "kr8s", "lightkube"} & set(sys.modules)
     pathlib.Path("private-home").write_text(os.environ["HOME"])
 
+def test_variable_is_patched_beyond_the_end_of_the_cluster(early, kube32, monkeypatch):
+    monkeypatch.setenv("KUBECONFIG", "temporary")
+
 def test_factory_sets_no_default(early, kube32_factory):
     urllib.request.urlopen(kube32_factory().url + "/version").close()
     assert os.environ["HOME"] == pathlib.Path("private-home").read_text()
 
-def test_request_at_run_time(request, monkeypatch):
-    monkeypatch.setenv("KUBECONFIG", "temporary")
-    assert request.getfixturevalue("kube32").url == server()
-
 @pytest.fixture(scope="session")
-def chosen(request):
-    return request.getfixturevalue("kube32_session")
-
-@pytest.mark.parametrize("number", range(2))
-def test_fixture_that_chose_the_simulator(chosen, number):
-    assert server() == chosen.url
-
-def test_cached_fixture_at_run_time(request):
-    assert request.getfixturevalue("kube32_session").url == server()
-
-@pytest.fixture(scope="class")
-def add_cleanup(request):
-    assert is_isolated()
-    return request.addfinalizer
-
-class TestIsolatedFixtureEndsInAnotherTest:
-    def test_first(self, add_cleanup, kube32):
-        add_cleanup(lambda: is_isolated() or reach())
-
-    def test_last(self):
-        assert_unaffected()
-
-@pytest.fixture(scope="class")
-def real():
+def outermost():
     yield
-    assert_unaffected()
+    assert_default(NOWHERE)
 
-class TestRealFixtureEndsInAnIsolatedTest:
-    def test_first(self, real): ...
-    def test_last(self, kube32): ...
-
-@pytest.fixture(scope="class")
-def staging():
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("KUBECONFIG", "staging")
-        yield
-
-class TestFixtureSetsKubeconfig:
-    def test_first(self, staging, kube32):
-        assert server(os.environ["KUBECONFIG"]) == kube32.url
-
-    def test_last(self, staging):
-        assert os.environ["KUBECONFIG"] == "staging"
-
-@pytest.fixture(scope="module")
+@pytest.fixture
 def saved_environment():
     with mock.patch.dict(os.environ):
         yield
 
-@pytest.fixture(scope="session")
-def chart(kube32_session):
-    yield
-    assert server() == kube32_session.url
+def test_shared_cluster_starts_during_a_test(outermost, saved_environment, kube32, request):
+    assert_default(request.getfixturevalue("kube32_session").url)
 
-@pytest.mark.usefixtures("saved_environment")
-def test_without_a_fixture(pytestconfig):
-    assert_unaffected()
-    assert server(pytestconfig.option.kube_config) == REAL_URL
+def test_leaves_the_users_file_in_the_variable():
+    os.environ["KUBECONFIG"] = f"{REAL_HOME}/.kube/config"
 
-def test_restored_environment_does_not_end_isolation(chart, saved_environment): ...
+def test_shared_cluster_stays_the_default(kube32_session):
+    assert_default(kube32_session.url)
+
+@pytest.fixture(scope="class")
+def identity(kube32_session):
+    with mock.patch.dict(os.environ, KUBECONFIG="operator", HELM_KUBEASUSER="operator"):
+        yield
+
+@pytest.mark.usefixtures("identity")
+class TestIdentityOfSharedFixture:
+    def test_gives_way_to_a_new_cluster(self, kube32):
+        assert_default(kube32.url)
+
+    @pytest.mark.parametrize("name", ["KUBECONFIG", "HELM_KUBEASUSER"])
+    def test_lasts(self, name):
+        assert os.environ[name] == "operator"
+
+@pytest.mark.kube32(nodes=1)
+def test_marker_without_a_fixture(): ...
+
+@pytest.mark.kube32(nodes=1)
+def test_marker_with_a_fixture_at_run_time(request):
+    request.getfixturevalue("kube32")
 """
 OPTION_PLUGIN = """
 import os
@@ -176,15 +156,179 @@ def pytest_addoption(parser):
 
 
 @pytest.mark.usefixtures("production")
-def test_isolation_lasts_as_long_as_a_test_and_its_fixtures(suite: Suite, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_defaults_change_only_when_a_cluster_starts_or_stops(suite: Suite, monkeypatch: pytest.MonkeyPatch) -> None:
     for name in SELECTORS:
         monkeypatch.setenv(name, "selects")
     (suite.home / "notes").mkdir()
     (suite.home / "notes/canary").touch()
     suite.write(test_it=LIFETIMES, conftest=OPTION_PLUGIN)
-    suite.run().assert_outcomes(passed=14)
+    result = suite.run()
+    result.assert_outcomes(passed=12, warnings=1)
+    result.stdout.fnmatch_lines(["*::test_marker_without_a_fixture", "*this test starts no cluster*"])
     assert not Path((suite.home / "private-home").read_text()).exists()
     assert (suite.home / "notes/canary").exists()
+
+
+EXIT_HANDLERS = """
+from helpers import *
+import atexit
+
+atexit.register(use_defaults)
+atexit.register(try_to_reach)
+"""
+BETWEEN_TESTS = """
+from concurrent.futures import ThreadPoolExecutor
+
+def pytest_runtest_logfinish():
+    with ThreadPoolExecutor() as thread:
+        thread.submit(use_defaults).result()
+"""
+LATE_BEGINNING = """
+from helpers import *
+from unittest import mock
+
+def teardown_module():
+    use_defaults()
+
+@pytest.fixture
+def saved_environment():
+    with mock.patch.dict(os.environ):
+        yield
+
+def test_request_at_run_time(request, saved_environment):
+    reach("nodes")
+    assert request.getfixturevalue("kube32").url == server()
+"""
+
+
+@pytest.mark.usefixtures("production")
+def test_isolation_that_a_fixture_begins_never_ends(suite: Suite) -> None:
+    suite.write(conftest=EXIT_HANDLERS + BETWEEN_TESTS, test_it=LATE_BEGINNING)
+    suite.run("-o", "kube32_isolate=auto").assert_outcomes(passed=1)
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("production")
+@pytest.mark.parametrize(("keyword", "passed"), [("test_it", 1), ("nothing", 0)])
+def test_exit_handlers_of_all_xdist_processes_are_isolated(suite: Suite, keyword: str, passed: int) -> None:
+    suite.write(conftest=EXIT_HANDLERS, test_it="def test_it(kube32_factory): ...")
+    suite.run("-n", "1", "-k", keyword).assert_outcomes(passed=passed)
+
+
+REAL_TESTS = """
+from helpers import *
+
+@pytest.mark.kube32
+def test_deselected(): ...
+
+def test_kubectl():
+    subprocess.run(["kubectl", "get", "secrets"], check=True, capture_output=True)
+
+def test_unrelated():
+    assert 1 == 2
+"""
+
+
+@pytest.mark.usefixtures("production")
+def test_deselected_marker_isolates_and_explains_a_test_of_a_real_cluster(suite: Suite) -> None:
+    suite.write(test_it=REAL_TESTS)
+    result = suite.run("-k", "not deselected", "--tb=short")
+    result.assert_outcomes(failed=2)
+    result.stdout.fnmatch_lines(["_* test_kubectl *", "*is isolated*a run of their own*", "_* test_unrelated *"])
+    assert result.stdout.str().count("kube32-sim: isolation") == 1
+
+
+AT_IMPORT = """
+from helpers import *
+
+ENVIRONMENT = dict(os.environ)
+use_defaults()
+os.environ.update(HELM_KUBEAPISERVER=REAL_URL, HOME=REAL_HOME)
+"""
+COPIED_ENVIRONMENT = """
+from conftest import *
+
+def test_variables_from_import_are_replaced():
+    assert "HELM_KUBEAPISERVER" not in os.environ
+    assert server() == NOWHERE
+
+def test_copied_environment(kube32_factory):
+    subprocess.run(["kubectl", "get", "secrets"], check=True, env=ENVIRONMENT)
+"""
+
+
+@pytest.mark.usefixtures("production")
+def test_true_isolates_code_that_runs_at_import(suite: Suite) -> None:
+    suite.write(conftest=AT_IMPORT, test_it=COPIED_ENVIRONMENT)
+    (suite.home / "pyproject.toml").write_text("[tool.pytest]\nkube32_isolate = true\n")
+    result = suite.run("-c", "pyproject.toml")
+    result.assert_outcomes(passed=1, failed=1)
+    result.stdout.fnmatch_lines(["_* test_copied_environment *", "*nowhere*Create the client after*"])
+
+
+EARLY_PLUGIN = """
+import os, socket, subprocess, pytest
+
+def read_state():
+    owners = (socket, socket.socket, subprocess.Popen, pytest.FixtureRequest, pytest.FixtureDef)
+    variables = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
+    return [variables, *(dict(vars(owner)) for owner in owners)]
+
+STATE = read_state()
+"""
+UNRELATED = """
+from helpers import *
+import early_plugin
+
+def test_unaffected():
+    assert early_plugin.read_state() == early_plugin.STATE
+    reach("nodes")
+"""
+
+
+@pytest.mark.usefixtures("production")
+@pytest.mark.parametrize("options", [(), pytest.param(("-n", "1"), marks=pytest.mark.slow)], ids=["serial", "xdist"])
+def test_run_without_a_cluster_has_no_patch_or_changed_variable(suite: Suite, options: tuple[str, ...]) -> None:
+    suite.write(early_plugin=EARLY_PLUGIN, test_it=UNRELATED)
+    # The legacypath plugin, which is part of pytest, patches pytest's classes itself.
+    suite.run("-p", "early_plugin", "-p", "no:legacypath", *options).assert_outcomes(passed=1)
+
+
+STAGING = """
+from helpers import *
+
+def select_staging():
+    os.environ["KUBECONFIG"] = os.path.abspath("staging")
+    try_to_reach()
+"""
+AFTER_STAGING = """
+from helpers import *
+
+use_defaults()
+
+def test_attempt_of_the_conftest(): ...
+
+def test_variable_is_set_back():
+    assert server(os.environ["KUBECONFIG"]) == server()
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("option", "call"),
+    [
+        ("--kube32-cluster", "select_staging()"),
+        ("--kube32-cluster", "staging = pytest.fixture(select_staging, scope='session', autouse=True)"),
+        ("-okube32_isolate=true", "select_staging()"),
+    ],
+)
+def test_kubeconfig_of_a_conftest_is_protected(suite: Suite, production: Kube32, option: str, call: str) -> None:
+    staging = production.kubeconfig.rename(suite.home / "staging")
+    suite.write(conftest=STAGING + call, test_it=AFTER_STAGING)
+    result = suite.run(option)
+    staging.rename(production.kubeconfig)
+    result.assert_outcomes(passed=1, errors=1, warnings=1)
+    result.stdout.fnmatch_lines([f"*{production.url}, which is listed in {staging}*", "*KUBECONFIG was set back*"])
 
 
 ATTEMPTS = """
@@ -254,28 +398,22 @@ def with_lightkube():
     api = lightkube.Client()
     return lambda: list(api.list(Node)), lambda: list(api.list(Secret))
 
-@pytest.fixture(scope="module", params=[with_kubernetes, with_kubernetes_asyncio, with_kr8s, with_lightkube])
+EARLY = {create: create() for create in (with_kubernetes, with_kubernetes_asyncio, with_kr8s, with_lightkube)}
+for list_nodes, _ in EARLY.values():
+    list_nodes()
+
+@pytest.fixture(params=list(EARLY))
 def create(request):
     return request.param
 
-@pytest.fixture(scope="module")
-def early(create):
-    return create()
-
-def test_real_cluster(early):
-    early[0]()
-
 @pytest.mark.parametrize("connection", ["pooled", "new"])
-def test_early_client_is_refused(early, kube32_session, connection):
+def test_early_client_is_refused(create, kube32_session, connection):
     with contextlib.suppress(Exception):
-        early[1]()
+        EARLY[create][1]()
 
 def test_new_client(create, kube32):
     create()[1]()
     assert kube32.requests("list", "secrets")
-
-def test_real_cluster_again(early):
-    early[0]()
 
 @pytest.mark.parametrize("login", [kopf.login_via_client, kopf.login_with_kubeconfig])
 def test_kopf(kube32, login):
@@ -297,9 +435,9 @@ def test_clients_are_redirected_or_refused(
     monkeypatch.setenv("HELM_KUBEAPISERVER", production.url)
     suite.write(test_it=CLIENTS)
     result = suite.run("-o", f"kube32_tls_self_signed={str(tls).lower()}", "--tb=short")
-    result.assert_outcomes(passed=16, failed=8)
+    result.assert_outcomes(passed=8, failed=8)
     result.stdout.fnmatch_lines(["_* test_early_client_is_refused*", REFUSAL.format(production)] * 8)
-    assert len(production.requests("list", "nodes")) == 8
+    assert len(production.requests("list", "nodes")) == 4
 
 
 LATE_IMPORT = """
@@ -309,15 +447,20 @@ def test_imports(kube32):
     from kubernetes import config
     config.load_kube_config()
 
-def test_real_cluster():
+def test_stopped_cluster_is_forgotten():
     from kubernetes import client, config
-    assert client.Configuration.get_default_copy().host == client.Configuration().host
-    client.ApiClient.set_default(config.new_client_from_config())
-    assert client.VersionApi().api_client.configuration.host == REAL_URL
+    assert client.Configuration.get_default_copy().host == NOWHERE
+    assert config.new_client_from_config().configuration.host == NOWHERE
+    client.ApiClient.set_default(client.ApiClient())
+    client.Configuration.set_default(client.Configuration(host="chosen"))
 
 def test_default_client_is_replaced(kube32):
     from kubernetes import client
     assert client.VersionApi().api_client.configuration.host == kube32.url
+
+def test_chosen_configuration_is_restored():
+    from kubernetes import client
+    assert client.Configuration.get_default_copy().host == "chosen"
 """
 
 
@@ -325,16 +468,17 @@ def test_default_client_is_replaced(kube32):
 @pytest.mark.usefixtures("production")
 def test_library_imported_under_isolation_forgets_the_simulator(suite: Suite) -> None:
     suite.write(test_it=LATE_IMPORT)
-    suite.run().assert_outcomes(passed=3)
+    suite.run().assert_outcomes(passed=4)
 
 
 WHOLE_PROCESS = """
 from helpers import *
-import atexit
+import atexit, shutil
 from kubernetes import client
 
 URL = server()
 atexit.register(try_to_reach)
+atexit.register(lambda: pathlib.Path("at-exit").write_text(server(os.environ["KUBECONFIG"])))
 
 def test_own_cluster(kube32):
     assert server() == kube32.url != URL
@@ -345,6 +489,13 @@ def test_defaults(pytestconfig):
 
 def test_attempt():
     try_to_reach()
+
+@pytest.fixture(scope="session")
+def identity():
+    os.environ["KUBECONFIG"] = shutil.copy(os.environ["KUBECONFIG"], "operator")
+
+def test_session_fixture_may_choose_an_identity(identity):
+    assert os.environ["KUBECONFIG"] == "operator"
 """
 
 
@@ -352,7 +503,8 @@ def test_attempt():
 def test_cluster_option_isolates_the_process_and_its_workers(suite: Suite, production: Kube32) -> None:
     suite.write(test_it=WHOLE_PROCESS, other_plugin=OPTION_PLUGIN)
     result = suite.run("--kube32-cluster", "-p", "other_plugin", "-n", "1")
-    result.assert_outcomes(passed=2, failed=1)
+    result.assert_outcomes(passed=3, failed=1)
+    assert "no-simulated-cluster" in (suite.home / "at-exit").read_text()
     result.stdout.fnmatch_lines(["_* test_attempt *", REFUSAL.format(production)])
 
 
@@ -391,4 +543,5 @@ def test_kubeconfig_stays_set():
 def test_setting_disables_isolation(suite: Suite) -> None:
     suite.write(test_it=DISABLED)
     suite.run("-o", "kube32_isolate=false").assert_outcomes(passed=2)
-    suite.run("-o", "kube32_isolate=maybe").stderr.fnmatch_lines(["ERROR: kube32_isolate must be true or false"])
+    suite.run("-o", "kube32_isolate=false", "--kube32-cluster").assert_outcomes(passed=2)
+    suite.run("-o", "kube32_isolate=maybe").stderr.fnmatch_lines(["ERROR: kube32_isolate must be true, false or auto"])

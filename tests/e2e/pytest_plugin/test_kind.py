@@ -45,6 +45,7 @@ def test_create():
 def test_second_cluster():
     run("kind create cluster --kubeconfig other --image kindest/node:v1.30.0")
     assert read_default()["current-context"] == "kind-big"
+    assert run("kubectl --context kind-kind get nodes -o name") == "node/kind-control-plane\\n"
     run("kind export kubeconfig && kind load docker-image a --name big b && kind export logs logs && test -d logs")
     assert [context["name"] for context in read_default()["contexts"]] == ["kind-big", "kind-kind"]
     run("kind delete cluster")
@@ -65,6 +66,12 @@ def test_delete():
     run("KUBECONFIG=own:$KUBECONFIG kind delete cluster --name big")
     assert run("kind get clusters") == ""
     assert "no-simulated-cluster" in read_default()["clusters"][0]["cluster"]["server"]
+
+def test_only_cluster_is_the_default_despite_its_own_file():
+    run("kind create cluster --kubeconfig other")
+    assert read_default()["current-context"] == "kind-kind"
+    run("kind delete cluster --kubeconfig other")
+    assert "no-simulated-cluster" in read_default()["clusters"][0]["cluster"]["server"]
 """
 
 
@@ -75,7 +82,7 @@ def test_stand_in_manages_clusters(suite: Suite, monkeypatch: pytest.MonkeyPatch
     suite.write(test_it=COMMANDS)
     result = suite.run("--kube32-kind")
 
-    result.assert_outcomes(passed=4, failed=1, warnings=1)
+    result.assert_outcomes(passed=5, failed=1, warnings=1)
     result.stdout.fnmatch_lines(['*kind cluster "big"*', "*missing*404*", "*ignored networking, the image *v1.30.0*"])
     assert own.read_text() == "current-context: kind-big"
     assert not Path((suite.home / "at-exit").read_text().strip()).parent.exists()

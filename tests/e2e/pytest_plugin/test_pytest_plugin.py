@@ -42,9 +42,8 @@ def test_fixture_sets_kubeconfig_variable(kube32, tmp_path):
     assert listed.stdout == "node/esp32-node-01\\nnode/esp32-node-02\\n"
 
 
-def test_environment_is_unchanged_without_fixture():
-    assert os.environ["KUBERNETES_SERVICE_HOST"] == "10.0.0.1"
-    assert "KUBECONFIG" not in os.environ
+def test_isolation_continues_without_fixture():
+    assert "KUBERNETES_SERVICE_HOST" not in os.environ
 
 
 @pytest.mark.kube32(nodes=1, board="esp32-c3")

@@ -20,18 +20,12 @@ def read_default():
 
 @pytest.fixture
 def early():
-    assert "no-simulated-cluster" in read_default()
-    yield
-    assert "no-simulated-cluster" in read_default()
+    return subprocess.run(["kubectl", "delete", "deployment/web"], capture_output=True, text=True)
 
 def test_early_fixture_cannot_change_the_template(early, kube32):
+    assert "create the client in a function-scoped fixture" in early.stderr
+    assert kube32.get("deployment/web")
     assert kube32.url in read_default()
-
-@pytest.fixture
-def deliberate(kube32_template):
-    assert kube32_template.url in read_default()
-
-def test_fixture_can_ask_for_the_template(tmp_path, deliberate, kube32): ...
 
 @pytest.mark.kube32(nodes=3, clock="virtual")
 def test_kubectl_reaches_the_copy(kube32, kube32_session, kube32_factory):
@@ -51,28 +45,62 @@ def test_other_profile(kube32): ...
 def test_wrong_value(kube32): ...
 """
 STALE_CLIENT = """
-import os, subprocess
+import subprocess, urllib.error, urllib.request, pytest
 
-@pytest.fixture(scope="module")
-def kubectl():
-    command = ["kubectl", "--kubeconfig", os.environ["KUBECONFIG"]]
-    subprocess.run([*command, "get", "nodes"], check=True)
-    return lambda *words: subprocess.run([*command, *words], check=True, capture_output=True, text=True).stdout
+WATCHES = []
 
-@pytest.fixture(scope="module")
-def token(kubectl):
-    kubectl("create", "serviceaccount", "operator")
-    return kubectl("create", "token", "operator").strip()
+@pytest.fixture(scope="session")
+def kube32_template(kube32_session):
+    subprocess.run(["kubectl", "create", "deployment", "web", "--image=web"], check=True)
+    WATCHES.append(urllib.request.urlopen(f"{kube32_session.url}/api/v1/secrets?watch=1", timeout=120))
+    yield kube32_session
+    subprocess.run(["kubectl", "delete", "deployment/web"], check=True)
 
-def test_mistake(kubectl, kube32):
-    kubectl("get", "secrets")
+def test_request_is_forbidden(kube32_template):
+    with pytest.raises(urllib.error.HTTPError, match="403") as caught:
+        urllib.request.urlopen(f"{kube32_template.url}/api/v1/secrets")
+    assert b"depends on kube32" in caught.value.read()
+
+def test_earlier_watch_ends(kube32_template):
+    assert WATCHES[0].read() == b""
+
+def test_methods_work(kube32_template):
+    kube32_template.patch("deployment/web", {"spec": {"replicas": 2}})
+
+def test_hint_in_a_copy_names_the_setting(kube32):
     subprocess.run(["kubectl", "rollout", "history", "deployment/web"], check=True)
+"""
+LOCAL_OPERATOR = """
+import pytest
 
-def test_on_purpose(kubectl, kube32, kube32_session):
-    kubectl("get", "pods")
+POD = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "operator"}}
+WATCH = "kubectl get --raw /api/v1/%s?watch=1"
 
-def test_program_of_the_template(kubectl, token, kube32):
-    kubectl("auth", "whoami", "--token", token)
+@pytest.fixture(scope="session")
+def kube32_template(kube32_session):
+    script = f"kubectl get --raw /api/v1/namespaces/idle && exec sleep 600; {WATCH % 'nodes'} & {WATCH % 'secrets'}"
+    kube32_session.run_locally(image="operator", command=["sh", "-c", script])
+    kube32_session.apply(POD | {"spec": {"containers": [{"name": "main", "image": "operator"}]}})
+    for kind in ("nodes", "secrets"):
+        kube32_session.wait_for_watch(kind, 120)
+    return kube32_session
+
+def test_local_program_is_served_by_the_template(kube32_template):
+    kube32_template.run_locally(image="task", command=["sh", "-c", WATCH % "services"])
+    spec = {"restartPolicy": "Never", "containers": [{"name": "main", "image": "task"}]}
+    kube32_template.apply(POD | {"metadata": {"name": "task"}, "spec": spec})
+    kube32_template.wait_for_watch("services", 120)
+
+def test_operator_watches_the_copy_but_the_task_does_not(monkeypatch, request):
+    monkeypatch.setattr("kube32_sim.testing.templates.OTHER_WATCHES_TIMEOUT", 120)
+    assert request.getfixturevalue("kube32").cluster.watchers() == 2
+
+@pytest.fixture
+def idle(kube32_template, monkeypatch):
+    kube32_template.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "idle"}})
+    monkeypatch.setattr("kube32_sim.testing.templates.WATCH_TIMEOUT", 0)
+
+def test_operator_never_watches(idle, kube32): ...
 """
 EXPLORED = """
 import urllib.request
@@ -92,7 +120,7 @@ def suite(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch, tmp_path: 
 def test_each_test_gets_its_own_copy(suite: Suite, options: tuple[str, ...]) -> None:
     suite.write(test_it=EXAMPLE + MORE_TESTS)
     result = suite.run("-o", "kube32_tls_self_signed=true", *options)
-    result.assert_outcomes(passed=5, failed=1, errors=2)
+    result.assert_outcomes(passed=4, failed=1, errors=2)
     output = result.stdout.str()
     assert "copy of kube32_template: a copy cannot change profile from 'kube32' to 'kubernetes'" in output
     assert "copy of kube32_template: it must return a cluster" in output
@@ -108,10 +136,16 @@ def test_exploration_injects_faults_into_the_copy(suite: Suite) -> None:
 
 
 @pytest.mark.slow
-def test_client_of_the_template_causes_a_warning(suite: Suite) -> None:
-    suite.write(test_it=EXAMPLE + STALE_CLIENT)
-    result = suite.run("-o", "kube32_tls_self_signed=true")
-    result.assert_outcomes(passed=5)
-    [warning] = [line for line in result.outlines if "went to kube32_template" in line]
-    assert "ApiWarning: list secrets in default" in warning
+def test_template_refuses_clients_from_its_return_until_its_teardown(suite: Suite) -> None:
+    suite.write(test_it=STALE_CLIENT)
+    result = suite.run()
+    result.assert_outcomes(passed=4)
     result.stdout.fnmatch_lines(["*no rollout history*use the pytest setting kube32_profile = kubernetes*"])
+
+
+@pytest.mark.slow
+def test_copy_waits_for_the_watches_of_local_programs(suite: Suite) -> None:
+    suite.write(test_it=LOCAL_OPERATOR)
+    result = suite.run("-o", "kube32_tls_self_signed=true", "-o", "kube32_authorization_mode=AlwaysAllow")
+    result.assert_outcomes(passed=2, errors=1)
+    result.stdout.fnmatch_lines(["*pod/operator in default had an open watch in kube32_template, but opened none*"])

@@ -6,28 +6,41 @@ import asyncio
 import json
 import os
 import socket
+import sys
+import tempfile
 from argparse import Namespace
 from collections.abc import Iterator
 from pathlib import Path
-from unittest.mock import Mock
+from unittest.mock import Mock, patch
 
 import pytest
 import uvloop
 
+from kube32_sim.testing.isolation import connections
 from kube32_sim.testing.isolation.connections import ConnectionGuard, IsolationError
-from kube32_sim.testing.isolation.defaults import Defaults, read_variables
+from kube32_sim.testing.isolation.defaults import Defaults, Target
 
 
 @pytest.fixture
-def guard(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[ConnectionGuard]:
+def guard(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ConnectionGuard:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setenv("KUBECONFIG", os.pathsep.join(["missing", "other", "config"]))
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "::1")
     monkeypatch.setenv("KUBERNETES_SERVICE_PORT", "6")
-    guard = ConnectionGuard()
-    yield guard
-    guard.uninstall()
+    # The guard never removes its patches, so let `monkeypatch` make them.
+    monkeypatch.setattr(connections, "setattr", monkeypatch.setattr, raising=False)
+    return ConnectionGuard()
+
+
+@pytest.fixture
+def defaults(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Defaults]:
+    """Defaults that leave the client libraries of this process alone, and whose variables are restored."""
+    (tmp_path / "notes").touch()
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+    monkeypatch.setattr("kube32_sim.testing.isolation.defaults.sys", Namespace(modules={}, platform="linux"))
+    with patch.dict(os.environ, HOME=str(tmp_path)):
+        yield Defaults(Namespace(), [])
 
 
 @pytest.fixture
@@ -100,14 +113,37 @@ def test_malformed_file_does_not_hide_the_next_one(guard: ConnectionGuard, conte
         socket.getaddrinfo("prod.invalid", 443)
 
 
-def test_home_is_unchanged_without_links(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    (tmp_path / "notes").touch()
-    monkeypatch.setenv("HOME", str(tmp_path))
-    monkeypatch.setattr(Path, "symlink_to", Mock(side_effect=PermissionError))
-    defaults = Defaults(Namespace(), [])
-    defaults.outer_variables.update(read_variables())
+@pytest.mark.parametrize("method", ["connect", "send"])
+def test_event_loop_of_windows_is_guarded(
+    guard: ConnectionGuard, port: int, monkeypatch: pytest.MonkeyPatch, method: str
+) -> None:
+    proactor = type("IocpProactor", (), {method: lambda *_: None})
+    monkeypatch.setitem(sys.modules, "asyncio.windows_events", Namespace(IocpProactor=proactor))
+    with socket.create_connection(("127.0.0.1", port)) as connection:
+        protect(guard, f"https://127.0.0.1:{port}")
+        with pytest.raises(IsolationError):
+            getattr(proactor(), method)(connection, ("127.0.0.1", port))
+
+
+@pytest.mark.parametrize(
+    ("name", "value"),
+    [
+        ("pathlib.Path.symlink_to", Mock(side_effect=PermissionError)),
+        ("kube32_sim.testing.isolation.defaults.sys.platform", "win32"),
+    ],
+)
+def test_home_is_unchanged_without_links(
+    defaults: Defaults, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str, value: object
+) -> None:
+    monkeypatch.setattr(name, value)
     defaults.enter()
-    variables = read_variables()
-    defaults.restore()
-    assert variables["HOME"] == str(tmp_path)
-    assert "no-simulated-cluster" in Path(variables["KUBECONFIG"]).read_text()
+    assert os.environ["HOME"] == str(tmp_path)
+    assert "no-simulated-cluster" in Path(os.environ["KUBECONFIG"]).read_text()
+
+
+def test_fork_does_not_change_the_home_of_its_parent(defaults: Defaults, tmp_path: Path) -> None:
+    defaults.enter()
+    parent_config = Path.home() / ".kube/config"
+    with patch("os.getpid", return_value=-1), defaults.lead_to(Target(tmp_path / "notes")):
+        assert (Path.home() / ".kube/config").readlink() == tmp_path / "notes"
+        assert "no-simulated-cluster" in parent_config.read_text()
