@@ -105,6 +105,18 @@ def test_own_cluster_is_allowed_on_a_listed_port(guard: ConnectionGuard, port: i
         connection.sendall(b"request")
 
 
+def test_other_host_is_allowed_on_a_listed_port(guard: ConnectionGuard, port: int) -> None:
+    protect(guard, f"https://a..invalid:{port}")  # This name fails to resolve without a DNS query.
+    socket.create_connection(("127.0.0.1", port)).close()
+    assert guard.pop_refusals() == ""
+
+
+def test_unix_socket_is_allowed(guard: ConnectionGuard) -> None:
+    guard.install()
+    with socket.create_server("socket", family=socket.AF_UNIX), socket.socket(socket.AF_UNIX) as connection:
+        assert connection.connect_ex("socket") == 0
+
+
 @pytest.mark.parametrize("content", [b"", b"\xff\x00", b"{", b"[]", b"clusters: 3", b"a: 2020-99-99"])
 def test_malformed_file_does_not_hide_the_next_one(guard: ConnectionGuard, content: bytes) -> None:
     Path("other").write_bytes(content)
@@ -147,3 +159,10 @@ def test_fork_does_not_change_the_home_of_its_parent(defaults: Defaults, tmp_pat
     with patch("os.getpid", return_value=-1), defaults.lead_to(Target(tmp_path / "notes")):
         assert (Path.home() / ".kube/config").readlink() == tmp_path / "notes"
         assert "no-simulated-cluster" in parent_config.read_text()
+
+
+def test_library_that_is_still_being_imported_is_configured(defaults: Defaults) -> None:
+    module = Namespace(Configuration=type("Configuration", (), {"_default": None}))
+    with patch("kube32_sim.testing.isolation.defaults.sys.modules", {"kubernetes.client.configuration": module}):
+        defaults.enter()
+    assert module.Configuration._default.host == connections.NOWHERE
