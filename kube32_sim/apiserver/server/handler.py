@@ -256,12 +256,7 @@ class ApiHandler:
             self._authenticator.check_origin(request)
             return serve_file(request, path)
         user = self._authenticator.authenticate(request)
-        for find_denial in self.denials:
-            if denial := find_denial(user):
-                error = errors.forbidden(attributes.group, attributes.resource, attributes.name, denial)
-                if info.kind != "resource":  # kubectl hides the message of a failed discovery, but prints warnings.
-                    error.headers = (build_warning_header(denial),)
-                raise error
+        self._check_denials(user, info, attributes)
         if self._filter is not None:
             self._filter.check(request, info, user)
         denial = self.anonymous_denial
@@ -310,6 +305,14 @@ class ApiHandler:
                 response.headers.add(*build_warning_header(text))
             response.headers.extend([("Warning", value) for value in later])
         return response
+
+    def _check_denials(self, user: User, info: RequestInfo, attributes: AuthorizationAttributes) -> None:
+        for find_denial in self.denials:
+            if denial := find_denial(user):
+                error = errors.forbidden(attributes.group, attributes.resource, attributes.name, denial)
+                if info.kind != "resource":  # kubectl hides the message of a failed discovery, but prints warnings.
+                    error.headers = (build_warning_header(denial),)
+                raise error
 
     async def _handle_without_deferring(
         self, handler: HandlerFunc, context: RequestContext, accept: str

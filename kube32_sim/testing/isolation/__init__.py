@@ -8,8 +8,8 @@ never end, because threads, exit handlers and shared fixtures outlive a test.
 from __future__ import annotations
 
 import re
-from collections.abc import Generator, Iterator
-from contextlib import contextmanager
+from collections.abc import Generator
+from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -44,7 +44,7 @@ class Isolation:
         setting = read_isolate_setting(config)
         self.guard = ConnectionGuard()
         self._config = config
-        self._defaults = Defaults(config.option, self.guard.kubeconfigs)
+        self._defaults = Defaults(config.option)
         self._is_enabled = setting is not False
         self._has_begun = False
         self._items: list[pytest.Item] = []  # including those that are deselected later
@@ -63,7 +63,7 @@ class Isolation:
         """Protect the clusters that the environment names now, and replace the defaults."""
         self.guard.note_sources()
         self.guard.install()
-        self._defaults.enter()
+        self._defaults.enter(self.guard.kubeconfigs)
         self.guard.export_sources()
 
     def isolate_process(self, target: Target, *, is_fixed: bool) -> None:
@@ -82,26 +82,26 @@ class Isolation:
     def allow(self, cluster: BlockingCluster) -> None:
         """Allow connections to a cluster that the plugin has just started, and begin isolation if necessary."""
         self.guard.own_ports.add(cluster.port)
+        self._begin()
         if self._has_begun:
             self.guard.install()  # Starting the first cluster has imported uvloop, which must be guarded too.
-        self._begin()
 
-    @contextmanager
-    def use_cluster(self, cluster: BlockingCluster, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    def use_cluster(self, cluster: BlockingCluster, monkeypatch: pytest.MonkeyPatch) -> AbstractContextManager[None]:
         """Make a fixture's cluster the default. `monkeypatch` records the changes only if isolation is disabled."""
         if self._is_enabled:
-            with self._defaults.lead_to(Target(cluster.kubeconfig, cluster.cluster.access)):
-                yield
-        else:
-            use_kubeconfig(cluster.kubeconfig, monkeypatch)
-            yield
+            return self._defaults.lead_to(Target(cluster.kubeconfig, cluster.cluster.access))
+        use_kubeconfig(cluster.kubeconfig, monkeypatch)
+        return nullcontext()
 
     def _reclaim_kubeconfig(self) -> None:
         """Set $KUBECONFIG back if a conftest.py or test module has changed it, before the next one is imported."""
         if self.guard.follows_environment and (paths := self.guard.list_foreign_kubeconfigs()):
             self._isolate()
-            text = f"a conftest.py or test module pointed it at {', '.join(paths)}, whose clusters are now refused"
-            add_warning(self._config, f"KUBECONFIG was set back: {text}; use os.environ.setdefault there")
+            add_warning(
+                self._config,
+                f"KUBECONFIG was set back: a conftest.py or test module pointed it at {', '.join(paths)}, whose "
+                "clusters are now refused; use os.environ.setdefault there",
+            )
 
     pytest_plugin_registered = pytest_collectstart = _reclaim_kubeconfig
 
@@ -180,8 +180,10 @@ class Isolation:
         if self._has_begun:
             setattr(report, _IS_ISOLATED, True)
             if not message and hasattr(report.longrepr, "addsection") and self._may_lack_cluster(item, report):
-                reason = f"The defaults lead to a fixture's cluster, or else nowhere ({NOWHERE_ADDRESS})."
-                report.longrepr.addsection("kube32-sim: isolation", f"{reason} {REMEDIES}")
+                report.longrepr.addsection(
+                    "kube32-sim: isolation",
+                    f"The defaults lead to a fixture's cluster, or else nowhere ({NOWHERE_ADDRESS}). {REMEDIES}",
+                )
 
     def _may_lack_cluster(self, item: pytest.Item, report: pytest.TestReport) -> bool:
         """Return whether isolation could explain a failure."""

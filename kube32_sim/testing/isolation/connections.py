@@ -56,7 +56,6 @@ class ConnectionGuard:
     """
 
     def __init__(self) -> None:
-        self.kubeconfigs: list[str]
         inherited = json.loads(os.environ.get(SOURCES_VARIABLE, '[[], "", []]'))
         self.kubeconfigs, self._service_url, self._own_kubeconfigs = inherited
         self.own_ports: set[int] = set()
@@ -78,7 +77,7 @@ class ConnectionGuard:
 
     def note_sources(self) -> None:
         """Add the files and the address that the environment names now, which a conftest.py may have changed."""
-        self.kubeconfigs[:] = dict.fromkeys(self.kubeconfigs + self.list_foreign_kubeconfigs("~/.kube/config"))
+        self.kubeconfigs = list(dict.fromkeys(self.kubeconfigs + self.list_foreign_kubeconfigs("~/.kube/config")))
         if host := os.environ.get("KUBERNETES_SERVICE_HOST"):
             host = f"[{host}]" if ":" in host else host
             self._service_url = self._service_url or f"https://{host}:{os.getenv('KUBERNETES_SERVICE_PORT', '443')}"
@@ -154,7 +153,7 @@ class ConnectionGuard:
         if not isinstance(host, str | bytes) or not str(port).isdecimal():
             return
         host, port = os.fsdecode(host).lower().rstrip("."), int(port)
-        if (host, port) == _parse_address(NOWHERE):
+        if (host, port) == _parse_address(NOWHERE_ADDRESS):
             raise ConnectionRefusedError(f"this client was configured while no simulated cluster ran. {REMEDIES}")
         if self.follows_environment:
             self.note_sources()

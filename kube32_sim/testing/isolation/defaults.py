@@ -57,6 +57,7 @@ def _read_variables() -> dict[str, str]:
 
 
 def _write_variables(names: Iterable[str], values: Mapping[str, str]) -> None:
+    """Give the named variables their `values`, and remove those that have none."""
     for name in names:
         if name in values:
             os.environ[name] = values[name]
@@ -96,13 +97,12 @@ def _find_class(module: str, name: str) -> Any:
 class Defaults:
     """The environment, the home directory, the state of client libraries, and the options of other pytest plugins."""
 
-    def __init__(self, options: Namespace, user_kubeconfigs: Collection[str]) -> None:
+    def __init__(self, options: Namespace) -> None:
         self.process_target: Target | None = None
         self._targets: list[Target] = []  # The defaults lead to the last of these clusters of fixtures.
         self._saved: list[tuple[dict[str, str], dict[tuple[Any, str], Any]]] = []  # from before each of them started
         self._options = options
-        self._user_kubeconfigs = user_kubeconfigs
-        self._replaced_kubeconfigs = set(split_kubeconfigs(os.environ.get("KUBECONFIG", "")))
+        self._replaced_paths = set(split_kubeconfigs(os.environ.get("KUBECONFIG", "")))
         self._variables = _read_variables()  # as this class last left them
         self._outdated = set(self._variables.items())  # the values that `repair` resets
         self._hosts: WeakKeyDictionary[Any, str] = WeakKeyDictionary()  # of the configurations that were created here
@@ -110,13 +110,14 @@ class Defaults:
         # Exit handlers run in reverse order. Register this one early, so that those of the suite still have a home.
         atexit.register(self._remove_homes)
 
-    def enter(self) -> None:
+    def enter(self, user_kubeconfigs: Collection[str] = ()) -> None:
         """Replace the defaults for good."""
         self._outdated.update(_read_variables().items() - self._variables.items())
         if os.getpid() not in self._homes or os.environ.get("HOME") != self._variables.get("HOME"):
             self._create_home()
+        self._replaced_paths.update(user_kubeconfigs)
         self._apply()
-        self._outdated.update(("KUBECONFIG", path) for path in (*self._user_kubeconfigs, os.environ["KUBECONFIG"]))
+        self._outdated.update(("KUBECONFIG", path) for path in (*user_kubeconfigs, os.environ["KUBECONFIG"]))
 
     def set_process_target(self, target: Target | None) -> None:
         previous, self.process_target = self._target, target
@@ -186,9 +187,10 @@ class Defaults:
         # The code under test may have edited or removed these files, and its threads may read them at any moment.
         self._kube_directory.mkdir(parents=True, exist_ok=True)
         new = self._kube_directory / "new"
-        nowhere = NOWHERE_KUBECONFIG.encode()
-        if path.parent == self._kube_directory and not (path.exists() and path.read_bytes() == nowhere):
-            new.write_bytes(nowhere)
+        if path.parent == self._kube_directory and not (
+            path.exists() and path.read_text("latin-1") == NOWHERE_KUBECONFIG
+        ):
+            new.write_text(NOWHERE_KUBECONFIG)
             new.replace(path)
         with suppress(OSError):  # Windows requires a privilege for links.
             new.symlink_to(path)
@@ -227,10 +229,13 @@ class Defaults:
 
     def redirect_options(self) -> None:
         """Replace the user's kubeconfig in pytest's options, which a plugin may pass to a subprocess such as Helm."""
-        replaced = self._replaced_kubeconfigs
-        replaced.update(self._user_kubeconfigs, [str(self._target.kubeconfig)])
+        self._replaced_paths.add(str(self._target.kubeconfig))
         for name, value in vars(self._options).items():
-            if value and isinstance(value, str | Path) and replaced.intersection(split_kubeconfigs(str(value))):
+            if (
+                value
+                and isinstance(value, str | Path)
+                and self._replaced_paths.intersection(split_kubeconfigs(str(value)))
+            ):
                 setattr(self._options, name, type(value)(self._target.kubeconfig))
 
 

@@ -20,7 +20,7 @@ SPEC = {"restartPolicy": "Never", "containers": [{"name": "etl", "image": "etl:1
 POD = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "etl"}, "spec": SPEC}
 
 def test_client_without_configuration():
-    client.CoreV1Api().list_node()
+    client.CoreV1Api(client.ApiClient(client.Configuration())).list_node()
 
 def test_client_with_in_cluster_configuration():
     config.load_incluster_config()

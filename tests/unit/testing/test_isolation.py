@@ -40,7 +40,7 @@ def defaults(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Defaul
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     monkeypatch.setattr("kube32_sim.testing.isolation.defaults.sys", Namespace(modules={}, platform="linux"))
     with patch.dict(os.environ, HOME=str(tmp_path)):
-        yield Defaults(Namespace(), [])
+        yield Defaults(Namespace())
 
 
 @pytest.fixture
