@@ -51,7 +51,7 @@ export function amounts(map, fallback) {
   return RESOURCES.map(({ name }) => (name in resolved ? parseQuantity(resolved[name], name) : null));
 }
 
-/** Return a pod's requests as kube32 counts them. Keep in sync with `compute_pod_request` in `scheduler/kube32.py`. */
+/** Return a pod's requests as kube32 counts them. Keep in sync with `compute_pod_request` in `scheduler/kube32/model.py`. */
 export function boardRequests(spec) {
   const containers = (spec?.containers ?? []).map(({ resources = {} }) =>
     amounts(Object.keys(resources.requests ?? {}).length ? resources.requests : resources.limits));
@@ -59,7 +59,7 @@ export function boardRequests(spec) {
   return [(memory || DEFAULT_MEMORY) + parseQuantity(spec?.overhead?.memory), ...others];
 }
 
-/** Return a pod's effective requests for the shown resources. Keep in sync with `pod_totals` in `apis/core/pod/requests.py`. */
+/** Return a pod's effective requests. Keep in sync with `compute_effective_pod_requests` in `apis/core/pod/requests.py`. */
 export function podRequests(spec) {
   const [requests, limits, overhead] = [spec?.resources?.requests, spec?.resources?.limits, spec?.overhead].map(resolveAliases);
   const containers = (spec?.containers ?? []).map(declared);
