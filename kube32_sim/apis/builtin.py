@@ -245,6 +245,7 @@ _SIM = (
     ),
     _KindDefinition("Explanation", namespaced=False, verbs=CREATE, is_stored=False),
     _KindDefinition("FaultScenario", namespaced=False, verbs=_NO_WATCH_VERBS, is_stored=False),
+    _KindDefinition("NodeForecast", namespaced=False, verbs=("get", "list"), is_stored=False),
     _KindDefinition("Snapshot", namespaced=False, verbs=CREATE, is_stored=False),
     _KindDefinition("SchedulingPreview", namespaced=False, verbs=CREATE, is_stored=False),
 )

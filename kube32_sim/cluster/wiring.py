@@ -226,6 +226,9 @@ def register_virtual_resources(
         GROUP, "schedulingpreviews", lambda request, obj: load_previews().preview(request, obj=obj)
     )
     registry.virtual.register_post_handler(GROUP, "explanations", explain)
+    registry.virtual.register_source(
+        GROUP, "nodeforecasts", lambda *_: forecast.iter_node_forecasts() if (forecast := create_forecast()) else ()
+    )
     registry.virtual.register(GROUP, resource.PLURAL, faults)
     return clocks
 

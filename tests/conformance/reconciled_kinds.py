@@ -92,6 +92,7 @@ VIRTUAL: Mapping[Key, str] = {
     ("sim.kube32.io", "clocks"): "See [Simulator API types](api-types.md)",
     ("sim.kube32.io", "explanations"): "See [Simulator API types](api-types.md)",
     ("sim.kube32.io", "faultscenarios"): "See [Simulator API types](api-types.md)",
+    ("sim.kube32.io", "nodeforecasts"): "See [Simulator API types](api-types.md)",
     ("sim.kube32.io", "snapshots"): "See [Simulator API types](api-types.md)",
     ("sim.kube32.io", "schedulingpreviews"): "See [Simulator API types](api-types.md)",
 }

@@ -213,6 +213,20 @@ class NodeMonitorBase(Controller):
         """Return whether a node's kubelet runs in this process."""
         return self._timeouts.find_local_lease(name) is not None
 
+    def renews_routinely(self, name: str) -> bool:
+        """Return whether a node's kubelet runs in this process, and nothing delays its Lease renewals."""
+        lease = self._timeouts.find_local_lease(name)
+        return lease is not None and lease.is_routine
+
+    def get_last_renewal_time(self, node: JsonObject) -> float | None:
+        """Return the Unix time on the cluster's clock at which a node last renewed its Lease, or None for never."""
+        renewal = self._renewals.get(get_name(node))
+        if renewal is None or (reported := parse_optional_time(renewal.time)) is None:
+            return None
+        # For a renewal from before the controller started, there is only the node's word, and its clock may be wrong.
+        is_plausible = parse_time(node["metadata"]["creationTimestamp"]) <= reported <= renewal.at
+        return reported if is_plausible and not renewal.fresh else renewal.at
+
     def has_observed(self, name: str) -> bool:
         """Return whether the controller has seen a node or its Lease."""
         return name in self._nodes or name in self._renewals

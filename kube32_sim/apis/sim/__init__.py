@@ -8,6 +8,7 @@ from kube32_sim.apis.sim import (
     clocks,
     explanations,
     faults,
+    node_forecasts,
     previews,
     snapshots,
 )
@@ -15,7 +16,7 @@ from kube32_sim.apis.sim.schema_helpers import API_VERSION, GROUP, PREFIX, VERSI
 
 __all__ = ["API_VERSION", "GROUP", "PREFIX", "VERSION"]
 
-_TYPES = (blobs, clocks, explanations, faults, previews, snapshots)
+_TYPES = (blobs, clocks, explanations, faults, node_forecasts, previews, snapshots)
 
 
 PROFILE_LABEL = f"{GROUP}/profile"  # on the Clock, so that clients can look up the profile of a server

@@ -141,7 +141,7 @@ def _needs_latest_state(context: RequestContext) -> bool:
     if context.info.verb == "deletecollection":
         return True
     has_version = any(context.query.get("resourceVersion") or ())
-    # Images, firmware and metrics are computed from stored objects. Only the clock and fault scenarios are not.
+    # Images, firmware and metrics are computed from stored objects. The simulator's own types report local state.
     reads_store = context.resource_type.is_stored or context.resource_type.group != sim.GROUP
     return context.info.verb in READ_VERBS and reads_store and not has_version
 

@@ -1,10 +1,11 @@
-"""Say what is due next for an object, for `why`, pytest's failure report and the timeouts of `wait_for`.
+"""Say what is due next for an object, for `why`, the dashboard, pytest's failure report and the timeouts of `wait_for`.
 
 Every time comes from the controller or kubelet that will act on it, so a disabled controller predicts nothing.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cached_property
 from math import ceil, inf
@@ -19,17 +20,18 @@ from kube32_controllers.upstream.node_lifecycle import NodeTaintController, Tain
 from kube32_sim.apimachinery.group_resources import JOBS, NODES
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import MAX_TIME, format_rfc3339
+from kube32_sim.apimachinery.util.clock import MAX_TIME, format_rfc3339, format_rfc3339_micro
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.core.pod.state import is_terminating
-from kube32_sim.apis.core.taints import compute_tolerated_seconds
+from kube32_sim.apis.core.taints import NO_EXECUTE, UNREACHABLE, compute_tolerated_seconds
 from kube32_sim.apis.sim.annotations import get_fault_period, get_node_fault, get_reconnect_time
 from kube32_sim.client.runtime.controller import Controller
 from kube32_sim.features.external_kubelets import MAX_HINTS, ExternalKubelets
 from kube32_sim.features.why.objects import list_pods
 from kube32_sim.storage.interface import Store
+from kube32_sim.storage.objects import StoredObject
 
 C = TypeVar("C", bound=Controller)
 _Entry = tuple[float, str]  # a Unix time, and a line that says what happens then
@@ -96,6 +98,51 @@ class Forecast:
         failed = (node for node in nodes if is_marked_unknown(node) and self._get_expiry(node) <= self._now)
         return list(filter(None, map(self._external_kubelets.explain_failure, failed)))[:MAX_HINTS]
 
+    def iter_node_forecasts(self) -> Iterator[JsonObject | None]:
+        """Yield a NodeForecast for each node that is late or external. See `ObjectSource` for the Nones."""
+        if (monitor := self._monitor) is None:
+            return
+        for stored in self._store.list(NODES):
+            # The dashboard asks as often as every second, so avoid decoding the healthy nodes.
+            if monitor.has_observed(stored.name) and not monitor.renews_routinely(stored.name):
+                yield self._build_node_forecast(stored, monitor)
+
+    def _build_node_forecast(self, stored: StoredObject, monitor: NodeMonitorBase) -> JsonObject | None:
+        node = stored.get_object()
+        expiry = monitor.get_expiry(node)
+        seconds_left = max(expiry - self._now, self._external_kubelets.get_real_time_left(node))
+        # The interval of a script is unknown. One that renews a 15-second Lease every 10 seconds is still on time.
+        is_late = _is_silenced(node) or seconds_left < monitor.get_timeout(node) / 3
+        is_external = not monitor.has_local_kubelet(stored.name)
+        if not (is_late or is_external):
+            return None
+        status: JsonObject = {"external": is_external, "late": is_late}
+        if (renewed_at := monitor.get_last_renewal_time(node)) is not None:
+            renewed_at = max(renewed_at, self._external_kubelets.get_credited_time(stored.name))
+            status["renewTime"] = format_rfc3339_micro(renewed_at)
+        if is_late:
+            status["deadlines"] = self._list_deadlines(node, list_pods(self._store, "Node", stored), expiry)
+        return {"metadata": {"name": stored.name}, "status": status}
+
+    def _list_deadlines(self, node: JsonObject, pods: Iterable[JsonObject], expiry: float) -> list[JsonObject]:
+        """Return the NodeDeadlines of a late node whose Lease expires or expired at `expiry`."""
+        deadlines: list[tuple[float, JsonObject]] = []
+        if expiry > self._now and not is_marked_unknown(node):
+            deadlines.append((expiry, {"type": "NotReady"}))
+        tainted_at = self._forecast_taint_time(node)
+        taints = {(taint["key"], taint["effect"]) for taint in node.get("spec", {}).get("taints") or ()}
+        if (UNREACHABLE, NO_EXECUTE) not in taints:
+            deadlines.append((tainted_at, {"type": "Taint"}))
+        evictions = Counter(self._forecast_eviction_time(pod, node, tainted_at) for pod in pods)
+        deadlines += ((time, {"type": "Eviction", "pods": count}) for time, count in evictions.items())
+        online_at = get_reconnect_time(node)
+        deadlines.append((online_at, {"type": "Online"}))
+        return [
+            {**fields, "time": format_rfc3339_micro(time)}
+            for time, fields in sorted(deadlines, key=lambda deadline: deadline[0])
+            if time <= min(online_at, MAX_TIME)
+        ]
+
     def _get_expiry(self, node: JsonObject) -> float:
         """Return when a node's Lease expires or expired, or infinity if a simulated kubelet will keep renewing it."""
         monitor = self._monitor
@@ -125,9 +172,7 @@ class Forecast:
             when = f"in {ceil(real_seconds)}s of real time"
             yield self._now, f"the Lease of node {name} expires {when} unless it is renewed"
 
-        # The pods of a kubelet that may still renew its Lease are not due for eviction.
-        is_failing = is_silenced or (expiry <= self._now and real_seconds == 0)
-        tainted_at = self._forecast_taint_time(node, expiry) if is_failing and expiry < inf else inf
+        tainted_at = self._forecast_taint_time(node)
         names_by_time: dict[float, list[str]] = {}
         for pod in pods:
             if (time := self._forecast_eviction_time(pod, node, tainted_at)) <= MAX_TIME:
@@ -136,12 +181,19 @@ class Forecast:
             line = f"{format_noun_and_names('pod', names)} will be evicted from node {name} {self._format_time(time)}"
             if self._is_renewing(node) and is_marked_unknown(node):
                 line += " unless the node recovers"
-            elif self._monitor is not None and is_failing and 0 < expiry < time:
+            elif self._monitor is not None and self._is_failing(node, expiry) and 0 < expiry < time:
                 line += f", {round(time - expiry + self._monitor.get_timeout(node))}s after the node's last heartbeat"
             yield time, line
 
-    def _forecast_taint_time(self, node: JsonObject, expiry: float) -> float:
-        """Return when a failing node gets or got the NoExecute taint, or infinity if no controller will add it."""
+    def _is_failing(self, node: JsonObject, expiry: float) -> bool:
+        """Return whether a node's kubelet can no longer renew its Lease in time."""
+        return _is_silenced(node) or (expiry <= self._now and self._external_kubelets.get_real_time_left(node) == 0)
+
+    def _forecast_taint_time(self, node: JsonObject) -> float:
+        """Return when a failing node gets or got the NoExecute taint, or infinity if no controller is due to add it."""
+        expiry = self._get_expiry(node)
+        if expiry == inf or not self._is_failing(node, expiry):
+            return inf
         if isinstance(self._monitor, NodeLifecycleController):
             return self._monitor.forecast_taint_time(node, self._now)
         tainter = self._controllers.find_controller(NodeTaintController)
