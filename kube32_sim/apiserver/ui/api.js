@@ -11,6 +11,10 @@ export class ApiError extends Error {
   }
 }
 
+export function isDenied(error) {
+  return error instanceof ApiError && [401, 403].includes(error.code);
+}
+
 /** Requests throw ApiError for error responses, and TypeError for network failures. */
 export class Api {
   constructor() {

@@ -2,10 +2,11 @@
 
 import { $, h, setText, set, sync } from "./dom.js";
 import { abnormalConditions } from "./health.js";
+import { drawHeartbeat } from "./heartbeats.js";
 import { compareNames } from "./kinds.js";
 import { objectLink } from "./location.js";
 import { RovingFocus } from "./roving.js";
-import { createFaultButtons, drawBars, drawFaultButtons, drawPods } from "./widgets.js";
+import { createFaultButtons, createScriptTag, drawBars, drawFaultButtons, drawPods } from "./widgets.js";
 
 // The pods that a collapsed card lists. A few nodes leave room for more.
 const MAX_PODS = 6;
@@ -14,9 +15,10 @@ const MAX_PODS_ON_FEW_NODES = 15;
 const ROVING = { tabindex: "-1" };
 
 export class Boards {
-  constructor(state, api) {
+  constructor(state, api, clock) {
     this.state = state;
     this.api = api;
+    this.clock = clock;
     this.list = $("boards");
     this.focus = new RovingFocus(this.list);
   }
@@ -37,6 +39,8 @@ export class Boards {
     const card = {
       name,
       state: h("span", { class: "badge" }),
+      script: createScriptTag(),
+      heartbeat: h("ul", { class: "heartbeat" }),
       kind: h("span", { class: "kind" }),
       bars: h("div", { class: "bars" }),
       notes: h("ul", { class: "notes" }),
@@ -46,8 +50,8 @@ export class Boards {
       expanded: false,
     };
     const element = h("li", { class: "board", "aria-labelledby": title.id },
-      h("div", { class: "head" }, title, card.state),
-      card.bars, card.notes, card.pods, card.more, h("div", { class: "actions" }, ...card.buttons, card.kind));
+      h("div", { class: "head" }, title, card.script, card.state),
+      card.heartbeat, card.bars, card.notes, card.pods, card.more, h("div", { class: "actions" }, ...card.buttons, card.kind));
     card.element = element;
     element.card = card;
     return element;
@@ -59,6 +63,8 @@ export class Boards {
     setText(card.state, node.health.text);
     set(card.element, "data-state", node.health.state);
     setText(card.kind, node.board);
+    card.script.hidden = !node.scripted;
+    drawHeartbeat(card.heartbeat, node, this.clock.now());
     drawBars(card.bars, node);
     drawNotes(card.notes, node);
     drawFaultButtons(card.buttons, node);

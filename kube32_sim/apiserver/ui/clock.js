@@ -7,8 +7,10 @@ const PATH = "apis/sim.kube32.io/v1alpha1/clocks/cluster";
 const PROFILE_LABEL = "sim.kube32.io/profile";
 const POLL_INTERVAL_MS = 1000; // other clients can also advance a virtual clock
 
+/** Calls onDraw(now) whenever it shows the time. */
 export class Clock {
-  constructor(api) {
+  constructor(api, onDraw) {
+    this.onDraw = onDraw;
     this.api = api;
     this.mode = "";
     this.speed = 1; // simulated seconds per real second
@@ -75,6 +77,7 @@ export class Clock {
     const speed = this.mode === "Ticking" && this.speed !== 1 ? ` at ${this.speed}x speed` : "";
     setText($("mode"), `${this.mode.toLowerCase()} clock${speed}`);
     $("advance").hidden = !this.canAdvance;
+    this.onDraw(this.now());
   }
 
   async advance(duration) {

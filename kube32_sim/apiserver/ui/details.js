@@ -1,4 +1,4 @@
-// The detail view of the selected node, pod or workload.
+// The detail view of the selected node, pod, workload or Service.
 
 import { ApiError } from "./api.js";
 import { comparePods } from "./boards.js";
@@ -7,6 +7,7 @@ import { formatRef, objectPath, parseRef } from "./kinds.js";
 import { podRecord } from "./objects.js";
 import { Poller } from "./poller.js";
 import { rolloutProgress } from "./rollouts.js";
+import { loadEndpoints, summarizeService } from "./services.js";
 import { renderStatus } from "./status-tab.js";
 import { emptyNote, renderEvents, renderLogs, renderYaml } from "./tabs.js";
 import { renderWhy } from "./why-tab.js";
@@ -14,8 +15,9 @@ import { renderWhy } from "./why-tab.js";
 const POLL_INTERVAL_MS = 1500;
 
 /**
- * Each tab's `render({api, state, ref, object, pods, signal})` returns its elements. `pods` are the records of the pods
- * that belong to the object. `object` is null if it was deleted, which only the tabs that show history accept.
+ * Each tab's `render({api, state, clock, ref, object, pods, endpoints, signal})` returns its elements. `pods` are the
+ * records of the pods that belong to the object, and `endpoints` are those of a Service's endpoints, or null. `object`
+ * is null if it was deleted, which only the tabs that show history accept.
  */
 const TABS = new Map([
   ["status", { title: "Status", render: renderStatus }],
@@ -26,10 +28,11 @@ const TABS = new Map([
 ]);
 
 export class Details {
-  constructor(state, api, page) {
+  constructor(state, api, page, clock) {
     this.state = state;
     this.api = api;
     this.page = page;
+    this.clock = clock;
     this.ref = null;
     this.selected = "";
     this.tab = "";
@@ -100,16 +103,17 @@ export class Details {
   }
 
   async load(signal) {
-    const { api, state, ref } = this;
+    const { api, state, clock, ref } = this;
     if (!ref) return;
     const tab = TABS.get(this.tab);
     let content;
     try {
       const object = await this.getObject(signal);
+      const endpoints = object && ref.kind === "Service" ? await loadEndpoints(api, state, ref, signal) : null;
       if (signal.aborted) return;
-      this.drawState(object);
+      this.drawState(object, endpoints);
       if (object || tab.showsHistory) {
-        content = await tab.render({ api, state, ref, object, pods: this.listPods(object), signal });
+        content = await tab.render({ api, state, clock, ref, object, pods: this.listPods(object, endpoints), endpoints, signal });
       } else {
         content = [emptyNote(`This ${ref.kind} does not exist. If it was deleted, see Events and Why.`)];
       }
@@ -128,27 +132,32 @@ export class Details {
     }
   }
 
-  listPods(object) {
+  listPods(object, endpoints) {
     const { kind, name } = this.ref;
     if (!object) return [];
     if (kind === "Pod") return [podRecord(object)];
+    if (endpoints) return endpoints.flatMap(({ pod }) => (pod && this.state.pods.get(`${pod.namespace}/${pod.name}`)) ?? []);
     if (kind === "Node") return [...this.state.podsOnNode(name).values()].sort(comparePods);
     return [...this.state.pods.values()].filter((pod) => pod.owner && formatRef(pod.owner) === this.selected).sort(comparePods);
   }
 
-  drawState(object) {
-    const { tone, text } = this.summarize(object);
+  drawState(object, endpoints) {
+    const { tone, text } = this.summarize(object, endpoints);
     set($("details-state"), "data-tone", tone);
     setText($("details-state"), text);
   }
 
-  summarize(object) {
+  summarize(object, endpoints) {
     if (!object) return { tone: "done", text: "Not found" };
     if (this.ref.kind === "Node") {
       const health = this.state.nodes.get(this.ref.name)?.health;
       return { tone: health?.state ?? "done", text: health?.text ?? "" };
     }
-    if (this.ref.kind !== "Pod") return rolloutProgress(this.ref.kind, object, this.state.countUnreachablePods().get(this.selected));
+    if (this.ref.kind === "Service") {
+      const { tone, text, amount } = summarizeService(object, endpoints);
+      return { tone, text: text || amount };
+    }
+    if (this.ref.kind !== "Pod") return rolloutProgress(this.ref.kind, object, this.state.findPodProblems().get(this.selected));
     const pod = podRecord(object);
     const node = this.state.nodes.get(pod.node);
     // Nothing updates the status of a pod whose kubelet is silent.

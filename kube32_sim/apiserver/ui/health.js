@@ -1,10 +1,10 @@
-// Summaries of a node's state and usage, shared by the cards, the map and the detail view.
+// Summaries of a node's state and usage, shared by the cards, the tiles, the map and the detail view.
 
 import { RESOURCES, formatAmount } from "./quantities.js";
 
 const READY = { True: "Ready", False: "Not ready", Unknown: "Unreachable" };
 // A test keeps these names equal to the faults that silence a node, in fault_kinds.py.
-const OUTAGES = new Map([["stopped", "Powered off"], ["partitioned", "Disconnected"]]);
+const OUTAGES = new Map([["stopped", "Powered off"], ["partitioned", "Disconnected"], ["flapping", "Flapping"]]);
 
 export function pluralize(count, noun) {
   return `${count} ${noun}${count === 1 ? "" : "s"}`;
@@ -14,7 +14,10 @@ export function pluralize(count, noun) {
 export function nodeHealth(node, pods) {
   const ready = node.ready === "True";
   const problems = [];
-  if (node.fault) problems.push(OUTAGES.get(node.fault)?.toLowerCase() ?? node.fault);
+  const [faultKind] = node.fault.split(":");
+  const outage = OUTAGES.get(faultKind);
+  if (node.fault) problems.push(outage?.toLowerCase() ?? node.fault);
+  if (ready && !outage && node.forecast?.late) problems.push("heartbeat late");
   if (node.cordoned) problems.push("cordoned");
   if (ready) {
     problems.push(...abnormalConditions(node).map(({ type }) => type));
@@ -22,9 +25,9 @@ export function nodeHealth(node, pods) {
     if (failing) problems.push(`${pluralize(failing, "pod")} failing`);
   }
   // The Ready condition stays True until the node controller notices the missing heartbeats.
-  const undetected = ready && OUTAGES.has(node.fault);
+  const undetected = ready && outage && faultKind !== "flapping";
   const words = undetected
-    ? [OUTAGES.get(node.fault), "not yet detected", ...problems.slice(1)]
+    ? [outage, "not yet detected", ...problems.slice(1)]
     : [READY[node.ready] ?? node.ready, ...problems];
   const readyState = problems.length ? "degraded" : "good";
   return { state: ready ? readyState : "bad", text: words.join(", ") };

@@ -3,6 +3,7 @@
 export const KINDS = new Map([
   ["Node", { api: "api/v1", plural: "nodes", namespaced: false }],
   ["Pod", { api: "api/v1", plural: "pods", namespaced: true }],
+  ["Service", { api: "api/v1", plural: "services", namespaced: true }],
   ["Deployment", { api: "apis/apps/v1", plural: "deployments", namespaced: true }],
   ["StatefulSet", { api: "apis/apps/v1", plural: "statefulsets", namespaced: true }],
   ["DaemonSet", { api: "apis/apps/v1", plural: "daemonsets", namespaced: true }],

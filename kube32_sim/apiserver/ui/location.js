@@ -15,19 +15,20 @@ export class PageLocation {
       onChange();
     });
     document.addEventListener("click", (event) => {
-      const link = event.target.closest("a[data-ref]");
+      const link = event.target.closest("a[data-ref], a[data-only]");
       if (!link || event.ctrlKey || event.metaKey || event.shiftKey) return; // these open a new tab or window
       event.preventDefault();
-      this.update({ selected: link.dataset.ref, tab: link.dataset.tab ?? DEFAULTS.tab });
+      if (link.dataset.only) this.update({ only: link.dataset.only, filter: "" });
+      else this.update({ selected: link.dataset.ref, tab: link.dataset.tab ?? DEFAULTS.tab });
     });
   }
 
-  /** Change some settings. Only a new selection adds a history entry, so that Back does not undo single keystrokes. */
+  /** Change some settings. Only `selected` and `only` add a history entry, so that Back does not undo single keystrokes. */
   update(changes) {
     const before = this.settings;
     this.settings = { ...before, ...changes };
     const url = location.pathname + formatQuery(this.settings);
-    if (this.settings.selected === before.selected) history.replaceState(null, "", url);
+    if (this.settings.selected === before.selected && this.settings.only === before.only) history.replaceState(null, "", url);
     else history.pushState(null, "", url);
     this.onChange();
   }
@@ -51,9 +52,15 @@ export function objectLink(ref, attributes = {}, ...children) {
   return h("a", { href: query, "data-ref": selected, ...attributes }, ...children);
 }
 
+/** Change the tab that an `objectLink` opens. */
+export function setLinkTab(link, tab = DEFAULTS.tab) {
+  set(link, "data-tab", tab);
+  set(link, "href", formatQuery({ selected: link.dataset.ref, tab }));
+}
+
 /** Mark the links inside `container` that point to the selected object. */
 export function markSelected(container, selected) {
-  for (const link of container.querySelectorAll("a[aria-current]")) {
+  for (const link of container.querySelectorAll("a[data-ref][aria-current]")) {
     if (link.dataset.ref !== selected) link.removeAttribute("aria-current");
   }
   if (!selected) return;

@@ -4,28 +4,30 @@ import { Api } from "./api.js";
 import { Clock } from "./clock.js";
 import { Details } from "./details.js";
 import { $, setText, set } from "./dom.js";
+import { Heartbeats, drawTimers } from "./heartbeats.js";
 import { Hints } from "./hints.js";
 import { PageLocation, markSelected } from "./location.js";
 import { Nodes } from "./nodes.js";
 import { Panels } from "./panels.js";
 import { Preview } from "./preview.js";
+import { createServiceList } from "./services.js";
 import { State } from "./state.js";
 import { setUpTheme } from "./theme.js";
 import { ExclusiveWatch } from "./exclusive-watch.js";
 import { Watch } from "./watch.js";
-import { Workloads } from "./workloads.js";
+import { createWorkloadList } from "./workloads.js";
 
 const PAUSE_DELAY_MS = 2000; // hidden pages close their watches, because browsers limit connections per server
 
 setUpTheme();
 const api = new Api();
-const clock = new Clock(api);
+const clock = new Clock(api, drawTimers);
 const dirty = { all: false, settings: false, waiting: false, events: false, nodes: new Set() };
 const state = new State(onChange);
 const page = new PageLocation(onNavigate);
-const nodes = new Nodes(state, api, page);
-const detailView = new Details(state, api, page);
-const workloads = new Workloads(state, api);
+const nodes = new Nodes(state, api, page, clock);
+const detailView = new Details(state, api, page, clock);
+const polled = [new Heartbeats(state, api), createWorkloadList(state, api), createServiceList(state, api)];
 const panels = new Panels(state, clock);
 const hints = new Hints(api);
 new Preview(api);
@@ -35,11 +37,12 @@ new Preview(api);
 let frame = 0;
 
 function onChange(kind, name) {
-  if (kind === "node") dirty.nodes.add(name);
+  if (kind === "node" || kind === "forecast") dirty.nodes.add(name);
   else dirty[kind] = true;
   frame ||= requestAnimationFrame(draw);
+  if (kind === "forecast") return; // Each renewal by a script would otherwise reload everything.
   clock.refreshIfVirtual();
-  workloads.poller.invalidate();
+  for (const { poller } of polled) poller.invalidate();
   // A detail view that was opened from the URL may have loaded before the nodes and pods were listed.
   if (kind === "all") detailView.poller.invalidate();
 }
@@ -54,7 +57,7 @@ function onNavigate() {
 function draw() {
   frame = 0;
   if (dirty.all) nodes.sort();
-  if (dirty.all || dirty.settings || dirty.nodes.size) {
+  if (dirty.all || dirty.settings || dirty.nodes.size || (dirty.waiting && nodes.showsPods)) {
     nodes.draw((name) => dirty.all || dirty.nodes.has(name));
     markSelected($("nodes"), page.settings.selected);
   }
@@ -63,7 +66,7 @@ function draw() {
     hints.update([...state.waiting.values()]);
   }
   if (dirty.all || dirty.events) panels.drawEvents();
-  if (dirty.all || dirty.waiting || dirty.nodes.size) panels.drawTotals();
+  if (dirty.all || dirty.settings || dirty.waiting || dirty.nodes.size) panels.drawTotals();
   dirty.all = dirty.settings = dirty.waiting = dirty.events = false;
   dirty.nodes.clear();
 }
@@ -118,7 +121,7 @@ function formatRetryDelay(lost) {
 
 function startWatches() {
   for (const watcher of watches) watcher.start();
-  workloads.poller.refresh();
+  for (const { poller } of polled) poller.refresh();
 }
 
 let paused = false;
@@ -165,7 +168,8 @@ setInterval(() => {
   if (document.hidden) return;
   clock.tick();
   panels.tick();
-  for (const { poller } of [workloads, hints, detailView]) poller.tick();
+  nodes.map.drawCaption();
+  for (const { poller } of [...polled, hints, detailView]) poller.tick();
 }, 1000);
 onNavigate();
 startWatches();

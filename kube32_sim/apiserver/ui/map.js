@@ -2,8 +2,10 @@
 
 import { $, h, setText, set, sync } from "./dom.js";
 import { nodeUsage, pluralize } from "./health.js";
+import { describeRenewal, drawHeartbeat } from "./heartbeats.js";
 import { objectLink } from "./location.js";
 import { RovingFocus } from "./roving.js";
+import { createScriptTag } from "./widgets.js";
 
 const MAX_LISTED_PROBLEMS = 6;
 const STATE_ORDER = ["bad", "degraded", "good"];
@@ -17,16 +19,16 @@ const LEGENDS = {
   ]),
 };
 
-// Cell sizes in pixels, including the gap. Tiles are large enough for a name.
-const TILE = { width: 132, height: 42, gap: 4 };
-const MAX_SQUARE = 44;
+// Cell sizes in pixels, including the gap.
+const MAX_SQUARE = 22; // leaves room for Events below 500 nodes
 const MIN_SQUARE = 7;
 const MIN_HEIGHT = 240;
 const SPACE_BELOW = 44; // for the caption
 
 export class NodeMap {
-  constructor(state) {
+  constructor(state, clock) {
     this.state = state;
+    this.clock = clock;
     this.color = "state";
     this.grid = $("map");
     this.gridFocus = new RovingFocus(this.grid);
@@ -53,7 +55,7 @@ export class NodeMap {
       if (recolor || isDirty(name) || !cell.shade) this.updateCell(cell, this.state.nodes.get(name));
       counts.set(cell.shade, (counts.get(cell.shade) ?? 0) + 1);
     });
-    this.drawProblems(ordered.filter((node) => node.health.state !== "good"));
+    this.drawProblems(ordered.filter((node) => node.health.state !== "good" || node.scripted));
     this.drawLegend(counts);
     this.drawCaption();
     this.gridFocus.refresh();
@@ -70,23 +72,30 @@ export class NodeMap {
     else if (this.color === "usage") cell.shade = `usage-${USAGE_STEPS.filter((step) => fullest?.percent >= step).length}`;
     else cell.shade = pods.length ? "busy" : "idle";
     set(cell, "data-shade", cell.shade);
-    const facts = [node.health.text, node.board, podCount, usage && `${usage} used`];
+    cell.toggleAttribute("data-script", node.scripted);
+    const facts = [node.health.text, node.scripted && "run by a script", node.board, podCount, usage && `${usage} used`];
     set(cell, "aria-label", `${node.name}: ${facts.filter(Boolean).join(", ")}`);
-    // Tiles show these attributes through CSS, so that a square costs only one element.
-    set(cell, "data-summary", healthy ? [podCount, usage].filter(Boolean).join(" · ") : node.health.text);
   }
 
+  /** List the first nodes that have problems or that a script runs, beginning with those that have a countdown. */
   drawProblems(nodes) {
-    const listed = nodes.slice(0, MAX_LISTED_PROBLEMS).map((node) => node.name);
-    const create = (name) => h("li", {}, objectLink({ kind: "Node", name }, { tabindex: "-1" }, name), h("span", { class: "badge" }));
+    const rank = (node) => Number(!node.forecast?.deadlines?.length);
+    const listed = nodes.toSorted((a, b) => rank(a) - rank(b)).slice(0, MAX_LISTED_PROBLEMS).map((node) => node.name);
+    const create = (name) => h("li", {},
+      h("div", { class: "head" }, objectLink({ kind: "Node", name }, { tabindex: "-1" }, name), createScriptTag()),
+      h("span", { class: "badge" }),
+      h("ul", { class: "heartbeat" }));
     sync($("node-problems"), listed, create, (item, name) => {
-      const { health } = this.state.nodes.get(name);
-      set(item, "data-state", health.state);
-      setText(item.lastElementChild, health.text);
+      const node = this.state.nodes.get(name);
+      const [head, badge, heartbeat] = item.children;
+      head.lastElementChild.hidden = !node.scripted;
+      set(item, "data-state", node.health.state);
+      setText(badge, node.health.text);
+      drawHeartbeat(heartbeat, node, this.clock.now());
     });
     this.problemFocus.refresh();
     $("more-problems").hidden = nodes.length === listed.length;
-    setText($("more-problems"), `and ${nodes.length - listed.length} more, at the start of the map`);
+    setText($("more-problems"), `and ${nodes.length - listed.length} more, marked on the map`);
   }
 
   drawLegend(counts) {
@@ -97,7 +106,10 @@ export class NodeMap {
   }
 
   drawCaption() {
-    setText($("map-caption"), this.pointed?.isConnected ? this.pointed.ariaLabel : "Select a node to see its details.");
+    const cell = this.pointed?.isConnected ? this.pointed : null;
+    const forecast = this.state.forecasts.get(cell?.dataset.name);
+    const renewal = forecast ? `, ${describeRenewal(forecast, this.clock.now())}` : "";
+    setText($("map-caption"), cell ? cell.ariaLabel + renewal : "Select a node to see its details.");
   }
 
   /** Choose the largest cells with which the whole map fits in the window. */
@@ -106,17 +118,14 @@ export class NodeMap {
     if (!count) return;
     const { width, top } = this.grid.getBoundingClientRect();
     const height = Math.max(MIN_HEIGHT, innerHeight - (top + scrollY) - SPACE_BELOW);
-    const columns = (cell) => Math.max(1, Math.floor(width / cell.width));
-    const fits = (cell) => Math.ceil(count / columns(cell)) * cell.height <= height;
-    let cell = TILE;
-    for (let size = MAX_SQUARE; size >= MIN_SQUARE && !fits(cell); size--) {
-      cell = { width: size, height: size, gap: Math.ceil(size / 12) };
-    }
-    set(this.grid, "data-cells", cell === TILE ? "tiles" : "squares");
+    const columns = (size) => Math.max(1, Math.floor(width / size));
+    let size = MAX_SQUARE;
+    while (size > MIN_SQUARE && Math.ceil(count / columns(size)) * size > height) size--;
+    const gap = Math.ceil(size / 12);
     // Custom properties are inherited, so changing one would recompute the style of every cell.
-    this.grid.style.gridTemplateColumns = `repeat(${columns(cell)}, minmax(0, 1fr))`;
-    this.grid.style.gridAutoRows = `${cell.height - cell.gap}px`;
-    this.grid.style.gap = `${cell.gap}px`;
+    this.grid.style.gridTemplateColumns = `repeat(${columns(size)}, minmax(0, 1fr))`;
+    this.grid.style.gridAutoRows = `${size - gap}px`;
+    this.grid.style.gap = `${gap}px`;
   }
 }
 

@@ -1,21 +1,34 @@
-// The nodes section: its filter, and the choice between cards and the map.
+// The nodes section: its filter, and the choice between cards, tiles, the map and a list of pods.
 
-import { Boards } from "./boards.js";
+import { Boards, comparePods } from "./boards.js";
 import { $, setText } from "./dom.js";
 import { pluralize } from "./health.js";
 import { compareNames } from "./kinds.js";
 import { NodeMap } from "./map.js";
+import { RovingFocus } from "./roving.js";
+import { Tiles } from "./tiles.js";
+import { drawPods } from "./widgets.js";
 
-const MAX_CARDS = 12; // with more nodes, the automatic view is the map
-const MAX_CARDS_ABOVE_EVENTS = 6;
+// The most nodes for which the automatic view uses cards and tiles.
+const MAX_CARDS = 6;
+const MAX_TILES = 72;
+const MAX_PODS = 200;
+const POD_FILTERS = new Map([
+  ["running-pods", (pod) => pod.tone === "good"],
+  ["unready-pods", (pod) => !["good", "done"].includes(pod.tone)],
+  ["pending-pods", (pod) => pod.unscheduled],
+  ["failing-pods", (pod) => pod.tone === "bad"],
+]);
 const CONTROLS = ["filter", "only", "view", "color"];
 
 export class Nodes {
-  constructor(state, api, page) {
+  constructor(state, api, page, clock) {
     this.state = state;
     this.page = page;
-    this.boards = new Boards(state, api);
-    this.map = new NodeMap(state);
+    this.boards = new Boards(state, api, clock);
+    this.tiles = new Tiles(state, clock);
+    this.map = new NodeMap(state, clock);
+    this.podFocus = new RovingFocus($("pod-list"));
     this.sortedNames = [];
     for (const id of CONTROLS) {
       for (const type of ["input", "change"]) $(id).addEventListener(type, () => this.onInput(id));
@@ -39,35 +52,66 @@ export class Nodes {
     this.sortedNames = [...this.state.nodes.keys()].sort(compareNames);
   }
 
-  /** Show the nodes that match the filter. Those that are already shown are updated only if `isDirty(name)`. */
+  /** Show the nodes or pods that match the filter. Nodes that are already shown are updated only if `isDirty(name)`. */
   draw(isDirty) {
     const words = $("filter").value.toLowerCase().split(/\s+/).filter(Boolean);
     const only = $("only").value;
-    const names = this.sortedNames.filter((name) => this.matches(this.state.nodes.get(name), words, only));
-    const useMap = $("view").value === "map" || ($("view").value === "auto" && names.length > MAX_CARDS);
-    $("nodes").dataset.crowded = useMap || names.length > MAX_CARDS_ABOVE_EVENTS;
-    $("map-view").hidden = !useMap || !names.length;
-    $("color").hidden = !useMap;
-    this.boards.draw(useMap ? [] : names, isDirty);
-    this.map.draw(useMap ? names : [], isDirty, $("color").value);
-    this.drawCount(names.length);
+    const names = this.showsPods ? [] : this.sortedNames.filter((name) => this.matches(this.state.nodes.get(name), words, only));
+    const pods = this.showsPods ? this.listPods(words, only) : [];
+    const view = chooseView(names.length);
+    setText($("boards-title"), this.showsPods ? "Pods" : "Nodes");
+    $("view").hidden = this.showsPods;
+    $("tiles-view").hidden = view !== "tiles";
+    $("map-view").hidden = $("color").hidden = view !== "map";
+    this.boards.draw(view === "cards" ? names : [], isDirty);
+    this.tiles.draw(view === "tiles" ? names : [], isDirty);
+    this.map.draw(view === "map" ? names : [], isDirty, $("color").value);
+    this.drawPodList(pods);
+    if (this.showsPods) this.drawCount("pod", pods.length, this.state.pods.size);
+    else this.drawCount("node", names.length, this.state.nodes.size);
   }
 
-  drawCount(shown) {
-    const all = this.state.nodes.size;
-    const synced = this.state.synced.has("nodes");
-    const label = shown === all ? pluralize(all, "node") : `${shown} of ${all} nodes`;
+  get showsPods() {
+    return POD_FILTERS.has($("only").value);
+  }
+
+  listPods(words, only) {
+    const pods = [...this.state.pods.values()].filter(POD_FILTERS.get(only));
+    return pods.filter((pod) => includesAll([pod.key, pod.node, pod.shown], words)).sort(comparePods);
+  }
+
+  drawPodList(pods) {
+    drawPods($("pod-list"), pods.slice(0, MAX_PODS), { tabindex: "-1" });
+    this.podFocus.refresh();
+    setText($("more-pods"), pods.length > MAX_PODS ? `and ${pods.length - MAX_PODS} more` : "");
+  }
+
+  drawCount(noun, shown, all) {
+    const synced = this.state.synced.has(`${noun}s`);
+    const label = shown === all ? pluralize(all, noun) : `${shown} of ${pluralize(all, noun)}`;
     setText($("shown"), synced ? label : "");
     $("no-boards").hidden = shown > 0 || !synced;
-    setText($("no-boards"), all ? "No nodes match the filter." : "The cluster has no nodes.");
+    setText($("no-boards"), all ? `No ${noun}s match the filter.` : `The cluster has no ${noun}s.`);
   }
 
   matches(node, words, only) {
     const pods = this.state.podsOnNode(node.name);
     if (only === "unhealthy" && node.health.state === "good") return false;
+    if (only === "unready" && node.ready === "True") return false;
+    if (only === "scripts" && !node.scripted) return false;
     if (only === "pods" && pods.size === 0) return false;
-    if (!words.length) return true;
-    const text = [node.name, node.words, ...node.taints, ...pods.keys()].join(" ").toLowerCase();
-    return words.every((word) => text.includes(word));
+    return !words.length || includesAll([node.name, node.words, ...node.taints, ...pods.keys()], words);
   }
+}
+
+function includesAll(texts, words) {
+  const text = texts.join(" ").toLowerCase();
+  return words.every((word) => text.includes(word));
+}
+
+function chooseView(count) {
+  if (!count) return "";
+  if ($("view").value !== "auto") return $("view").value;
+  if (count <= MAX_CARDS) return "cards";
+  return count <= MAX_TILES ? "tiles" : "map";
 }

@@ -68,10 +68,10 @@ export class Panels {
     const running = pods.filter((pod) => pod.tone === "good").length;
     const [boards, failing] = [`${ready} of ${nodes.length}`, pods.filter((pod) => pod.tone === "bad").length];
     const [nodesSynced, podsSynced] = ["nodes", "pods"].map((name) => this.state.synced.has(name));
-    total("boards", nodesSynced, boards, ready < nodes.length);
-    total("pods", podsSynced, `${running} of ${pods.length}`, false);
-    total("waiting", podsSynced, String(this.state.waiting.size), this.state.waiting.size > 0);
-    total("failing", podsSynced, String(failing), failing > 0);
+    total("boards", nodesSynced, boards, ready < nodes.length, ready < nodes.length ? "unready" : "all");
+    total("pods", podsSynced, `${running} of ${pods.length}`, false, running < pods.length ? "unready-pods" : "running-pods");
+    total("waiting", podsSynced, String(this.state.waiting.size), this.state.waiting.size > 0, "pending-pods");
+    total("failing", podsSynced, String(failing), failing > 0, "failing-pods");
     setText($("node-types"), describeNodeTypes(nodes));
     if (!nodesSynced || !podsSynced) return;
     this.announce(`${boards} nodes ready, ${running} of ${pods.length} pods running, ${this.state.waiting.size} pending`);
@@ -89,10 +89,18 @@ export class Panels {
   }
 }
 
-function total(name, synced, text, alarm) {
+/** Draw a total as a link that chooses `only` in the menu of what to show. If that is chosen, the link clears it. */
+function total(name, synced, text, alarm, only) {
   const element = $(`total-${name}`);
+  const link = element.parentElement;
+  const active = only !== "all" && $("only").value === only;
+  const target = active ? "all" : only;
   setText(element, synced ? text : "–");
-  set(element.parentElement, "data-alarm", String(synced && alarm));
+  set(link, "data-alarm", String(synced && alarm));
+  set(link, "aria-current", String(active));
+  set(link, "data-only", target);
+  set(link, "href", `?only=${target}`);
+  set(link, "title", `Show ${$("only").querySelector(`[value="${target}"]`).text.toLowerCase()}`);
 }
 
 /** Describe the nodes as in "3 ESP32 boards (2 cardputer, 1 generic)". */

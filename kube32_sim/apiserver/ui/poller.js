@@ -6,7 +6,8 @@ export class Poller {
     this.load = load;
     this.intervalMs = intervalMs;
     this.controller = null;
-    this.dueAt = 0;
+    this.startedAt = 0;
+    this.stale = true;
   }
 
   /** Load now, and abort a load that is in progress. */
@@ -14,7 +15,8 @@ export class Poller {
     this.controller?.abort();
     const controller = new AbortController();
     this.controller = controller;
-    this.dueAt = performance.now() + this.intervalMs;
+    this.startedAt = performance.now();
+    this.stale = false;
     try {
       await this.load(controller.signal);
     } finally {
@@ -24,11 +26,11 @@ export class Poller {
 
   /** Load at the next tick, because the data has probably changed. */
   invalidate() {
-    this.dueAt = 0;
+    this.stale = true;
   }
 
   /** Load if that is due. Called once a second. */
   tick() {
-    if (!this.controller && performance.now() >= this.dueAt) this.refresh();
+    if (!this.controller && (this.stale || performance.now() >= this.startedAt + this.intervalMs)) this.refresh();
   }
 }

@@ -102,3 +102,10 @@ export function formatAge(seconds) {
   if (age < 2 * 86400) return `${Math.floor(age / 3600)}h`;
   return `${Math.floor(age / 86400)}d`;
 }
+
+/** Format whole seconds precisely enough for a countdown, such as `45s`, `4m 30s` or `2h 5m`. */
+export function formatDuration(seconds) {
+  const minutes = Math.floor(seconds / 60);
+  if (minutes < 1) return `${seconds}s`;
+  return minutes < 60 ? `${minutes}m ${seconds % 60}s` : `${Math.floor(minutes / 60)}h ${minutes % 60}m`;
+}

@@ -1,17 +1,25 @@
 // The progress of a workload, by the rules of `kubectl rollout status`.
 // This module has no side effects, so tests can run it in Node.js.
 
+import { pluralize } from "./health.js";
+
 /**
- * Return {done, total, tone, text}. The tone is "bad", "waiting", "good" or, for a finished Job, "done".
- * `unreachable` is the number of pods that still count as available although their node is unreachable.
+ * Return {done, total, updated, tone, text}. The numbers are kubectl's READY and UP-TO-DATE, or a Job's COMPLETIONS.
+ * The tone is "bad", "waiting", "good" or, for a finished Job, "done".
+ *
+ * `unreachable` is the number of pods that still count as available although their node is unreachable, as on kube32.
+ * `reasons` has an entry, such as "CrashLoopBackOff", for each pod that fails or fits on no node.
  */
-export function rolloutProgress(kind, workload, unreachable = 0) {
-  if (kind === "Job") return jobProgress(workload);
-  const { metadata, spec = {}, status = {} } = workload;
-  const { total, expected, updated, available, old } = countPods(kind, spec, status);
-  // During a rollout the available pods include old ones, which are no progress.
-  const done = Math.min(total, Math.max(0, available - (expected === total ? old : 0)));
-  const result = (tone, text) => ({ done, total, tone, text });
+export function rolloutProgress(kind, workload, { unreachable = 0, reasons = [] } = {}) {
+  const progress = kind === "Job" ? jobProgress(workload) : replicaProgress(kind, workload, unreachable);
+  if (!reasons.length || ["good", "done"].includes(progress.tone)) return progress;
+  const describe = (reason) => `${reason} (${pluralize(reasons.filter((other) => other === reason).length, "pod")})`;
+  return { ...progress, tone: "bad", text: [...[...new Set(reasons)].sort().map(describe), progress.text].join(" · ") };
+}
+
+function replicaProgress(kind, { metadata, spec = {}, status = {} }, unreachable) {
+  const { total, expected, ready, updated, available, old } = countPods(kind, spec, status);
+  const result = (tone, text) => ({ done: ready, total, updated, tone, text });
   const failure = (status.conditions ?? []).find(({ type, status: value, reason }) =>
     reason === "ProgressDeadlineExceeded" || (type === "ReplicaFailure" && value === "True"));
   if (!Object.keys(status).length || metadata.generation > (status.observedGeneration ?? Infinity)) {
@@ -19,7 +27,7 @@ export function rolloutProgress(kind, workload, unreachable = 0) {
   }
   if (failure) return result("bad", failure.reason ?? failure.type);
   if (spec.paused) return result("waiting", "Paused");
-  if (updated < expected && old) return result("waiting", `Rolling out: ${updated} of ${expected} updated`);
+  if (updated < expected && old) return result("waiting", "Rolling out");
   if (old && expected === total) return result("waiting", `Rolling out: ${old} old ${old === 1 ? "pod" : "pods"} left`);
   if (available < total) return result("waiting", `Waiting for ${total - available} to be available`);
   if (unreachable) return result("waiting", `Available, but ${unreachable} on ${unreachable === 1 ? "an unreachable node" : "unreachable nodes"}`);
@@ -32,10 +40,11 @@ function countPods(kind, spec, status) {
   const total = daemon ? status.desiredNumberScheduled ?? 0 : spec.replicas ?? 1;
   const current = (daemon ? status.currentNumberScheduled : status.replicas) ?? 0;
   const updated = (daemon ? status.updatedNumberScheduled : status.updatedReplicas) ?? 0;
+  const ready = (daemon ? status.numberReady : status.readyReplicas) ?? 0;
   const available = (daemon ? status.numberAvailable : status.availableReplicas) ?? 0;
   const strategy = spec.updateStrategy ?? {};
   const expected = strategy.type === "OnDelete" ? 0 : Math.max(0, total - (strategy.rollingUpdate?.partition ?? 0));
-  return { total, expected, updated, available, old: Math.max(0, current - updated) };
+  return { total, expected, ready, updated, available, old: Math.max(0, current - updated) };
 }
 
 function jobProgress({ spec = {}, status = {} }) {

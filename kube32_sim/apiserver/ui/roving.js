@@ -31,12 +31,21 @@ export class RovingFocus {
   onKeyDown(event) {
     if (event.ctrlKey || event.altKey || event.metaKey) return;
     const items = [...this.list.children].filter((item) => focusable(item).length);
-    const columns = getComputedStyle(this.list).gridTemplateColumns.split(" ").length;
-    const steps = { ArrowRight: 1, ArrowLeft: -1, ArrowDown: columns, ArrowUp: -columns, Home: -items.length, End: items.length };
-    if (!(event.key in steps)) return;
+    const current = this.itemOf(event.target);
+    const index = items.indexOf(current);
+    // An item can span two rows, so the number of columns does not tell which one is below it.
+    const inColumn = (item) => item.offsetLeft === current.offsetLeft;
+    const findTarget = {
+      ArrowRight: () => items[index + 1],
+      ArrowLeft: () => items[index - 1],
+      ArrowDown: () => items.slice(index + 1).find(inColumn),
+      ArrowUp: () => items.slice(0, index).findLast(inColumn),
+      Home: () => items[0],
+      End: () => items.at(-1),
+    }[event.key];
+    if (!findTarget) return;
     event.preventDefault();
-    const index = items.indexOf(this.itemOf(event.target)) + steps[event.key];
-    focusable(items[Math.min(items.length - 1, Math.max(0, index))])[0].focus();
+    focusable(findTarget() ?? current)[0].focus();
   }
 }
 

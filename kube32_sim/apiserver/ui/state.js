@@ -7,13 +7,14 @@ import { freeResources, nodeRecord, podRecord, eventRecord } from "./objects.js"
 const MAX_EVENTS = 200;
 const NO_PODS = new Map();
 
-/** Calls onChange(kind, name) for each visible change. The kind is "node", "waiting", "events" or "all". */
+/** Calls onChange(kind, name) for each visible change. The kind is "node", "forecast", "waiting", "events" or "all". */
 export class State {
   constructor(onChange) {
     this.onChange = onChange;
     this.nodes = new Map();
     this.pods = new Map();
     this.events = new Map();
+    this.forecasts = new Map(); // node name -> the status of its NodeForecast
     this.onNode = new Map(); // node name -> pod key -> pod
     this.waiting = new Map();
     this.synced = new Set(); // resources that have been listed
@@ -21,7 +22,7 @@ export class State {
 
   /** Discard all cached objects. */
   reset() {
-    for (const list of [this.listNodes, this.listPods, this.listEvents]) list.call(this, []);
+    for (const list of [this.listNodes, this.listPods, this.listEvents, this.listForecasts]) list.call(this, []);
     this.synced.clear();
     this.onChange("all");
   }
@@ -30,16 +31,23 @@ export class State {
     return this.onNode.get(name) ?? NO_PODS;
   }
 
-  /** Count the ready pods on unreachable nodes, by the reference of their workload. kube32 leaves such pods ready. */
-  countUnreachablePods() {
-    const counts = new Map();
-    const unreachable = [...this.nodes.values()].filter((node) => node.ready === "Unknown");
-    for (const pod of unreachable.flatMap((node) => [...this.podsOnNode(node.name).values()])) {
-      if (!pod.owner || pod.tone !== "good") continue;
-      const key = formatRef(pod.owner);
-      counts.set(key, (counts.get(key) ?? 0) + 1);
+  /** Return what the status of workloads omits about their pods, by the workload's reference. See `rolloutProgress`. */
+  findPodProblems() {
+    const problems = new Map();
+    const problemsOf = ({ owner }) => {
+      const key = formatRef(owner);
+      if (!problems.has(key)) problems.set(key, { unreachable: 0, reasons: [] });
+      return problems.get(key);
+    };
+    for (const pod of this.pods.values()) {
+      const node = this.nodes.get(pod.node);
+      // A board fails a pod that it cannot start. On a Linux node, a failed pod is usually left over from an eviction.
+      if (!pod.owner || (pod.finished && !node?.reportsFree)) continue;
+      if (pod.tone === "bad") problemsOf(pod).reasons.push(pod.shown);
+      else if (pod.unschedulable) problemsOf(pod).reasons.push("Unschedulable");
+      else if (pod.tone === "good" && node?.ready === "Unknown") problemsOf(pod).unreachable += 1;
     }
-    return counts;
+    return problems;
   }
 
   // Nodes
@@ -66,9 +74,22 @@ export class State {
     else if (!equalIgnoringRevision(old, node)) this.onChange("node", name);
   }
 
-  /** Update the fields of a node that depend on its pods. */
+  listForecasts(items) {
+    const before = this.forecasts;
+    this.forecasts = new Map(items.map((item) => [item.metadata.name, item.status]));
+    for (const name of new Set([...before.keys(), ...this.forecasts.keys()])) {
+      if (!this.nodes.has(name) || JSON.stringify(before.get(name)) === JSON.stringify(this.forecasts.get(name))) continue;
+      this.updateDerived(this.nodes.get(name));
+      this.onChange("forecast", name);
+    }
+  }
+
+  /** Update the fields of a node that depend on its pods or its forecast. */
   updateDerived(node) {
     const pods = [...this.podsOnNode(node.name).values()];
+    node.forecast = this.forecasts.get(node.name);
+    // A Node that was only applied from a file has no kubelet at all.
+    node.scripted = Boolean(node.forecast?.external && node.forecast.renewTime);
     node.free = freeResources(node, pods);
     node.health = nodeHealth(node, pods);
   }
@@ -96,7 +117,7 @@ export class State {
       this.updateDerived(node);
       this.onChange("node", name);
     }
-    if (old?.unscheduled || pod.unscheduled) this.onChange("waiting");
+    if (old?.unscheduled || !this.nodes.has(pod.node)) this.onChange("waiting");
   }
 
   add(pod) {

@@ -1,6 +1,7 @@
 // The Status tab of the detail view, which resembles `kubectl describe`.
 
 import { h } from "./dom.js";
+import { drawHeartbeat } from "./heartbeats.js";
 import { KINDS } from "./kinds.js";
 import { objectLink } from "./location.js";
 import { podRecord } from "./objects.js";
@@ -9,11 +10,12 @@ import { createFaultButtons, drawBars, drawFaultButtons, drawPods } from "./widg
 const MAX_PODS = 200;
 
 /** Return the tab's elements. See `Details` for the fields of the argument. */
-export function renderStatus({ api, state, ref, object, pods }) {
+export function renderStatus({ api, state, clock, ref, object, pods, endpoints }) {
   const { metadata, status = {} } = object;
   let parts;
   if (ref.kind === "Pod") parts = podParts(object);
-  else if (ref.kind === "Node") parts = [...nodeParts(api, state.nodes.get(ref.name), object), ...podList(pods)];
+  else if (ref.kind === "Node") parts = [...nodeParts(api, state.nodes.get(ref.name), object, clock.now()), ...podList(pods)];
+  else if (ref.kind === "Service") parts = [serviceFacts(object), ...endpointTable(endpoints)];
   else parts = [...workloadParts(object), ...podList(pods)];
   const labels = Object.entries(metadata.labels ?? {}).map(([key, value]) => `${key}=${value}`);
   return [...parts, ...conditionTable(status.conditions ?? []), ...tagList("Labels", labels)];
@@ -76,19 +78,22 @@ function describeState({ running, waiting, terminated } = {}) {
   return [`Terminated with exit code ${terminated.exitCode}`, terminated.reason, terminated.message].filter(Boolean).join(": ");
 }
 
-function nodeParts(api, record, { metadata, status = {} }) {
+function nodeParts(api, record, { metadata, status = {} }, now) {
   const summary = facts([
     ["Type", record?.board],
     ["Address", status.addresses?.[0]?.address],
     ["Kubelet", status.nodeInfo?.kubeletVersion],
+    ["Run by", record?.scripted && "A script or another process"],
     ["Created", formatTime(metadata.creationTimestamp)],
   ]);
   if (!record) return [summary]; // the nodes have not been listed
+  const heartbeat = h("ul", { class: "heartbeat" });
+  drawHeartbeat(heartbeat, record, now);
   const bars = h("div", { class: "bars" });
   drawBars(bars, record);
   const buttons = createFaultButtons(api, record.name);
   drawFaultButtons(buttons, record);
-  return [summary, bars, h("div", { class: "actions" }, ...buttons), ...tagList("Taints", record.taints)];
+  return [heartbeat, summary, bars, h("div", { class: "actions" }, ...buttons), ...tagList("Taints", record.taints)];
 }
 
 function workloadParts({ metadata, spec = {}, status = {} }) {
@@ -101,19 +106,44 @@ function workloadParts({ metadata, spec = {}, status = {} }) {
   ])];
 }
 
+function serviceFacts({ metadata, spec = {} }) {
+  return facts([
+    ["Type", spec.type],
+    ["Cluster IP", spec.clusterIP],
+    ["Selector", Object.entries(spec.selector ?? {}).map(([key, value]) => `${key}=${value}`).join(",")],
+    ["Ports", (spec.ports ?? []).map(({ port, protocol = "TCP", targetPort = port }) => `${port}/${protocol} → ${targetPort}`).join(", ")],
+    ["Created", formatTime(metadata.creationTimestamp)],
+  ]);
+}
+
+function endpointTable(endpoints) {
+  if (!endpoints) return [];
+  const rank = ({ ready, unreachable }) => Number(ready && !unreachable);
+  const rows = endpoints.toSorted((a, b) => rank(a) - rank(b)).slice(0, MAX_PODS).map(({ pod, address, ready, node = "", unreachable }) =>
+    [pod ? objectLink(pod, {}, pod.name) : "–", address, ready ? "Yes" : "No", unreachable ? `${node} (unreachable)` : node]);
+  return [...table("Endpoints", ["Pod", "Address", "Ready", "Node"], rows), ...omissionNote(endpoints)];
+}
+
+function omissionNote({ length }) {
+  return length > MAX_PODS ? [h("p", { class: "hint" }, `and ${length - MAX_PODS} more`)] : [];
+}
+
 function podList(pods) {
   const list = h("ul", { class: "pods" });
   drawPods(list, pods.slice(0, MAX_PODS));
-  const more = pods.length > MAX_PODS ? [h("p", { class: "hint" }, `and ${pods.length - MAX_PODS} more`)] : [];
-  return [h("h3", {}, "Pods ", h("span", { class: "count" }, String(pods.length))), list, ...more];
+  return [h("h3", {}, "Pods ", h("span", { class: "count" }, String(pods.length))), list, ...omissionNote(pods)];
 }
 
 function conditionTable(conditions) {
-  if (!conditions.length) return [];
-  const head = h("tr", {}, ...["Type", "Status", "Reason"].map((text) => h("th", { scope: "col" }, text)));
-  const rows = conditions.map(({ type, status, reason, message }) => h("tr", {},
-    h("th", { scope: "row" }, type), h("td", {}, status), h("td", {}, [reason, message].filter(Boolean).join(": "))));
-  return [h("h3", {}, "Conditions"), h("table", {}, h("thead", {}, head), h("tbody", {}, ...rows))];
+  const rows = conditions.map(({ type, status, reason, message }) => [type, status, [reason, message].filter(Boolean).join(": ")]);
+  return table("Conditions", ["Type", "Status", "Reason"], rows);
+}
+
+function table(title, columns, rows) {
+  if (!rows.length) return [];
+  const head = h("tr", {}, ...columns.map((text) => h("th", { scope: "col" }, text)));
+  const body = rows.map(([first, ...cells]) => h("tr", {}, h("th", { scope: "row" }, first), ...cells.map((cell) => h("td", {}, cell))));
+  return [h("h3", {}, title), h("table", {}, h("thead", {}, head), h("tbody", {}, ...body))];
 }
 
 function tagList(title, tags) {

@@ -11,6 +11,7 @@ const FULL_PERCENT = 90;
 const FAULT_ACTIONS = [
   { fault: "stopped", text: "Power off", title: "Stop the node and its pods" },
   { fault: "partitioned", text: "Disconnect", title: "Disconnect the node from the network; its pods keep running" },
+  { fault: "flapping", text: "Flap", title: "Disconnect and reconnect the node again and again, like unreliable Wi-Fi" },
   { fault: null, text: "Restore", title: "Clear the injected fault" },
 ];
 
@@ -20,8 +21,12 @@ export function showError(text) {
   setTimeout(() => problem.remove(), ERROR_DISPLAY_MS);
 }
 
-export function createMeter(label, role = "meter") {
-  const attributes = { role, class: "meter", "aria-label": label, "aria-valuemin": "0", "aria-valuemax": "100" };
+export function createScriptTag() {
+  return h("span", { class: "tag", title: "A kubelet outside the server runs this node" }, "script");
+}
+
+export function createMeter(label) {
+  const attributes = { role: "meter", class: "meter", "aria-label": label, "aria-valuemin": "0", "aria-valuemax": "100" };
   return h("div", attributes, h("div", { class: "used" }));
 }
 
@@ -31,16 +36,18 @@ export function drawMeter(meter, percent, text) {
   meter.firstElementChild.style.width = `${percent}%`;
 }
 
-/** Draw one bar for each of a node's resources. */
-export function drawBars(container, node) {
-  const usage = new Map(nodeUsage(node).map((entry) => [entry.title, entry]));
+/** Draw one bar for each of a node's resources, or for some `entries` of its `nodeUsage`. */
+export function drawBars(container, node, entries = nodeUsage(node)) {
+  const usage = new Map(entries.map((entry) => [entry.title, entry]));
   const create = (title) => h("div", { class: "bar" },
-    h("span", { class: "resource" }, title), h("span", { class: "amount" }), createMeter(`${title} of ${node.name}`));
+    h("span", { class: "resource" }, title),
+    h("span", { class: "amount" }, h("span"), h("span", { class: "suffix" }, " used")),
+    createMeter(`${title} of ${node.name}`));
   sync(container, [...usage.keys()], create, (element, title) => {
     const { percent, used, free, capacity } = usage.get(title);
     const [, amount, meter] = element.children;
     const description = `${percent}% used, ${free} free of ${capacity}`;
-    setText(amount, `${used} of ${capacity} used`);
+    setText(amount.firstElementChild, `${used} of ${capacity}`);
     set(element, "title", description);
     drawMeter(meter, percent, description);
     set(element, "data-full", String(percent >= FULL_PERCENT));
@@ -53,12 +60,14 @@ export function drawPods(list, pods, linkAttributes = {}) {
   const create = (key) => h("li", {},
     h("span", { class: "dot", "aria-hidden": "true" }),
     objectLink(byKey.get(key), { class: "pod", title: key, ...linkAttributes }, displayName(byKey.get(key))),
+    h("span", { class: "host" }),
     h("span", { class: "phase" }),
     h("span", { class: "ready" }));
   sync(list, [...byKey.keys()], create, (item, key) => {
     const pod = byKey.get(key);
-    const [dot, , phase, ready] = item.children;
+    const [dot, , host, phase, ready] = item.children;
     set(dot, "data-tone", pod.tone);
+    setText(host, pod.node);
     setText(phase, pod.shown);
     setText(ready, pod.ready);
   });

@@ -16,6 +16,8 @@ XSS = '<img src=x onerror="window.hurt=1"><script>window.hurt=2</script>"\'`${1}
 def open_page(browser: Browser, url: str, state: str = "live", *, query: str = "") -> Browser:
     browser.get(f"{url}/ui/?{query}" if query else f"{url}/ui/")
     browser.wait(f"document.body.dataset.connection === '{state}'")
+    for name in ("services", "workloads"):  # A list that loads later would move what the test is about to click.
+        browser.wait(f"document.querySelector(':is(#{name}, #{name}-note):not(:empty)')")
     browser.run("await new Promise(requestAnimationFrame)")  # The page draws listed objects in the next frame.
     return browser
 
@@ -40,6 +42,17 @@ def find_violations(browser: Browser) -> dict[str, list[str]]:
 
 def advance(api: Http, duration: str) -> None:
     api.post("/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance", {"spec": {"duration": duration}})
+
+
+def set_fault(api: Http, name: str, fault: str | None) -> None:
+    api("PATCH", f"/api/v1/nodes/{name}", {"metadata": {"annotations": {"sim.kube32.io/fault": fault}}})
+
+
+def renew_lease(api: Http, name: str) -> None:
+    """Renew a node's 15-second Lease at the cluster's time, as a kubelet script does."""
+    now = api.get("/apis/sim.kube32.io/v1alpha1/clocks/cluster")["status"]["now"]
+    lease = {"metadata": {"name": name}, "spec": {"leaseDurationSeconds": 15, "renewTime": now}}
+    api("PUT", f"/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/{name}", lease)
 
 
 def node(name: str, revision: int = 1, **fields: Any) -> JsonObject:

@@ -6,41 +6,38 @@ import sys
 import tempfile
 from contextlib import closing
 from pathlib import Path
-from typing import Any
 
-import yaml
-
-from tests.e2e.ui.helpers import advance, open_page, wait_for_text
-from tests.support.browser import Browser, start_browser
+from tests.e2e.ui.helpers import advance, open_page, renew_lease, set_fault, wait_for_text
+from tests.support.browser import start_browser
 from tests.support.http import Http
-from tests.support.objects import container, pod_template
+from tests.support.objects import container, deployment, node, pod_template, service, workload
 from tests.support.servers import CLONE, running_server
 
 PICTURES = CLONE / "docs" / "pictures"
-SIZE = (1240, 980)
-OPTIONS = ("--nodes", "4", "--clock", "virtual", "--seed", "1")
+SIZE = (1400, 1000)
+FLEET = "cardputer=6,atoms3-lite=4,esp32-s3=5,esp32-c3=4"
+OPTIONS = ("--nodes", FLEET, "--clock", "virtual", "--seed", "1")
 LARGE_OPTIONS = ("--profile", "kubernetes", "--nodes", "500", "--clock", "virtual", "--seed", "1")
-PREVIEW_MANIFEST = """\
-apiVersion: v1
-kind: Pod
-metadata: {name: echo}
-spec:
-  containers:
-  - name: echo
-    image: wasm://embedded/echo
-    resources:
-      requests: {memory: 64Ki, esp32.io/psram: 1Mi}
-"""
+APPS = "/apis/apps/v1/namespaces/default"
 
 
 def populate(api: Http) -> None:
-    """Create running pods, a pending pod and a failed node."""
-    for name in ("blinky", "sensor", "oversized-pod"):
-        for document in yaml.safe_load_all((CLONE / f"manifests/{name}.yaml").read_text(encoding="utf-8")):
-            api.post(_path(document), document)
+    """Create workloads and Services, power off the board that runs the only gateway, and join a script's node."""
+    containers = [container(name="main", image="wasm://embedded/echo", resources={"requests": {"memory": "16Ki"}})]
+    for name, replicas in (("mqtt-gateway", 1), ("blinky", 24), ("display", 4)):
+        api.post(f"{APPS}/deployments", deployment(name, replicas, template=pod_template(name, containers=containers)))
+        advance(api, "5s")
+    template = pod_template("sensor", containers=containers, nodeSelector={"kubernetes.io/arch": "xtensa"})
+    api.post(f"{APPS}/daemonsets", workload("sensor", template=template))
+    for name in ("mqtt-gateway", "display"):
+        api.post("/api/v1/namespaces/default/services", service(name, {"app": name}))
     advance(api, "30s")
-    api("PATCH", "/api/v1/nodes/esp32-node-03", {"metadata": {"annotations": {"sim.kube32.io/fault": "stopped"}}})
-    advance(api, "60s")
+    (gateway,) = api.get("/api/v1/pods?labelSelector=app=mqtt-gateway")["items"]
+    set_fault(api, gateway["spec"]["nodeName"], "stopped")
+    advance(api, "20s")
+    api.post("/api/v1/nodes", node("workbench", metadata={"labels": {"kube32.io/board": "esp32-s3"}}))
+    renew_lease(api, "workbench")
+    advance(api, "2s")
 
 
 def populate_large(api: Http) -> str:
@@ -51,30 +48,10 @@ def populate_large(api: Http) -> str:
     advance(api, "20s")
     names = [pod["spec"]["nodeName"] for pod in api.get("/api/v1/pods?limit=3")["items"]]
     for name, fault in zip(names, ("stopped", "partitioned"), strict=False):
-        api("PATCH", f"/api/v1/nodes/{name}", {"metadata": {"annotations": {"sim.kube32.io/fault": fault}}})
+        set_fault(api, name, fault)
     api("PATCH", f"/api/v1/nodes/{names[2]}", {"spec": {"unschedulable": True}})
     advance(api, "60s")
     return str(names[0])
-
-
-def _path(document: dict[str, Any]) -> str:
-    group = document["apiVersion"]
-    return f"/{'apis' if '/' in group else 'api'}/{group}/namespaces/default/{document['kind'].lower()}s"
-
-
-def take_screenshot(browser: Browser, url: str, theme: str) -> bytes:
-    browser.emulate(prefers_color_scheme=theme, prefers_reduced_motion="reduce")
-    browser.get(f"{url}/ui/")
-    browser.wait("document.body.dataset.connection === 'live' && document.querySelectorAll('#waiting li').length === 1")
-    browser.wait("document.querySelector('#workloads li') && document.querySelector('#hints p')")
-    browser.run("document.querySelector('#manifest').value = arguments[0]", PREVIEW_MANIFEST)
-    browser.click("#preview-form button")
-    browser.wait("document.querySelector('#preview-status').innerText !== 'Loading…'")
-    browser.run(
-        "document.activeElement.blur(); document.querySelector('#placements details')?.setAttribute('open', '')"
-    )
-    browser.run("scrollTo(0, 0)")
-    return browser.get_screenshot_as_png()
 
 
 def main(folder: Path) -> None:
@@ -84,13 +61,18 @@ def main(folder: Path) -> None:
         with start_browser(directory / "profile", *SIZE) as browser:
             with running_server(directory, *OPTIONS) as server, closing(server.http()) as api:
                 populate(api)
-                (folder / "ui-light.png").write_bytes(take_screenshot(browser, server.url, "light"))
+                browser.emulate(prefers_color_scheme="light", prefers_reduced_motion="reduce")
+                open_page(browser, server.url)
+                wait_for_text(browser, "#tiles", "Eviction")
+                wait_for_text(browser, "#services", "unreachable")
+                wait_for_text(browser, "#workloads", "unreachable")
+                (folder / "ui-light.png").write_bytes(browser.get_screenshot_as_png())
             (directory / "large").mkdir()
             with running_server(directory / "large", *LARGE_OPTIONS) as server, closing(server.http()) as api:
                 failed = populate_large(api)
                 browser.emulate(prefers_color_scheme="dark")
                 open_page(browser, server.url, query=f"selected=node/{failed}")
-                wait_for_text(browser, "#details-body", "Power off")
+                wait_for_text(browser, "#details-body", "Eviction")
                 (folder / "ui-dark.png").write_bytes(browser.get_screenshot_as_png())
 
 

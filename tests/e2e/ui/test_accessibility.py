@@ -51,7 +51,7 @@ def contrast(first: str, second: str) -> float:
 @pytest.mark.parametrize("theme", [0, 1], ids=["light", "dark"])
 def test_colors_meet_wcag_contrast_ratios(theme: int) -> None:
     colors = {name: pair[theme] for name, pair in theme_colors().items()}
-    backgrounds = {name: colors[name] for name in ("background", "raised", "sunken")}
+    backgrounds = {name: colors[name] for name in ("background", "raised", "sunken", "bad-tint", "waiting-tint")}
     low = {
         (name, background): round(contrast(colors[name], color), 2)
         for names, minimum in ((TEXT_COLORS, 4.5), (SHAPE_COLORS, 3.0))
@@ -87,12 +87,14 @@ def test_tab_reaches_all_controls_and_only_first_board(page: Browser, api: Http)
     for name in ("first", "second"):
         api.post("/api/v1/namespaces/default/events", {"metadata": {"name": name}, "involvedObject": about})
     page.wait("document.querySelectorAll('#events a').length >= 2")
+    page.wait("document.querySelector('#services a')")
     *stops, event = tab_stops(page)
     assert re.fullmatch(r"(node|pod|deployment)/.+", event), "all Events together are one tab stop"
     assert stops == [
         "Skip to nodes", "Skip to preview", "+1 s", "+10 s", "+1 m", "+330 s", "Advance by", "Advance",
-        "Theme: system", "Filter nodes by name, label or pod", "Nodes to show", "View", "esp32-s3-0",
-        "Power off esp32-s3-0", "Disconnect esp32-s3-0", "Manifest (YAML or JSON)", "Profile", "Preview",
+        "Theme: system", "Nodes ready 4 of 4", "Pods running 0 of 0", "Pods pending 0", "Pods failing 0",
+        "Filter nodes by name, label or pod", "Nodes or pods to show", "View", "esp32-s3-0", "Power off esp32-s3-0",
+        "Disconnect esp32-s3-0", "Flap esp32-s3-0", "kubernetes", "Manifest (YAML or JSON)", "Profile", "Preview",
     ]  # fmt: skip
 
 

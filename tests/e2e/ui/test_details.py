@@ -74,7 +74,7 @@ def test_workload_shows_rollout_progress_and_its_pods(page: Browser, api: Http) 
         wait_for_text(page, "#workloads", "0/2")
         advance(api, "30s")
         wait_for_text(page, "#workloads", "Deployment · Available")
-        assert page.text("#workloads .amount") == "2/2"
+        assert page.text("#workloads .amount") == "2/2 ready, 2 up to date"
         page.click("#workloads a")
         page.wait("document.querySelectorAll('#details-body .pods a').length === 2")
         page.click("#details-body .pods a")

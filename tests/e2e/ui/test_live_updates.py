@@ -196,7 +196,7 @@ def test_totals_show_placeholders_when_lists_are_forbidden(browser: Browser, fak
     fake.list_error = 403, {"kind": "Status", "code": 403, "message": "not for you"}
     open_page(browser, fake.url, "denied")
     assert browser.text("#access-status") == "not for you"
-    assert browser.texts(".totals dd") == ["–"] * 4
+    assert browser.texts(".totals strong") == ["–"] * 4
     assert browser.run("return [...document.querySelectorAll('.empty')].filter((e) => e.offsetParent).length") == 0
 
 

@@ -43,19 +43,24 @@ def sized(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
         yield cluster
 
 
-def test_whole_cluster_fits_on_one_screen_with_problems_first(browser: Browser, sized: SizedCluster) -> None:
+def test_map_of_whole_cluster_fits_on_one_screen_with_problems_first(browser: Browser, sized: SizedCluster) -> None:
     open_page(browser, sized.url)
-    assert browser.run("return document.querySelector('#nodes').getBoundingClientRect().bottom <= innerHeight")
     assert browser.text("#node-types") == f"{sized.size} ESP32 boards (esp32-s3)"
     wait_for_text(browser, "#server-profile", "kube32")
+    fits = "document.querySelector('#nodes').getBoundingClientRect().bottom <= innerHeight"
     if sized.size == 2:
+        assert browser.run(f"return {fits}")
         assert browser.texts("#boards h3") == [sized.first, sized.failed]
+    if sized.size <= 60:
+        assert len(browser.texts("#nodes h3")) == sized.size
         open_page(browser, sized.url, query="view=map")
+    wait_for_text(browser, "#node-problems", "Lease renewed 45s ago")
+    browser.wait(fits)
     assert browser.texts("#boards h3") == []
     names = browser.run(f"return {MAP_NAMES}")
     assert len(names) == sized.size
     assert names[:2] == [sized.failed, sized.first]
-    assert browser.texts("#node-problems li") == [f"{sized.failed}\nUnreachable, powered off"]
+    assert browser.texts("#node-problems :is(a, .badge)") == [sized.failed, "Unreachable, powered off"]
     assert browser.texts("#legend strong") == ["1", "0", "1", str(sized.size - 2)]
     browser.click("#color [value=usage]")
     browser.wait("document.querySelector('#map a:nth-child(2)').dataset.shade === 'usage-3'")
@@ -65,6 +70,7 @@ def test_whole_cluster_fits_on_one_screen_with_problems_first(browser: Browser, 
 
 def test_node_and_its_pod_open_their_details(browser: Browser, sized: SizedCluster) -> None:
     open_page(browser, sized.url)
+    wait_for_text(browser, "#nodes", "Lease renewed 45s ago")
     browser.click(f"#nodes a[data-ref='node/{sized.failed}']")
     wait_for_text(browser, "#details-state", "Unreachable, powered off")
     wait_for_text(browser, "#details-body", "node.kubernetes.io/unreachable:NoExecute")
@@ -106,7 +112,7 @@ def test_map_is_one_tab_stop_and_opens_by_keyboard(browser: Browser, fake: FakeA
 def test_filter_is_kept_in_url_and_few_matches_become_cards(browser: Browser, fake: FakeApi) -> None:
     fake.objects["nodes"] = [node(f"n{number}") for number in range(60)]
     open_page(browser, fake.url, query="only=nonsense&view=nonsense&color=nonsense&tab=nonsense")
-    assert len(browser.run(f"return {MAP_NAMES}")) == 60
+    assert len(browser.texts(".tile")) == 60
     open_page(browser, fake.url)
     browser.type("#filter", "n59")
     assert browser.current_url.endswith("/ui/?filter=n59")
@@ -121,6 +127,6 @@ def test_axe_reports_no_violations_in_map_and_details(browser: Browser, fake: Fa
     fake.objects["nodes"] = [cordoned, *(node(f"n{number}") for number in range(20))]
     fake.responses["GET", "/api/v1/nodes/cordoned"] = 200, cordoned
     browser.emulate(prefers_color_scheme=theme, prefers_reduced_motion="reduce")
-    open_page(browser, fake.url, query="selected=node/cordoned")
+    open_page(browser, fake.url, query="view=map&selected=node/cordoned")
     wait_for_text(browser, "#details-body", "Power off")
     assert find_violations(browser) == {}

@@ -96,6 +96,7 @@ def test_buttons_inject_and_heal_node_fault(page: Browser, api: Http) -> None:
     page.wait(f"{card('esp32-s3-1')}.innerText.includes('Unreachable')")
     assert page.text("#total-boards") == "3 of 4"
     assert "Ready=Unknown" in page.run(f"return {card('esp32-s3-1')}.innerText")
+    page.wait("document.querySelectorAll('.heartbeat li').length === 1", "no countdown is left to move the buttons")
     page.click("[aria-label='Restore esp32-s3-1']")
     page.wait("document.querySelector('[aria-label=\"Restore esp32-s3-1\"]').disabled")
     page.click("[data-advance='10s']")
@@ -164,7 +165,7 @@ def test_long_pod_list_is_collapsed(page: Browser, api: Http) -> None:
 
 def test_heartbeats_do_not_redraw_cards(page: Browser, api: Http) -> None:
     page.run("""window.seen = [];
-        new MutationObserver((all) => window.seen.push(...all.map((one) => one.target.nodeName)))
+        new MutationObserver((all) => window.seen.push(...all.map((one) => one.target)))
             .observe(document.querySelector("#boards"), { subtree: true, childList: true, characterData: true,
                                                           attributes: true });""")
     before = api.get(NODE)["metadata"]["resourceVersion"]
@@ -172,8 +173,9 @@ def test_heartbeats_do_not_redraw_cards(page: Browser, api: Http) -> None:
     assert api.get(NODE)["metadata"]["resourceVersion"] != before
     api("PATCH", NODE, {"metadata": {"annotations": {"sim.kube32.io/fault": "partitioned"}}})
     page.wait(f"{card('esp32-s3-0')}.innerText.includes('Disconnected')")
-    touched = page.run(f"return {card('esp32-s3-1')}.dataset.state") and page.run("return window.seen.length")
-    assert touched < 10, "only the one card was touched"
+    others = f"[...document.querySelectorAll('.board')].filter((board) => board !== {card('esp32-s3-0')})"
+    assert not page.run(f"return {others}.some((board) => window.seen.some((target) => board.contains(target)))")
+    assert not page.run("return window.seen.includes(document.querySelector('#boards'))")
     api("PATCH", NODE, {"metadata": {"annotations": {"sim.kube32.io/fault": None}}})
     api.post("/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance", {"spec": {"duration": "30s"}})
 

@@ -16,6 +16,7 @@ pytestmark = pytest.mark.slow
 STALLED = {"type": "Progressing", "status": "False", "reason": "ProgressDeadlineExceeded"}
 JOB_FAILED = {"type": "Failed", "status": "True", "reason": "BackoffLimitExceeded"}
 THREE = {"replicas": 3}
+OUTDATED_DAEMONS = {"desiredNumberScheduled": 500, "currentNumberScheduled": 500, "numberReady": 498}
 PARTITIONED = {"replicas": 3, "updateStrategy": {"rollingUpdate": {"partition": 2}}}
 
 
@@ -26,7 +27,7 @@ def modules() -> Iterator[Modules]:
 
 
 def counts(current: int, updated: int, available: int) -> JsonObject:
-    return {"replicas": current, "updatedReplicas": updated, "availableReplicas": available}
+    return {"replicas": current, "updatedReplicas": updated, "readyReplicas": available, "availableReplicas": available}
 
 
 @pytest.mark.parametrize(
@@ -34,18 +35,19 @@ def counts(current: int, updated: int, available: int) -> JsonObject:
     [
         ("Deployment", THREE, counts(3, 3, 3), "3/3 good: Available"),
         ("Deployment", THREE, counts(3, 3, 1), "1/3 waiting: Waiting for 2 to be available"),
-        ("Deployment", THREE, counts(4, 1, 3), "0/3 waiting: Rolling out: 1 of 3 updated"),
-        ("Deployment", THREE, counts(4, 3, 3), "2/3 waiting: Rolling out: 1 old pod left"),
-        ("Deployment", THREE, {**counts(4, 1, 3), "conditions": [STALLED]}, "0/3 bad: ProgressDeadlineExceeded"),
+        ("Deployment", THREE, counts(4, 1, 3), "3/3 waiting: Rolling out"),
+        ("Deployment", THREE, counts(4, 3, 3), "3/3 waiting: Rolling out: 1 old pod left"),
+        ("Deployment", THREE, {**counts(4, 1, 3), "conditions": [STALLED]}, "3/3 bad: ProgressDeadlineExceeded"),
         ("Deployment", THREE, {"observedGeneration": 1}, "0/3 waiting: Waiting for the controller"),
         ("Deployment", {"replicas": 0}, {"observedGeneration": 2}, "0/0 good: No pods desired"),
         ("StatefulSet", PARTITIONED, counts(3, 1, 3), "3/3 good: Available"),
         ("DaemonSet", {}, {"desiredNumberScheduled": 2}, "0/2 waiting: Waiting for 2 to be available"),
+        ("DaemonSet", {}, OUTDATED_DAEMONS, "498/500 waiting: Rolling out"),
         ("Job", {"completions": 4}, {"succeeded": 1, "active": 2, "failed": 1}, "1/4 waiting: 2 active, 1 failed"),
         ("Job", {}, {"conditions": [JOB_FAILED]}, "0/1 bad: BackoffLimitExceeded"),
     ],
 )
-def test_rollout_progress_counts_only_updated_pods(
+def test_rollout_progress_counts_ready_pods_as_kubectl_does(
     modules: Modules, kind: str, spec: JsonObject, status: JsonObject, expected: str
 ) -> None:
     workload = {"metadata": {"generation": 2}, "spec": spec, "status": status}

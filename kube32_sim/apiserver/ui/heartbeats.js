@@ -1,0 +1,79 @@
+// The age of a node's Lease, and countdowns to what happens if it is not renewed.
+// The page polls NodeForecasts, because a watch on Leases would keep the simulator from skipping routine heartbeats.
+
+import { isDenied } from "./api.js";
+import { $, h, setText, set, sync } from "./dom.js";
+import { pluralize } from "./health.js";
+import { Poller } from "./poller.js";
+import { formatDuration } from "./quantities.js";
+
+const PATH = "apis/sim.kube32.io/v1alpha1/nodeforecasts";
+const IDLE_INTERVAL_MS = 5000; // a change to a node triggers an earlier poll
+const INTERVAL_PER_FORECAST_MS = 10; // limits the server's load when hundreds of nodes have forecasts
+const MAX_DEADLINES = 4;
+const DEADLINE_TITLES = { NotReady: "NotReady", Taint: "NoExecute taint", Online: "Back online" };
+
+export class Heartbeats {
+  constructor(state, api) {
+    this.state = state;
+    this.api = api;
+    this.poller = new Poller((signal) => this.load(signal), IDLE_INTERVAL_MS);
+  }
+
+  async load(signal) {
+    let items = [];
+    try {
+      ({ items } = await this.api.request("GET", PATH, { signal }));
+      $("no-forecasts").hidden = true;
+    } catch (error) {
+      if (!isDenied(error)) return; // Keep the last forecasts. The watches report connection errors.
+      $("no-forecasts").hidden = false;
+    }
+    // No watch reports a renewal, unless it makes a failed node ready again.
+    const mayRenew = items.some(({ status }) => status.external || status.deadlines?.[0]?.type === "NotReady");
+    this.poller.intervalMs = mayRenew ? items.length * INTERVAL_PER_FORECAST_MS : IDLE_INTERVAL_MS;
+    this.state.listForecasts(items);
+  }
+}
+
+/** Fill a list with a node's last renewal and its deadlines. It stays empty for a healthy simulated node. */
+export function drawHeartbeat(list, { forecast }, now) {
+  const rows = forecast ? [renewalRow(forecast), ...(forecast.deadlines ?? []).slice(0, MAX_DEADLINES).map(deadlineRow)] : [];
+  sync(list, [...rows.keys()], () => h("li", {}, h("span"), " ", h("time")), (item, index) => {
+    const { title, time, tense } = rows[index];
+    const [label, timer] = item.children;
+    setText(label, title);
+    set(timer, "datetime", time);
+    set(timer, "data-tense", tense);
+    setText(timer, formatRelativeTime(time, tense, now));
+  });
+}
+
+/** Describe a node's last renewal, as in "Lease renewed 3s ago". */
+export function describeRenewal(forecast, now) {
+  const { title, time, tense } = renewalRow(forecast);
+  return `${title} ${formatRelativeTime(time, tense, now)}`;
+}
+
+/** Update all ages and countdowns on the page. `now` is the cluster's time in Unix milliseconds. */
+export function drawTimers(now) {
+  for (const timer of document.querySelectorAll(".heartbeat time")) {
+    setText(timer, formatRelativeTime(timer.dateTime, timer.dataset.tense, now));
+  }
+}
+
+function renewalRow({ renewTime = "" }) {
+  return { title: renewTime ? "Lease renewed" : "Lease never renewed", time: renewTime, tense: "past" };
+}
+
+function deadlineRow({ type, time, pods }) {
+  return { title: DEADLINE_TITLES[type] ?? `Eviction of ${pluralize(pods, "pod")}`, time, tense: "future" };
+}
+
+function formatRelativeTime(time, tense, now) {
+  if (!time) return "";
+  if (!now) return `at ${time.slice(11, 19)}`; // The user may not be allowed to read the cluster's clock.
+  const seconds = Math.round((Date.parse(time) - now) / 1000);
+  if (tense === "past") return `${formatDuration(Math.max(0, -seconds))} ago`;
+  return seconds > 0 ? `in ${formatDuration(seconds)}` : "is due";
+}

@@ -1,0 +1,81 @@
+// A panel that polls for some kinds of object, and shows each with a count, a bar and a message, problems first.
+
+import { isDenied } from "./api.js";
+import { $, h, setText, set, sync } from "./dom.js";
+import { compareNames, displayName, formatRef } from "./kinds.js";
+import { objectLink, setLinkTab } from "./location.js";
+import { Poller } from "./poller.js";
+import { RovingFocus } from "./roving.js";
+import { createMeter, drawMeter } from "./widgets.js";
+
+const TONE_ORDER = ["bad", "waiting", "good", "done"];
+const POLL_INTERVAL_MS = 5000; // a change to a pod triggers an earlier poll
+const MAX_LOADED = 500; // per resource
+const MAX_SHOWN = 6;
+
+/**
+ * `resources` are the {api, plural} to list. `buildRows` receives {items, complete} for each of them, and returns rows of
+ * the form {ref, tone, done, total, amount, text, tab}. The bar shows `done` of `total`, and the link opens `tab`.
+ */
+export class PolledList {
+  constructor(api, { id, resources, buildRows, emptyText }) {
+    Object.assign(this, { api, id, resources, buildRows, emptyText });
+    this.rows = [];
+    this.expanded = false;
+    this.focus = new RovingFocus($(id));
+    this.poller = new Poller((signal) => this.load(signal), POLL_INTERVAL_MS);
+    $(`more-${id}`).addEventListener("click", () => {
+      this.expanded = !this.expanded;
+      this.draw();
+    });
+  }
+
+  async load(signal) {
+    const lists = [];
+    const forbidden = [];
+    const notes = [];
+    for (const { api, plural } of this.resources) {
+      try {
+        const { items, metadata } = await this.api.request("GET", `${api}/${plural}`, { query: { limit: MAX_LOADED }, signal });
+        lists.push({ items, complete: !metadata.continue });
+        if (metadata.continue) notes.push(`Only the first ${MAX_LOADED} ${plural} are listed.`);
+      } catch (error) {
+        if (isDenied(error)) forbidden.push(plural);
+        else if (error.code !== 404) return; // Keep the last list. The watches report connection errors.
+        lists.push({ items: [], complete: false });
+      }
+    }
+    if (forbidden.length) notes.push(`Access denied: ${forbidden.join(", ")}.`);
+    const rank = (row) => TONE_ORDER.indexOf(row.tone);
+    this.rows = this.buildRows(lists).sort((a, b) => rank(a) - rank(b) || compareNames(formatRef(a.ref), formatRef(b.ref)));
+    setText($(`${this.id}-count`), forbidden.length ? "" : String(this.rows.length));
+    setText($(`${this.id}-note`), notes.join(" ") || (this.rows.length ? "" : this.emptyText));
+    this.draw();
+  }
+
+  draw() {
+    const shown = this.expanded ? this.rows : this.rows.slice(0, MAX_SHOWN);
+    const byKey = new Map(shown.map((row) => [formatRef(row.ref), row]));
+    sync($(this.id), [...byKey.keys()], (key) => createItem(byKey.get(key)), (item, key) => drawItem(item, byKey.get(key)));
+    this.focus.refresh();
+    const more = $(`more-${this.id}`);
+    more.hidden = this.rows.length <= MAX_SHOWN;
+    setText(more, this.expanded ? "Show fewer" : `Show ${this.rows.length - shown.length} more`);
+  }
+}
+
+function createItem({ ref }) {
+  const name = displayName(ref);
+  return h("li", { class: "summary" },
+    objectLink(ref, { tabindex: "-1" }, name), h("span", { class: "amount" }), createMeter(`${ref.kind} ${name}`), h("p"));
+}
+
+function drawItem(item, row) {
+  const [link, amount, meter, message] = item.children;
+  set(item, "data-tone", row.tone);
+  setLinkTab(link, row.tab);
+  setText(amount, row.amount);
+  meter.hidden = !row.total;
+  drawMeter(meter, row.total ? Math.min(100, Math.round((100 * row.done) / row.total)) : 0, `${row.done} of ${row.total}`);
+  setText(message, row.text);
+}

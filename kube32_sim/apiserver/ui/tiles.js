@@ -1,0 +1,67 @@
+// Node tiles, for a fleet: each has the node's name, its memory and a mark for each pod.
+
+import { $, h, setText, set, sync } from "./dom.js";
+import { nodeUsage } from "./health.js";
+import { drawHeartbeat } from "./heartbeats.js";
+import { compareNames, displayName } from "./kinds.js";
+import { objectLink } from "./location.js";
+import { RovingFocus } from "./roving.js";
+import { createScriptTag, drawBars } from "./widgets.js";
+
+const MAX_WIDE_TILES = 30;
+
+export class Tiles {
+  constructor(state, clock) {
+    this.state = state;
+    this.clock = clock;
+    this.list = $("tiles");
+    this.focus = new RovingFocus(this.list);
+  }
+
+  /** Show the named nodes, the failing ones first. Existing tiles are updated only if `isDirty(name)`. */
+  draw(names, isDirty) {
+    const rank = (name) => Number(!isFailing(this.state.nodes.get(name)));
+    set(this.list, "data-dense", String(names.length > MAX_WIDE_TILES));
+    sync(this.list, names.toSorted((a, b) => rank(a) - rank(b)), createTile, (tile, name) => {
+      if (isDirty(name) || !tile.dataset.state) this.update(tile, this.state.nodes.get(name));
+    });
+    this.focus.refresh();
+  }
+
+  update(tile, node) {
+    const [head, badge, heartbeat, bars, marks] = tile.children;
+    set(tile, "data-state", node.health.state);
+    set(tile, "data-failing", String(isFailing(node)));
+    head.lastElementChild.hidden = !node.scripted;
+    badge.hidden = node.health.state === "good";
+    setText(badge, node.health.text);
+    drawHeartbeat(heartbeat, node, this.clock.now());
+    drawBars(bars, node, nodeUsage(node).slice(0, 1));
+    drawMarks(marks, this.state.podsOnNode(node.name), node);
+  }
+}
+
+/** A node with a fault counts even while it is connected, so that the tile of a flapping node stays in place. */
+function isFailing(node) {
+  return Boolean(node.fault || node.forecast?.late) || node.health.state === "bad";
+}
+
+function createTile(name) {
+  return h("li", { class: "tile" },
+    h("div", { class: "head" }, h("h3", {}, objectLink({ kind: "Node", name }, { tabindex: "-1" }, name)), createScriptTag()),
+    h("p", { class: "badge" }),
+    h("ul", { class: "heartbeat" }),
+    h("div", { class: "bars" }),
+    h("div", { class: "marks", role: "group", "aria-label": `Pods on ${name}` }));
+}
+
+function drawMarks(container, pods, node) {
+  const create = (key) => objectLink(pods.get(key), { class: "mark", tabindex: "-1" });
+  sync(container, [...pods.keys()].sort(compareNames), create, (mark, key) => {
+    const pod = pods.get(key);
+    // Nothing updates the status of a pod whose kubelet is silent.
+    const stale = node.ready === "Unknown" && !pod.finished && pod.tone !== "terminating";
+    set(mark, "data-tone", stale ? "unknown" : pod.tone);
+    set(mark, "title", `${displayName(pod)}: ${stale ? "last reported " : ""}${pod.shown}, ${pod.ready} ready`);
+  });
+}
