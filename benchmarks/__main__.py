@@ -95,6 +95,7 @@ BENCHMARKS: dict[str, Benchmark] = {
     "replicas-boards": replicas.measure_idle_boards,
     "replicas-takeover": replicas.measure_takeover,
     "ui": ui.measure_ui,
+    "ui-cpu": ui.measure_cpu,
     **KESTREL,
 }
 

@@ -1,4 +1,4 @@
-"""Benchmark the web UI with 500 and 5,000 nodes: load time, update and input latency, and idle CPU.
+"""Benchmark the web UI with 500 to 5,000 nodes: load time, update and input latency, and CPU time.
 
 Requires chromium and chromedriver on PATH (`apt-get install chromium chromium-driver`). The browser has no GPU, so its
 CPU time includes rendering.
@@ -7,14 +7,17 @@ CPU time includes rendering.
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 import re
 import statistics
 import tempfile
 import time
+from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from benchmarks.clock import ADVANCE, DEPLOYMENTS, NODES, build_deployment
 from benchmarks.load import encode_request, send_request
 from benchmarks.measurement import Bench, Measurement
 from benchmarks.processes import Process
@@ -26,6 +29,7 @@ BOARD_COUNTS = (500, 5000)
 CHANGES = 20
 IDLE_SECONDS = 30.0
 SETTLE_SECONDS = 15.0  # lets the burst of activity at startup spread out
+CATCH_UP_SECONDS = 3.0  # lets the page receive and draw what has changed
 _TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 PAINT_OBSERVER_SCRIPT = """
     const [name] = arguments;
@@ -124,6 +128,57 @@ async def measure_idle_cpu(bench: Bench, server: Process, kinds: dict[int, str])
     return (server.read_cpu_seconds() - server_cpu) / seconds, usage
 
 
+async def advance(server: Process, duration: str) -> None:
+    body = json.dumps({"spec": {"duration": duration}}).encode()
+    await send_request(server.port, encode_request("POST", ADVANCE, body))
+
+
+async def create_outage(server: Process, replicas: int) -> None:
+    """Create a Deployment and its Service, and then power off one board."""
+    service = {"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}}
+    for path, body in ((DEPLOYMENTS, build_deployment(replicas)), ("/api/v1/namespaces/default/services", service)):
+        await send_request(server.port, encode_request("POST", path, json.dumps(body).encode()))
+    await advance(server, "2m")
+    fault = b'{"metadata":{"annotations":{"sim.kube32.io/fault":"stopped"}}}'
+    request = encode_request("PATCH", f"{NODES}/esp32-node-02", fault, "application/merge-patch+json")
+    await send_request(server.port, request)
+
+
+async def measure_cpu(bench: Bench) -> list[Measurement]:
+    """Measure the CPU time of the page of 1,000 boards during a failure: to open it, to advance an hour, and idle."""
+    from tests.support.browser import start_browser
+
+    count = 20 if bench.quick else 1000
+    async with bench.run_server("--board", "esp32-s3", "--nodes", str(count), "--clock", "virtual") as server:
+        await create_outage(server, count // 2)
+        with tempfile.TemporaryDirectory() as folder, start_browser(Path(folder) / "profile", 1440, 1000) as browser:
+
+            def read_cpu_seconds() -> tuple[float, float]:
+                return server.read_cpu_seconds(), sum_cpu_seconds(list(classify_processes(browser.service.process.pid)))
+
+            url = f"http://127.0.0.1:{server.port}/ui/?view=map"
+            await asyncio.to_thread(measure_load_time, browser, url)
+            await bench.settle(SETTLE_SECONDS)
+            steps: dict[str, Callable[[], Awaitable[object]]] = {
+                "open": lambda: asyncio.to_thread(measure_load_time, browser, url),
+                "hour": lambda: advance(server, "1h"),
+                "idle": lambda: bench.settle(CATCH_UP_SECONDS),
+            }
+            results = []
+            for name, step in steps.items():
+                before = read_cpu_seconds()
+                for _ in range(bench.runs):
+                    await step()
+                    await bench.settle(CATCH_UP_SECONDS)
+                in_server, in_browser = (
+                    (end - start) / bench.runs for start, end in zip(before, read_cpu_seconds(), strict=True)
+                )
+                title = f"page of {count} boards, {name}, CPU time"
+                results.append(Measurement(f"ui-cpu-{name}", title, in_server + in_browser, "s"))
+                results.append(Measurement(f"ui-cpu-{name}-server", f"{title} of the server", in_server, "s"))
+    return results
+
+
 async def measure_ui(bench: Bench) -> list[Measurement]:
     """Run all web UI measurements."""
     counts = (20,) if bench.quick else BOARD_COUNTS
@@ -139,7 +194,7 @@ async def measure_page(bench: Bench, count: int) -> list[Measurement]:
         await bench.settle(SETTLE_SECONDS)
         alone, _ = await measure_idle_cpu(bench, server, {})
         with tempfile.TemporaryDirectory() as folder, start_browser(Path(folder) / "profile", 1440, 1000) as browser:
-            url = f"http://127.0.0.1:{server.port}/ui/"
+            url = f"http://127.0.0.1:{server.port}/ui/?view=map"
             load_times = [await asyncio.to_thread(measure_load_time, browser, url) for _ in range(bench.runs)]
             await bench.settle(SETTLE_SECONDS)
             server_cpu, browser_cpu = await measure_idle_cpu(
