@@ -143,6 +143,8 @@ def _rename_labels(labels: Mapping[str, str], old: str, new: str) -> dict[str, s
 async def add_nodes(cluster: ClusterCopy, templates: Mapping[str, NodeTemplate]) -> None:
     """Add a node for each name, and settle. Their DaemonSet pods are scheduled before other pending pods."""
     cluster.scheduler.only_daemon_pods = True
+    # A trial leaves the controllers stopped. Start them first, or they would take the new nodes for existing ones.
+    await cluster.catch_up()
     for name, template in templates.items():
         await _add_drivers(cluster, template, name)
         node = template.node
