@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from kube32_sim.apimachinery.group_resources import CRON_JOBS, PODS, SERVICES
+from kube32_sim.apimachinery.group_resources import CRON_JOBS, ENDPOINT_SLICES, ENDPOINTS, PODS, SERVICES
 from kube32_sim.apimachinery.meta import get_labels, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.discovery.endpoints import resolve_target_port
@@ -36,7 +36,7 @@ def report_outages(cluster: ClusterCopy) -> None:
 
 
 def iter_service_failures(cluster: ClusterCopy, new_pods: Sequence[JsonObject] = ()) -> Iterator[str]:
-    """Yield a failure for each Service that was up, and that a changed selector or pod label takes down.
+    """Yield a failure for each Service that was up, and that a changed or removed selector or pod label takes down.
 
     `new_pods` are not in the copy yet, but are expected to become ready.
     """
@@ -46,6 +46,19 @@ def iter_service_failures(cluster: ClusterCopy, new_pods: Sequence[JsonObject] =
         if not is_served and _is_disconnected(cluster, backend):
             selector = ",".join(f"{key}={value}" for key, value in backend.selector.items())
             yield f"no ready pod would remain for {backend}: check its selector {selector} against the pods' labels"
+    for name in sorted(cluster.experiment.outages):
+        service = cluster.store.get(SERVICES, name.removeprefix("Service "))
+        if service and cluster.backends.find(name) is None and not _has_manual_target(cluster, service):
+            yield f"no ready pod would remain for {name}: the manifest removes its selector"
+
+
+def _has_manual_target(cluster: ClusterCopy, service: StoredObject) -> bool:
+    """Return whether a Service needs no selector, because it is an alias or the manifests supply its endpoints."""
+    changed = cluster.experiment.undo
+    slices = (cluster.store.get(resource, key) for resource, key in changed if resource == ENDPOINT_SLICES)
+    served = {f"{item.namespace}/{item.labels.get('kubernetes.io/service-name')}" for item in slices if item}
+    has_endpoints = cluster.is_upstream and ((ENDPOINTS, service.key) in changed or service.key in served)
+    return has_endpoints or service.get_object()["spec"].get("type") == "ExternalName"
 
 
 def _iter_outages(cluster: ClusterCopy) -> Iterator[Backend]:

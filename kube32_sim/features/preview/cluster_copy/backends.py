@@ -141,8 +141,11 @@ class Backends:
         if event.stored.group_resource == SERVICES and event.previous is not None:
             old = _build_service_backend(event.previous, [])
             new = _build_service_backend(event.stored, [])
-            if old and new and old != new and self.is_available(old):
-                self._check_for_outage(new)
+            if old and old != new and self.is_available(old):
+                if new is None:
+                    self._on_outage(old)
+                else:
+                    self._check_for_outage(new)
 
     def _observe_pod(self, event: Event) -> None:
         pod = event.stored

@@ -215,8 +215,8 @@ class Applier:
         with suppress(KeyError, orjson.JSONDecodeError):
             if isinstance(original := orjson.loads(annotations[LAST_APPLIED]), dict):
                 return strip_server_fields(replace(manifest, obj={"metadata": {}, **original}))
-        # Without kubectl's annotation, the previous manifest is unknown. For a workload from Helm, or one that was
-        # handwritten or reconstructed from its pods, assume that it set the whole current pod spec.
+        # Without kubectl's annotation, the previous manifest is unknown. For an object from Helm, or one that was
+        # handwritten or reconstructed from its pods, assume that it set the whole current pod spec or selector.
         is_handwritten = any(
             "uid" not in obj["metadata"] and obj["metadata"]["name"] == manifest.name
             for obj in self._cluster.state.objects.get(manifest.kind, ())
@@ -225,6 +225,8 @@ class Applier:
         if manifest.kind in WORKLOAD_KINDS and (_HELM_RELEASE in annotations or is_handwritten or is_assumed):
             template = current["spec"]["template"]
             return {"spec": {"template": template if is_assumed else {"spec": template["spec"]}}}
+        if manifest.kind == "Service" and (_HELM_RELEASE in annotations or is_handwritten):
+            return {"spec": {"selector": get_nested(current, "spec.selector")}}
         return {}
 
     @cached_property
