@@ -139,7 +139,7 @@ class PreviewControlPlane:
         # Resolve each node's type only once. A board's total memory is computed as the free memory that it reports plus
         # the requests of its running pods, and that sum is wrong while a trial restarts one of those pods.
         if stored.uid not in self._node_types:
-            self._node_types[stored.uid] = resolve_node_type(store, stored.get_object())
+            self._node_types[stored.uid] = resolve_node_type(store, stored.get_object(), strict=self._options.strict)
         node_type = self._node_types[stored.uid]
         if node_type is None:
             return
@@ -183,9 +183,9 @@ def _derive_options(spec: ControlPlaneSpec, parent: ServeOptions | None) -> Serv
             enable_admission_plugins=",".join(sorted(spec.admission.enabled)),
             disable_admission_plugins=",".join(sorted(spec.admission.disabled)),
         )
-    if parent is None or resolve_profile(parent).name != spec.profile:
-        return options
-    return replace(options, **{name: getattr(parent, name) for name in INHERITED_OPTIONS})
+    if parent is not None and resolve_profile(parent).name == spec.profile:
+        options = replace(options, **{name: getattr(parent, name) for name in INHERITED_OPTIONS})
+    return replace(options, strict=spec.is_strict)
 
 
 class _FreezingRuntime(ContainerRuntime):

@@ -30,6 +30,7 @@ def _build_spec_schema() -> JsonObject:
             "profile": describe_string(
                 "Scheduler profile: kube32, kestrel or kubernetes. Defaults to the server's scheduler."
             ),
+            "strict": describe_boolean("Answer as a server with --strict would. Requires the kube32 profile."),
             "pods": _build_array_schema("Pods to schedule, in order.", describe_ref(POD, "A pod.")),
             "objects": _build_array_schema(
                 "Manifests of any kind. Their pods are scheduled in order, after spec.pods.", manifest
@@ -120,7 +121,7 @@ def build_definitions() -> dict[str, JsonObject]:
         "The effect of the manifests on workloads that already exist.",
         describe_sim_ref("SchedulingPreviewWorkload", "A workload."),
     )
-    warnings = describe_string_array("Omissions and assumptions that affect the result.")
+    warnings = describe_string_array("The server's warnings, and omissions and assumptions that affect the result.")
     preview = build_kind_schema(
         "SchedulingPreview",
         "Predicts where pods would be scheduled and why other nodes are ruled out. Nothing is stored.",

@@ -92,6 +92,12 @@ def _add_scheduling_options(parser: argparse.ArgumentParser) -> None:
         "(default: the simulator's scheduler; for other clusters, kube32 if they have boards, else kubernetes)",
     )
     parser.add_argument(
+        "--strict",
+        action="store_true",
+        help="Answer as `serve --strict` would: count the memory of the Wasm runtime, load each pod's module, and "
+        "reject what kube32 does not serve. Requires the kube32 profile.",
+    )
+    parser.add_argument(
         "-o",
         "--output",
         choices=("table", "wide", "json", "yaml"),

@@ -20,11 +20,11 @@ from kube32_sim.features.preview.output.warnings import Verdict, format_warnings
 from kube32_sim.features.preview.questions.kestrel.admission import admit_pods, is_kestrel_preview
 from kube32_sim.features.preview.questions.kestrel.placer import place_pods
 from kube32_sim.features.preview.results import MAX_NODE_RESULTS, Prediction, PreviewError
-from kube32_sim.features.preview.scheduling.profiles import detect_profile
+from kube32_sim.features.preview.scheduling.profiles import detect_profile, find_strict_conflict
 from kube32_sim.features.preview.source.reading import add_board_types, assume_pod_limits, read_cluster, read_file
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import PreviewWarning
-from kube32_sim.options import ServeOptions
+from kube32_sim.options import OptionError, ServeOptions
 from kube32_sim.options.nodes import LINUX
 from kube32_sim.options.serve import SchedulerName
 
@@ -38,6 +38,7 @@ async def read_input(parsed: argparse.Namespace) -> tuple[ClusterState, list[Man
     if parsed.scheduler_config is not None:
         parsed.profile = "kubernetes"
         config = ServeOptions(scheduler_config=parsed.scheduler_config).scheduler_config
+    _check_strict(parsed)
     if parsed.nodes:
         parsed.namespace = parsed.namespace or DEFAULT_NAMESPACE
         manifests = read_manifests(parsed.filename, parsed.namespace)
@@ -46,12 +47,15 @@ async def read_input(parsed: argparse.Namespace) -> tuple[ClusterState, list[Man
         access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
         parsed.namespace = parsed.namespace or access.namespace or DEFAULT_NAMESPACE
         manifests = read_manifests(parsed.filename, parsed.namespace)
-        state = await read_cluster(access, manifests, displaces_pods=bool(parsed.drain or parsed.survive))
+        state = await read_cluster(
+            access, manifests, displaces_pods=bool(parsed.drain or parsed.survive), strict=parsed.strict
+        )
     state.warnings.add("OtherControllers", state.server_options.get("controllers") or ())
     parsed.profile = parsed.profile or state.server_scheduler
     if not parsed.profile:
         parsed.profile, reason = detect_profile(state.nodes)
         print_stderr(f"Using --profile {parsed.profile} because {reason}")
+    _check_strict(parsed, state.server_profile)
     if config is None and parsed.profile == "kubernetes" and "scheduler_config" in state.server_options:
         config = ServeOptions(scheduler_config=state.server_options["scheduler_config"]).scheduler_config
     if parsed.nodes and parsed.profile == "kubernetes":
@@ -59,6 +63,11 @@ async def read_input(parsed: argparse.Namespace) -> tuple[ClusterState, list[Man
     if parsed.board_file is not None:
         state = add_board_types(state, parsed.board_file)
     return replace(state, scheduler_config=config), manifests
+
+
+def _check_strict(parsed: argparse.Namespace, server_profile: str = "") -> None:
+    if parsed.strict and (conflict := find_strict_conflict(parsed.profile, server_profile)):
+        raise OptionError(f"--strict {conflict}")
 
 
 def _is_count(nodes: str) -> bool:

@@ -15,7 +15,6 @@ import orjson
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.options import LogOptions
-from kube32_sim.apimachinery.paths import RequestInfo
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.serializer import field_validation
@@ -27,7 +26,6 @@ from kube32_sim.apimachinery.util.usage_errors import (
     UsageTypeError,
     UsageValueError,
 )
-from kube32_sim.apis import sim
 from kube32_sim.apis.core.pod.state import get_default_container
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguration
@@ -101,15 +99,7 @@ class ClusterOperations:
 
         Size limits are checked separately, by the registry.
         """
-        group = resource_type.group
-        plural = resource_type.plural
-        if not self.cluster.options.strict or group == sim.GROUP:
-            return
-        info = RequestInfo("resource", verb, path="", group=group, plural=plural, subresource=subresource)
-        error = surface.check_resource(info)
-        if error is None and resource_type.is_stored:
-            error = surface.check_body(info, body)
-        if error is not None:
+        if self.cluster.options.strict and (error := surface.check_write(verb, resource_type, body, subresource)):
             raise error
 
     async def _wait_until_idle(self) -> None:

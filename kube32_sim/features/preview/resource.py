@@ -28,10 +28,11 @@ from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneF
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.output.placements import build_document
 from kube32_sim.features.preview.questions.apply.prediction import check_manifests, predict
+from kube32_sim.features.preview.questions.board_overhead import make_strict
 from kube32_sim.features.preview.questions.kestrel.admission import admit_pods, is_kestrel_preview
 from kube32_sim.features.preview.questions.kestrel.placer import place_pods
 from kube32_sim.features.preview.results import MAX_NODE_RESULTS, Prediction, PreviewError
-from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, PROFILES
+from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, PROFILES, find_strict_conflict
 from kube32_sim.features.preview.source.live import CapturedState, MayList, TranslationCache
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.options.values import ConfigDocument
@@ -57,6 +58,7 @@ class _PreviewRequest:
     profile: str
     limit: int
     manifests: Sequence[Manifest]
+    strict: bool = False
 
 
 class PreviewResource:
@@ -95,6 +97,8 @@ class PreviewResource:
         ensure_namespace_matches(request, metadata)
         name = metadata.get("name", "")
         preview_request = await run_step(_parse_request, name, spec, self._scheduler_profile, size=request.size)
+        if preview_request.strict and (conflict := find_strict_conflict(preview_request.profile, self._profile)):
+            raise errors.invalid(GROUP, KIND, name, [errors.invalid_value("spec.strict", True, conflict)])
         may_list = partial(self._may_list, request)
         try:
             prediction = await self._predict(preview_request, may_list)
@@ -115,7 +119,7 @@ class PreviewResource:
         return self._registry.authorizer.decide(write.user, attributes).allowed
 
     async def _predict(self, request: _PreviewRequest, may_list: MayList) -> Prediction:
-        captured = CapturedState(self._registry, request.manifests, may_list, blobs=self._strict)
+        captured = CapturedState(self._registry, request.manifests, may_list, blobs=self._strict or request.strict)
         max_pods = min(MAX_PODS, MAX_NODE_RESULTS // max(1, len(captured.nodes)))
         check_manifests(request.manifests, len(captured.nodes), max_pods)
         # Pause Python's garbage collector. Nearly everything that a preview allocates lives until the preview ends, so
@@ -129,6 +133,8 @@ class PreviewResource:
     async def _simulate(self, request: _PreviewRequest, captured: CapturedState, max_pods: int) -> Prediction:
         """Predict with a copy of the cluster, which is garbage on return and so never reaches an older generation."""
         state = self._add_settings(await offload(captured.decode), request)
+        if request.strict:
+            state = await offload(make_strict, state)
         factory = self._control_plane_factory
         async with open_copy(state, request.profile, factory, request.manifests, max_pods) as cluster:
             return await predict(cluster, request.manifests, details=True, limit=request.limit)
@@ -193,7 +199,7 @@ def _parse_request(name: str, spec: JsonObject, default_profile: str) -> _Previe
     values = [({**pod, "apiVersion": "v1", "kind": "Pod"}, f"spec.pods[{index}]") for index, pod in enumerate(pods)]
     values += [(obj, f"spec.objects[{index}]") for index, obj in enumerate(objects)]
     try:
-        return _PreviewRequest(profile, limit, parse_manifests(values))
+        return _PreviewRequest(profile, limit, parse_manifests(values), bool(spec.get("strict")))
     except ManifestError as error:
         causes = list(_to_field_errors(error, _PreviewRequest(profile, limit, ())))
         raise errors.invalid(GROUP, KIND, name, causes[:MAX_CAUSES]) from None

@@ -14,6 +14,7 @@ class Severity(Enum):
     """How a warning bears on the answer."""
 
     REASON = auto()  # It explains why the answer is no.
+    SERVER = auto()  # Applying the manifests would print it.
     HARM = auto()  # The change breaks something that the question did not ask about.
     OPTIMISTIC = auto()  # The real cluster may do worse than the copy, so a yes may be wrong.
     UNCERTAIN = auto()  # Either answer may be wrong, usually because the input is incomplete.
@@ -120,7 +121,6 @@ _UncertainKind = Literal[
     "NotSettled",
     "NoBoards",
     "TooLargeForBoards",
-    "NoController",
     "AddNodesFirst",
     "FewerNodesIfFirst",
     "AddNodesLast",
@@ -194,10 +194,20 @@ _NoteKind = Literal[
     "NoHostnameLabel",
     "DuplicatePodName",
 ]
-Kind = _ReasonKind | _HarmKind | _OptimisticKind | _UncertainKind | _PessimisticKind | _DelayKind | _NoteKind
+Kind = (
+    Literal["Server"]
+    | _ReasonKind
+    | _HarmKind
+    | _OptimisticKind
+    | _UncertainKind
+    | _PessimisticKind
+    | _DelayKind
+    | _NoteKind
+)
 
 _KINDS_BY_SEVERITY = {
     Severity.REASON: get_args(_ReasonKind),
+    Severity.SERVER: ("Server",),
     Severity.HARM: get_args(_HarmKind),
     Severity.OPTIMISTIC: get_args(_OptimisticKind),
     Severity.UNCERTAIN: get_args(_UncertainKind),

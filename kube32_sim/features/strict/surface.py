@@ -32,6 +32,7 @@ from kube32_sim.apimachinery.group_resources import (
 )
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.paths import RequestInfo
+from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis import sim
 from kube32_sim.apiserver.endpoints import bodies
@@ -189,6 +190,15 @@ def check_body(info: RequestInfo, body: Any) -> ApiError | None:
     if info.plural == "pods" and not isinstance(get_nested(body, "spec.containers"), list):
         return errors.bad_request("kube32 requires spec.containers to be an array")
     return None
+
+
+def check_write(verb: str, resource_type: ResourceType, body: JsonObject, subresource: str = "") -> ApiError | None:
+    """Return kube32's error for a write that does not arrive over HTTP, if any. The registry checks the sizes."""
+    group, plural = resource_type.group, resource_type.plural
+    if group == sim.GROUP:
+        return None
+    info = RequestInfo("resource", verb, path="", group=group, plural=plural, subresource=subresource)
+    return check_resource(info) or (check_body(info, body) if resource_type.is_stored else None)
 
 
 def estimate_stored_size(obj: JsonObject) -> int:

@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 import orjson
 from aiohttp import web
 
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.leniency import omits_probe_handler
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apimachinery.util.warning_headers import parse_warning_headers
 from kube32_sim.apis.core.pod.validation.containers import PROBES
 from kube32_sim.apis.kube32 import WASM_SHA256, WASM_SIZE, is_sha256
 from kube32_sim.apis.unreconciled_kinds import WARNING_PREFIX
@@ -40,12 +44,30 @@ def wrap_with_warnings(
             data = await context.request.read() if surface.has_object_body(context) else b""
             messages = _find_differences(context, data, response.body)
             if data and has_pod_spec and b"wasm" in response.body:
-                messages += _find_wasm_config_errors(blobs, response.body, "dryRun" in context.query)
+                messages += _find_wasm_config_errors(None if "dryRun" in context.query else blobs, response.body)
             if messages:
-                _add_warning(response, messages, uses_hardware=_HARDWARE_RESOURCE.search(response.body) is not None)
+                _add_warning(response, messages, response.body)
         return response
 
     return handle_write
+
+
+def add_board_warning(
+    warnings: Sequence[str],
+    verb: str,
+    resource_type: ResourceType,
+    body: JsonObject,
+    stored: JsonObject,
+    blobs: BlobStore | None,
+) -> list[str]:
+    """Return the registry's `warnings` about an in-process write, with the one that it would also get over HTTP."""
+    group_resource = resource_type.group_resource
+    result = orjson.dumps(stored)
+    error = surface.check_write(verb, resource_type, body) or _check_stored_size(group_resource, result)
+    messages = _describe_rejection(error)
+    if group_resource in IGNORED_FIELDS:
+        messages += (*describe_ignored_fields(group_resource, body), *_find_wasm_config_errors(blobs, result))
+    return _merge_warnings(warnings, messages, result) if messages else list(warnings)
 
 
 def _find_differences(context: RequestContext, data: bytes, result: bytes) -> list[str]:
@@ -63,20 +85,26 @@ def _find_differences(context: RequestContext, data: bytes, result: bytes) -> li
         error = error or surface.check_body(info, body)
         if group_resource in IGNORED_FIELDS:
             messages = describe_ignored_fields(group_resource, body)
-    if (
-        error is None
-        and data
-        and len(result) > surface.MAX_OBJECT_BYTES
-        and group_resource in surface.PERSISTED_RESOURCES
-    ):
-        error = surface.check_object_size(surface.estimate_stored_size(orjson.loads(result)))
-    return messages if error is None else [f"{error.message}, so real boards would reject this request", *messages]
+    if error is None and data:
+        error = _check_stored_size(group_resource, result)
+    return _describe_rejection(error) + messages
 
 
-def _find_wasm_config_errors(blobs: BlobStore, result: bytes, dry_run: bool) -> Iterator[str]:
+def _check_stored_size(group_resource: GroupResource, result: bytes) -> ApiError | None:
+    if len(result) <= surface.MAX_OBJECT_BYTES or group_resource not in surface.PERSISTED_RESOURCES:
+        return None
+    return surface.check_object_size(surface.estimate_stored_size(orjson.loads(result)))
+
+
+def _describe_rejection(error: ApiError | None) -> list[str]:
+    return [] if error is None else [f"{error.message}, so real boards would reject this request"]
+
+
+def _find_wasm_config_errors(blobs: BlobStore | None, result: bytes) -> Iterator[str]:
     """Yield warnings about a pod's or workload's invalid probes and Wasm module annotations.
 
     `result` is the response body of the write. These mistakes are not errors, because kube32 accepts them.
+    `blobs` is None for a dry run, which does not store its module.
     """
     has_wasm_probe = b'"wasm://' in result and b'Probe"' in result
     if not result.startswith(b"{") or not (has_wasm_probe or b'"kube32.io/wasm-s' in result):
@@ -87,7 +115,7 @@ def _find_wasm_config_errors(blobs: BlobStore, result: bytes, dry_run: bool) -> 
         if kinds := ", ".join(kind for kind in PROBES if omits_probe_handler(container, kind)):
             yield f"container {container['name']} has no handler in {kinds}; accepted because kube32 runs no probes"
     annotations = get_nested(pod, "metadata.annotations") or {}
-    if annotations.keys() & (WASM_SHA256, WASM_SIZE) and not dry_run:  # A dry run does not store its module.
+    if annotations.keys() & (WASM_SHA256, WASM_SIZE) and blobs is not None:
         digest = annotations.get(WASM_SHA256, "")
         size = len(blobs.read(digest)) if is_sha256(digest) else 0
         if not size:
@@ -96,17 +124,16 @@ def _find_wasm_config_errors(blobs: BlobStore, result: bytes, dry_run: bool) -> 
             yield f"{WASM_SIZE} should be {size}, the size of the stored module"
 
 
-def _add_warning(response: web.Response, messages: list[str], *, uses_hardware: bool) -> None:
-    """Add one Warning header that joins `messages` and, unless the object uses pins, suggests another profile.
+def _add_warning(response: web.Response, messages: list[str], result: bytes) -> None:
+    warnings = parse_warning_headers(response.headers.popall("Warning", ()))
+    response.headers.extend([build_warning_header(text) for text in _merge_warnings(warnings, messages, result)])
 
-    If the response already warns that no controller reconciles the kind, that warning is merged into the new header.
+
+def _merge_warnings(warnings: Sequence[str], messages: list[str], result: bytes) -> list[str]:
+    """Return `warnings` and one more, which joins `messages` and, unless the object uses pins, names another profile.
+
+    A warning that no controller reconciles the kind becomes part of the new one.
     """
-    if not uses_hardware:
-        messages.append("use --profile kubernetes to simulate Kubernetes")
-    for header in response.headers.popall("Warning", ()):
-        text = header.partition('"')[2][:-1]
-        if text.startswith(WARNING_PREFIX):
-            messages.append(text)
-        else:
-            response.headers.add("Warning", header)
-    response.headers.add(*build_warning_header("; ".join(messages)))
+    advice = [] if _HARDWARE_RESOURCE.search(result) else ["use --profile kubernetes to simulate Kubernetes"]
+    merged = [text for text in warnings if text.startswith(WARNING_PREFIX)]
+    return [*(text for text in warnings if text not in merged), "; ".join(messages + advice + merged)]

@@ -154,12 +154,15 @@ def get_grant_restore_sort_key(pod: JsonObject) -> tuple[bool, str]:
     return any(name in counted for name in PIN_RESOURCES), (pod.get("status") or {}).get("startTime") or ""
 
 
-def compute_board_usage(pods: Iterable[JsonObject], node_type: NodeType | None = None) -> Amounts:
+def compute_board_usage(
+    pods: Iterable[JsonObject], node_type: NodeType | None = None, *, strict: bool = False
+) -> Amounts:
     """Return the total resources that the given running pods use on a board.
 
-    The GPIO pins that the pods' buses occupy are counted only if `node_type` is given and defines a chip.
+    The GPIO pins that the pods' buses occupy are counted only if `node_type` is given and defines a chip. With
+    `strict` and a `node_type`, the memory includes that of the Wasm runtime.
     """
-    ledger = BoardLedger(node_type) if node_type is not None else None
+    ledger = BoardLedger(node_type, RUNTIME_OVERHEAD if strict else 0) if node_type is not None else None
     used = Amounts()
     for pod in pods:
         if ledger is not None:

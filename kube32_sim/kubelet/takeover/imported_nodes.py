@@ -46,13 +46,14 @@ class ImportedNodeType(NodeType):
         return dict(self.allocatable_amounts)
 
 
-def format_runs_as_annotation(node: JsonObject, pods: Iterable[JsonObject] = ()) -> str:
+def format_runs_as_annotation(node: JsonObject, pods: Iterable[JsonObject] = (), *, strict: bool = False) -> str:
     """Return a Node's runs-as annotation value: its type name, or its allocatable resources without pods as JSON.
 
     Args:
         node: The Node object.
         pods: The pods bound to the node. A real board subtracts the usage of running pods from its allocatable
             resources, so that usage is added back. Ignored for other nodes.
+        strict: Also add back the memory of the Wasm runtime, which a strict kubelet subtracts again.
     """
     if get_simulated_node_type(node) and (node_type := detect_node_type(node)):
         return node_type.name
@@ -62,7 +63,7 @@ def format_runs_as_annotation(node: JsonObject, pods: Iterable[JsonObject] = ())
     if reports_free_resources(node):
         running = (pod for pod in pods if not is_finished(pod) and not is_pending_or_waiting(pod.get("status") or {}))
         reported = parse_runs_as_annotation(orjson.dumps(allocatable).decode(), node)
-        for name, used in compute_board_usage(running, reported).items():
+        for name, used in compute_board_usage(running, reported, strict=strict).items():
             if name in allocatable and used and name not in list_constant_resources(node):
                 total = quantity.parse_value(allocatable[name]) + used
                 allocatable[name] = str(min(total, quantity.parse_value(capacity[name])) if name in capacity else total)

@@ -25,9 +25,11 @@ def list_simulated_types(options: ServeOptions, store: Store) -> list[str]:
     return list(types.values())
 
 
-def resolve_node_type(store: Store, node: JsonObject) -> NodeType | None:
+def resolve_node_type(store: Store, node: JsonObject, *, strict: bool = False) -> NodeType | None:
     """Return the type with which a kubelet can take over a stored node, or None if its annotation is invalid."""
     annotations = node["metadata"].get("annotations") or {}
     pods = (stored.get_object() for stored in store.list_by_field(PODS, "spec.nodeName", node["metadata"]["name"]))
     own_type = detect_node_type(node) if get_simulated_node_type(node) else None
-    return own_type or parse_runs_as_annotation(annotations.get(RUNS_AS) or format_runs_as_annotation(node, pods), node)
+    return own_type or parse_runs_as_annotation(
+        annotations.get(RUNS_AS) or format_runs_as_annotation(node, pods, strict=strict), node
+    )

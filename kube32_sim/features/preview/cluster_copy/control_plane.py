@@ -35,6 +35,7 @@ class ControlPlaneSpec:
     scheduler: Scheduler
     binds_daemon_pods: bool
     is_simulator: bool
+    is_strict: bool
     admission: InferredAdmission
     start_time: float
     pod_hook: KindHook

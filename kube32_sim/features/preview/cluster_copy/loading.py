@@ -36,7 +36,7 @@ from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.scheduling.boards import get_revision
 from kube32_sim.features.preview.source.decoding import NODE, POD, RESOURCE_TYPES, decode_existing
 from kube32_sim.features.preview.source.kinds import CLUSTER_SCOPED_KINDS, CRD_KIND, WORKLOAD_KINDS, get_kind_key
-from kube32_sim.features.preview.source.references import Reference, find_pod_spec, iter_references
+from kube32_sim.features.preview.source.references import Reference, find_pod_spec, iter_references, needs_stored_module
 from kube32_sim.features.preview.source.state import ClusterState, get_object_key
 from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.scheduler.cache import SchedulerCache
@@ -283,6 +283,8 @@ class StateLoader:
                 references.append(Reference("Namespace", manifest.namespace))
             if spec.get("volumes") or get_nested(manifest.obj, "spec.volumeClaimTemplates") or _is_claim(manifest):
                 self._warn_about_storage_classes(manifest, manifests)
+            if self._state.is_strict and needs_stored_module(manifest.obj) and not self._state.has_listed("Blob"):
+                self._result.warnings.add("AssumedMissing", f"the Wasm module of {manifest.kind}/{manifest.name}")
             for reference in references:
                 if not self._is_declared(manifest.namespace, reference) and self._is_unknown(
                     manifest.namespace, reference

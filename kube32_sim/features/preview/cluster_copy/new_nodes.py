@@ -107,7 +107,7 @@ def _iter_templates(cluster: ClusterCopy) -> Iterator[NodeTemplate]:
         unmanaged = [pod for pod in filter(is_active, pods) if is_mirror_pod(pod) or cluster.has_absent_controller(pod)]
         owners = (get_controller_of(pod) or {} for pod in unmanaged if not is_tied_to_node(pod))
         yield NodeTemplate(
-            _reset_node(copy_nodes_without_pods([stored.get_object()], pods)[0]),
+            _reset_node(copy_nodes_without_pods([stored.get_object()], pods, strict=cluster.is_strict)[0]),
             list(filter(is_tied_to_node, unmanaged)),
             slices.get(stored.name, ()),
             frozenset(owner["kind"] for owner in owners if is_custom_group(owner["apiVersion"].rpartition("/")[0])),

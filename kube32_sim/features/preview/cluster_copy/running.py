@@ -131,6 +131,7 @@ class ClusterCopy:
         self.profile = profile
         self.max_pods = max_pods
         self.cluster_profile = select_cluster_profile(state, profile)
+        self.is_strict = state.is_strict and not self.is_upstream
         self.factory = factory
         self.admission = admission
         self.reserved_names: set[tuple[str, str]] = set()
@@ -142,6 +143,7 @@ class ClusterCopy:
             scheduler=self.scheduler,
             binds_daemon_pods=profile == state.server_scheduler and not self.scheduler.algorithm.event_driven,
             is_simulator=bool(state.server_profile),
+            is_strict=self.is_strict,
             admission=admission,
             start_time=find_start_time(state),
             pod_hook=_PodHook(self),

@@ -18,6 +18,7 @@ TEXTS: dict[Kind, str] = {
     "FailureTolerated": "pods tolerate an unreachable node for over an hour, and stay on it: {objects}",
     "RolloutWaitsForNode": "{0} waits for pods to stop on nodes that are not Ready: {objects}",
     "LocalVolume": "a node-local volume ties these pods to an existing node: {objects}",
+    "Server": "{objects}: {0}",
     # Severity.HARM
     "DNSDown": "no ready pod would remain for {objects}",
     "ServiceDown": "no ready pod would remain for {objects}",
@@ -67,7 +68,7 @@ TEXTS: dict[Kind, str] = {
     "StartAssumed": "assuming that {0}, for {objects}",
     "BoardOverhead": (
         "on real boards, not all of these pods would start on {objects}: each pod needs about {0}Ki more for the Wasm "
-        "runtime, which `serve --strict` counts"
+        "runtime, which `preview --strict` counts"
     ),
     "PodLimitExceeded": "node{s} {objects} would exceed {its} pod limit of {0}, which the {1} profile does not enforce",
     "AddressesUsedUp": "new pods may get no IP address, because the pod CIDR would be used up on {objects}",
@@ -128,7 +129,6 @@ TEXTS: dict[Kind, str] = {
     "NotSettled": "the simulation did not settle within {0} of simulated time",
     "NoBoards": "no boards found, and the kube32 profile ignores cpu, taints and affinity; use --profile kubernetes",
     "TooLargeForBoards": "{0}",
-    "NoController": "{objects}: kube32 has no controller for this kind; use --profile kubernetes",
     "AddNodesFirst": (
         "add the nodes before applying the manifests; otherwise the first pods take the wrong nodes, and there is no "
         "room for {objects}"

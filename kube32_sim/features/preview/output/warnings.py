@@ -43,6 +43,8 @@ def summarize_warnings(warnings: Iterable[PreviewWarning], verdict: Verdict) -> 
     for group in _group_by_kind(warnings):
         if group[0].severity is Severity.REASON and verdict == "no":
             reasons += (f"Reason: {text}" for text in _summarize_kind(group, _MAX_REASONS))
+        elif group[0].severity is Severity.SERVER:
+            reasons += (f"Warning: {text}" for text in _format_kind(group, wide=False))
         elif group[0].severity in _RELEVANT[verdict] and len(lines) < MAX_WARNING_LINES:
             lines.append(f"Warning: {_summarize_kind(group)[0]}")
         else:

@@ -187,7 +187,8 @@ def _may_depend_on_order(cluster: ClusterCopy, result: NodesNeeded, new_nodes: M
     records = cluster.experiment.log.created.values()
     has_affinity = any(get_nested(record.admitted, "spec.affinity.podAffinity") for record in records)
     if result.unplaced:
-        return has_affinity and bool(result.unhelped)
+        # The scheduler overfills strict boards, and a pod that waits there for memory never moves to a later node.
+        return cluster.is_strict or (has_affinity and bool(result.unhelped))
     # Without affinity, the pods of one workload fill the nodes alike in any order.
     workloads = {record.workload for record in records if not _is_for_new_node(record, new_nodes)}
     return bool(new_nodes) and (has_affinity or len(workloads) > 1)

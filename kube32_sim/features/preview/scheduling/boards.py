@@ -44,12 +44,12 @@ def release_pods(state: ClusterState, pods: Iterable[JsonObject]) -> ClusterStat
 
 
 def copy_nodes_without_pods(
-    nodes: Iterable[JsonObject], pods: Iterable[JsonObject], revision: int = 0
+    nodes: Iterable[JsonObject], pods: Iterable[JsonObject], revision: int = 0, *, strict: bool = False
 ) -> list[JsonObject]:
     """Return the nodes as they would be if `pods` were not running.
 
     Each board that runs any of `pods` is copied at `revision`, and the pods' requests are added back to the copy's
-    allocatable. Other nodes are returned unchanged.
+    allocatable. With `strict`, so is the memory of their Wasm runtime. Other nodes are returned unchanged.
     """
     freed: dict[str, list[JsonObject]] = {}
     for pod in pods:
@@ -57,19 +57,19 @@ def copy_nodes_without_pods(
         if is_running(pod):
             freed.setdefault(pod["spec"].get("nodeName", ""), []).append(pod)
     return [
-        _copy_node_without_pods(node, freed[name], revision)
+        _copy_node_without_pods(node, freed[name], revision, strict=strict)
         if (name := node["metadata"]["name"]) in freed and reports_free_resources(node)
         else node
         for node in nodes
     ]
 
 
-def _copy_node_without_pods(node: JsonObject, pods: Iterable[JsonObject], revision: int) -> JsonObject:
+def _copy_node_without_pods(node: JsonObject, pods: Iterable[JsonObject], revision: int, *, strict: bool) -> JsonObject:
     """Return a copy of a node at `revision`, with the requests of `pods` added back to its allocatable."""
     # A late import saves about 200 ms for previews without boards.
     from kube32_sim.kubelet.board.admission import compute_board_usage
 
-    freed = compute_board_usage(pods, find_node_type(node))
+    freed = compute_board_usage(pods, find_node_type(node), strict=strict)
     before = zip(KUBE32.fitted, read_node(node).free, strict=True)
     constant = list_constant_resources(node)
     increased = {name: str(free + freed[name]) for name, free in before if freed.get(name) and name not in constant}

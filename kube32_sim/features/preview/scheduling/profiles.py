@@ -29,7 +29,9 @@ PROFILES = (KestrelAlgorithm.name, Kube32Algorithm.name, KubernetesAlgorithm.nam
 DEFAULT_PROFILE = Kube32Algorithm.name
 
 
-def create_dry_run(state: ClusterState, profile: str, candidates: Sequence[CandidatePod]) -> DryRunScheduler:
+def create_dry_run(
+    state: ClusterState, profile: str, candidates: Sequence[CandidatePod], *, strict: bool = False
+) -> DryRunScheduler:
     """Load a state for placing the `candidates` pods. Raise PreviewError for what Kestrel does not support."""
     if profile == KestrelAlgorithm.name:
         return load_kestrel(state, candidates, Translator())
@@ -48,7 +50,9 @@ def create_dry_run(state: ClusterState, profile: str, candidates: Sequence[Candi
             if pod["spec"].get("nodeName") and (entry := cache.get_assigned_pod(get_pod_key(pod))):
                 yield BoundPod(pod, pod["spec"]["nodeName"], entry)
 
-    return DryRunScheduler(algorithm, Warnings(), list_existing, {get_name(node): node for node in state.nodes})
+    return DryRunScheduler(
+        algorithm, Warnings(), list_existing, {get_name(node): node for node in state.nodes}, strict=strict
+    )
 
 
 def select_cluster_profile(state: ClusterState, profile: str) -> str:
@@ -67,3 +71,9 @@ def detect_profile(nodes: Sequence[JsonObject]) -> tuple[str, str]:
     if any(map(reports_free_resources, nodes)):
         return Kube32Algorithm.name, "the cluster has kube32 boards"
     return KubernetesAlgorithm.name, "the cluster has no kube32 boards"
+
+
+def find_strict_conflict(profile: str | None, server_profile: str) -> str:
+    """Return why a preview cannot be strict, or "". A profile that is not known is empty."""
+    others = [name for name in (profile, server_profile) if name and name != DEFAULT_PROFILE]
+    return f"enforces kube32's limits and cannot be used with --profile {others[0]}" if others else ""

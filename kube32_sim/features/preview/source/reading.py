@@ -18,7 +18,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import sim
 from kube32_sim.apis.core.node_state import get_node_type_name, reports_free_resources
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
-from kube32_sim.client import BLOBS, CLOCKS, NODES, PODS, Resource, UnreachableError
+from kube32_sim.client import CLOCKS, NODES, PODS, Resource, UnreachableError
 from kube32_sim.client.manifests import Manifest, decode_manifests, parse_manifests
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.decoding import RESOURCE_TYPES, decode_existing, describe_unknown_kind
@@ -31,7 +31,7 @@ from kube32_sim.features.preview.source.kinds import (
     get_kind_key,
     is_custom_group,
 )
-from kube32_sim.features.preview.source.references import find_pod_spec, iter_references
+from kube32_sim.features.preview.source.references import find_pod_spec, iter_references, needs_stored_module
 from kube32_sim.features.preview.source.server_options import read_options
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Warnings
@@ -65,6 +65,9 @@ class ListRequest(NamedTuple):
     namespace: str
 
 
+_BLOB_LIST = ListRequest(sim.API_VERSION, "Blob", "")
+
+
 def plan_extra_lists(manifests: Sequence[Manifest], policies: Iterable[JsonObject]) -> list[ListRequest]:
     """Return what must be listed in addition to `CLUSTER_WIDE_KINDS`.
 
@@ -74,6 +77,8 @@ def plan_extra_lists(manifests: Sequence[Manifest], policies: Iterable[JsonObjec
     for manifest in manifests:
         requests.append(ListRequest(manifest.api_version, manifest.kind, manifest.namespace))
         requests += _iter_pod_lists(find_pod_spec(manifest.obj), manifest.namespace)
+        if needs_stored_module(manifest.obj):
+            requests.append(_BLOB_LIST)
     for policy in policies:
         if parameters := policy.get("spec", {}).get("paramKind"):
             requests.append(ListRequest(parameters.get("apiVersion", ""), parameters.get("kind", ""), ""))
@@ -147,11 +152,12 @@ def iter_cluster_wide_lists() -> Iterator[tuple[ListRequest, Resource]]:
 
 
 async def read_cluster(
-    access: Access, manifests: Sequence[Manifest] = (), *, displaces_pods: bool = False
+    access: Access, manifests: Sequence[Manifest] = (), *, displaces_pods: bool = False, strict: bool = False
 ) -> ClusterState:
     """Read what previewing `manifests` needs from an API server. Nodes and pods have the same resourceVersion.
 
     `displaces_pods` means that the question takes nodes away, so that any existing pod may have to be replaced.
+    `strict` means that the preview is strict even if the server is not.
     """
     # A late import saves about 300 ms for previews of files.
     from kube32_sim.client.http import HttpClient
@@ -175,9 +181,9 @@ async def read_cluster(
             with suppress(ApiError):  # Only a simulator has a Clock.
                 clock = await client.get(CLOCKS, "", "cluster")
             options = read_options(clock)
-            # With `serve --strict`, kubelets check each pod's WebAssembly module, which is stored in a Blob.
-            if options.get("strict"):
-                await _list_if_allowed(client, builder, ListRequest(sim.API_VERSION, "Blob", ""), BLOBS)
+            # Strict kubelets check each pod's WebAssembly module, which is stored in a Blob.
+            if strict or options.get("strict"):
+                await _discover_and_list(client, builder, _BLOB_LIST)
         except ApiError as error:
             raise PreviewError(f"cannot read the cluster at {access.server}: {error.message}") from error
         except UnreachableError as error:

@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.meta import get_nested, list_or_empty
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.kube32 import WASM_SHA256
 from kube32_sim.features.preview.source.kinds import WORKLOAD_KINDS
 
 _KINDS_BY_FIELD = {
@@ -76,3 +77,8 @@ def _iter_sources(parent: Any) -> Iterator[Reference]:
         if isinstance(name, str) and not source.get("optional"):
             keys = [get_nested(item, "key") for item in (source, *list_or_empty(source.get("items")))]
             yield Reference(kind, name, keys=tuple(key for key in keys if isinstance(key, str)))
+
+
+def needs_stored_module(obj: JsonObject) -> bool:
+    """Return whether a manifest, which need not be valid, may name a Wasm module on a card or by its digest."""
+    return bool(find_pod_spec(obj)) and any(text in str(obj) for text in ("sd/", WASM_SHA256))

@@ -41,6 +41,10 @@ class ClusterState:
     server_options: JsonObject = field(default_factory=dict)
     scheduler_config: ConfigDocument | None = None
 
+    @property
+    def is_strict(self) -> bool:
+        return bool(self.server_options.get("strict"))
+
     def index_objects(self, kind: str) -> dict[tuple[str, str], JsonObject]:
         """Return the `objects` of a kind by namespace and name."""
         return {get_object_key(obj): obj for obj in self.objects.get(kind, ())}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -21,6 +22,7 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import field_validation
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
+from kube32_sim.apis.builtin import get_deprecation_warning
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.admission import translate_project_selector
 from kube32_sim.features.preview.cluster_copy.change_log import Workload
@@ -29,6 +31,8 @@ from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.decoding import decode_strictly, describe_unknown_kind, strip_server_fields
 from kube32_sim.features.preview.source.kinds import CRD_KIND, WORKLOAD_KINDS, get_kind_key, is_custom_group
+from kube32_sim.features.strict.surface import PERSISTED_RESOURCES, check_write
+from kube32_sim.features.strict.warnings import add_board_warning
 from kube32_sim.storage.objects import StoredObject
 
 HELM_HOOK = "helm.sh/hook"
@@ -112,7 +116,12 @@ class Applier:
 
     def __init__(self, cluster: ClusterCopy) -> None:
         self._cluster = cluster
-        self._client = cluster.client.with_identity("kubectl-client-side-apply")
+        self._received_warnings: list[str] = []
+        self._client = cluster.client.with_identity(
+            "kubectl-client-side-apply",
+            strict=cluster.is_strict,
+            warn=lambda resource_type, name, texts: self._received_warnings.extend(texts),
+        )
         self.applied: list[tuple[Manifest, JsonObject]] = []
         self.rejections: list[str] = []
 
@@ -149,20 +158,32 @@ class Applier:
                 unprepared.clear()
             for text in manifest.warnings:
                 self._cluster.warnings.add("InvalidField", manifest.source, text)
+            self._received_warnings = []
             try:
                 await self._apply(manifest)
             except PreviewError as error:
                 self.rejections += str(error).split("\n")
             except ApiError as error:
                 self.rejections += [f"{manifest.display_name}: {text}" for text in _describe_error(error)]
+            self._report_server_warnings(manifest)
             scopes = {"Namespace": manifest.name, "ResourceQuota": manifest.namespace, CRD_KIND: CRD_KIND}
             if manifest.kind in scopes:
                 unprepared.add(scopes[manifest.kind])
         if unprepared:
             await self._cluster.catch_up()
 
+    def _report_server_warnings(self, manifest: Manifest) -> None:
+        cluster = self._cluster
+        # A real Kubernetes cluster would not warn about what the simulator lacks, such as an Ingress controller.
+        is_real_kubernetes = cluster.is_upstream and not cluster.state.server_profile
+        for text in self._received_warnings:
+            if not (is_real_kubernetes and "kube32" in text):
+                cluster.warnings.add("Server", f"{manifest.kind}/{manifest.name}", text)
+
     async def _apply(self, manifest: Manifest) -> None:
         resource_type = self.find_type(manifest)
+        if resource_type is None and self._cluster.is_strict and is_custom_group(manifest.group):
+            raise PreviewError(f"{manifest.display_name}: kube32 does not serve the API group {manifest.group}")
         api_service = self._cluster.store.get(API_SERVICES, f"{manifest.version}.{manifest.group}")
         if resource_type is None and api_service is not None and get_nested(api_service.get_object(), "spec.service"):
             self._cluster.warnings.add("AggregatedAPI", f"{manifest.kind}/{manifest.name}")
@@ -173,9 +194,21 @@ class Applier:
             if is_custom_group(manifest.group) and not self._cluster.state.has_listed(CRD_KIND):
                 return
             raise PreviewError(f"{manifest.display_name}: {describe_unknown_kind(manifest)}")
+        await self._write(manifest, resource_type)
+
+    async def _write(self, manifest: Manifest, resource_type: ResourceType) -> None:
+        """Create or patch an object, with the checks and warnings that the server adds to a request over HTTP."""
+        cluster = self._cluster
+        verb = "create" if self.find_existing(manifest) is None else "patch"
+        if cluster.is_strict and (error := check_write(verb, resource_type, manifest.obj)):
+            raise error
+        if deprecation := get_deprecation_warning(resource_type):
+            self._received_warnings.append(deprecation)
         obj = self._decode(manifest, resource_type)
+        if not cluster.is_upstream and resource_type.group_resource in PERSISTED_RESOURCES:
+            _record_last_applied(obj)
         resource = to_resource(resource_type)
-        if self.find_existing(manifest) is None:
+        if verb == "create":
             if manifest.kind == "Node":
                 obj = assume_ready(obj)
             result = await self._client.create(resource, manifest.namespace, obj)
@@ -186,6 +219,10 @@ class Applier:
             kind = "strategic" if resource_type.schema else "merge"
             result = await self._client.patch(resource, manifest.namespace, manifest.name, patch, kind=kind)
         self.applied.append((manifest, result))
+        if not cluster.is_upstream:
+            self._received_warnings = add_board_warning(
+                self._received_warnings, verb, resource_type, manifest.obj, result, cluster.registry.blobs
+            )
 
     def _decode(self, manifest: Manifest, resource_type: ResourceType) -> JsonObject:
         """Return the object to send. Raise PreviewError or ApiError for the fields that strict validation rejects."""
@@ -249,6 +286,13 @@ class Applier:
             )
             if is_own and without_conversion_webhook(crd) is not crd:
                 self._cluster.warnings.add("ConversionNotCalled", name)
+
+
+def _record_last_applied(obj: JsonObject) -> None:
+    """Add kubectl's copy of a manifest to it, in place. That doubles the space that it takes in a board's store."""
+    annotations = {name: value for name, value in get_annotations(obj).items() if name != LAST_APPLIED}
+    obj["metadata"]["annotations"] = annotations
+    annotations[LAST_APPLIED] = json.dumps(obj, separators=(",", ":"), ensure_ascii=False, default=str)
 
 
 def _has_any_key(value: Any, keys: frozenset[str]) -> bool:

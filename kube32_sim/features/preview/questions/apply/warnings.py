@@ -62,7 +62,7 @@ def check_applied_objects(
         if manifest.kind == "CronJob":
             cluster.warnings.add("CronJobSkipped", name)
         elif manifest.kind in UPSTREAM_ONLY_KINDS and not cluster.is_upstream:
-            cluster.warnings.add("NoController", name)
+            continue  # The server has warned that kube32 lacks this kind.
         elif is_workload(manifest) and not pod_counts[manifest.display_name] and manifest not in updated:
             cluster.warnings.add("NoPods", name, _explain_no_pods(obj))
         elif manifest in updated and cluster.is_upstream and (reason := find_rollout_hold(obj["spec"])):
@@ -196,6 +196,9 @@ def _check_boards(cluster: ClusterCopy, placements: Sequence[Placement]) -> None
 
     stuck = [item.pod.obj for item in placements if not item.would_run]
     started = [(item.node, item.pod.obj) for item in placements if item.would_run]
+    from_server = {warning.details[0] for warning in cluster.warnings if warning.kind == "Server"}
     for hint in collect_hints(cluster.state.nodes, stuck, cluster.state.server_profile):
-        cluster.warnings.add("TooLargeForBoards", map(get_pod_key, stuck), hint)
-    check_board_overhead(started, get_node, pods_on, cluster.warnings)
+        if hint not in from_server:
+            cluster.warnings.add("TooLargeForBoards", map(get_pod_key, stuck), hint)
+    if not cluster.is_strict:
+        check_board_overhead(started, get_node, pods_on, cluster.warnings)

@@ -100,7 +100,7 @@ async def explain_placement(cluster: ClusterCopy, placement: Placement) -> Expla
     state = replace(state, pods=[other for other in state.pods if get_pod_key(other) != candidate.key])
     # If the pod runs on a board, add its requests back to the free resources that the board reports.
     state = release_pods(state, [stored.get_object()])
-    scheduler = create_dry_run(state, cluster.profile, [replace(candidate, obj=pod)])
+    scheduler = create_dry_run(state, cluster.profile, [replace(candidate, obj=pod)], strict=cluster.is_strict)
     cluster.warnings.extend(scheduler.warnings)
     if placement.would_run:
         return Explanation(placement, cluster.profile, limits=tuple(iter_headroom(scheduler, pod)))

@@ -53,7 +53,7 @@ class CapacityAnalysis:
         self._progress = progress
         self._workloads: list[Manifest] = []
         self._templates: list[Template] = []
-        self._has_other_limits = False
+        self._has_other_limits = cluster.is_strict
         self._has_run_scripts = False
         self._state = cluster.state
         # These are the warnings of the answer, even while `cluster.warnings` are those of a trial.
@@ -68,9 +68,9 @@ class CapacityAnalysis:
             PreviewError: A manifest is rejected or creates no pods, or `counts` is invalid.
         """
         self._warn_about_autoscalers(manifests)
-        manifests = [
-            item for item in manifests if not list_hook_events(item) and item.kind != "HorizontalPodAutoscaler"
-        ]
+        # An autoscaler would change the number of pods. kube32 has none, and its server must get to say so.
+        skipped = ("HorizontalPodAutoscaler",) if self._cluster.is_upstream else ()
+        manifests = [item for item in manifests if not list_hook_events(item) and item.kind not in skipped]
         self._workloads = list(filter(is_workload, manifests))
         requested = _resolve_counts(self._workloads, counts)
         supporting = [item for item in manifests if not is_workload(item)]
@@ -219,6 +219,9 @@ class CapacityAnalysis:
         fails = limit + 1
         reason = None
         rounds = min(limit, max(1, ALWAYS_CONFIRMED // size))  # Start small, because a quota may be far lower.
+        if self._cluster.is_strict:
+            # The scheduler does not count the Wasm runtime, so it overfills some boards while others still have room.
+            rounds = limit
         while fails - works > 1:
             running, problem = await self._try([rounds * count for count in per_round])
             if problem is None:

@@ -263,6 +263,8 @@ class CapacityPlanner:
         check_pod_limits(
             (node for node in self.state.nodes if get_name(node) in used), scheduler.cache, scheduler.warnings
         )
+        if self.state.is_strict:
+            return  # The copy, whose kubelets count the overhead, confirms the count.
         check_board_overhead(
             ((bound_pod.node, bound_pod.obj) for bound_pod in bound_pods),
             scheduler.kubelet_nodes.get,

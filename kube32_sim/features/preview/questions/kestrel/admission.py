@@ -16,6 +16,7 @@ from kube32_sim.apimachinery.strategy import ObjectReader, WriteContext
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata
 from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.apis.kube32.modules import find_module_source, get_image
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig, build_chain
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.admission import list_restricting_annotations
@@ -59,7 +60,10 @@ def is_kestrel_preview(manifests: Sequence[Manifest], profile: str) -> bool:
 def admit_pods(
     manifests: Sequence[Manifest], state: ClusterState, config: AdmissionConfig | None = None
 ) -> list[CandidatePod] | None:
-    """Return the pods as the API server would store them, or None if they need the copy of the cluster."""
+    """Return the pods as the API server would store them, or None if they need the copy of the cluster.
+
+    The server's warnings about them are added to `state.warnings`.
+    """
     if not state.server_options.keys().isdisjoint(INHERITED_OPTIONS):
         return None
     if any(state.objects.get(kind) for kind in (*DYNAMIC_ADMISSION_KINDS, "ContainerBehavior")):
@@ -115,6 +119,19 @@ def _admit(
     if run_validation(lambda: validate_metadata(metadata, POD) + strategy.validate(pod, context), lenient):
         return None
     plugins.validate(pod, None, context)
+    texts = [
+        text for collect in (strategy.get_warnings, *plugins.policy_warnings) for text in collect(pod, None, context)
+    ]
+    if lenient:
+        # A late import saves about 300 ms for previews of files.
+        from kube32_sim.features.strict.warnings import add_board_warning
+
+        # Only the copy can tell whether a board could load a module that is not built in.
+        if get_image(pod).startswith("wasm://") and find_module_source(pod).kind != "embedded":
+            return None
+        texts = add_board_warning(texts, "create", POD, manifest.obj, pod, None)
+    for text in texts:
+        state.warnings.add("Server", f"Pod/{manifest.name}", text)
     return pod
 
 
